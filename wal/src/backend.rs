@@ -24,6 +24,7 @@ mod descriptors;
 mod dir;
 #[cfg(any(test, feature = "testing"))]
 mod fault;
+mod lock;
 mod mem;
 mod read_only;
 

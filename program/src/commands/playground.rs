@@ -262,7 +262,8 @@ mod tests {
             _in_use,
         } = Temporary::new(parent.path()).unwrap();
         let killed = directory.keep();
-        drop(_in_use);
+        // Closing it would not do: a child that a test is just starting has the file open, too.
+        _in_use.unlock().unwrap();
         std::fs::write(killed.join("data"), "much").unwrap();
         std::fs::create_dir(parent.path().join("ferrolite-playground-mine")).unwrap();
         let next = Temporary::new(parent.path()).unwrap();

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::lock::Locked;
 use super::{Backend, BackendFile, once_there_is_a_descriptor};
 use crate::error::Error;
 
@@ -33,7 +34,7 @@ pub(super) const LOCK_FILE: &str = "LOCK";
 pub struct DirBackend {
     path: PathBuf,
     /// The open lock file; dropping the last reference frees the directory.
-    lock: Arc<File>,
+    lock: Arc<Locked>,
 }
 
 impl DirBackend {
@@ -72,7 +73,7 @@ impl DirBackend {
             .map_err(|e| failed("write lock file of", e))?;
         Ok(DirBackend {
             path,
-            lock: Arc::new(lock),
+            lock: Arc::new(Locked(lock)),
         })
     }
 

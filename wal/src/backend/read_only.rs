@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::dir::{LOCK_FILE, holder, list, plain, read_fully};
+use super::lock::Locked;
 use super::{Backend, BackendFile};
 use crate::error::Error;
 
@@ -32,7 +33,7 @@ use crate::error::Error;
 pub struct ReadOnlyDir {
     path: PathBuf,
     /// The open lock file, if there is one; dropping the last reference frees the directory.
-    lock: Option<Arc<File>>,
+    lock: Option<Arc<Locked>>,
 }
 
 impl ReadOnlyDir {
@@ -56,7 +57,7 @@ impl ReadOnlyDir {
         match lock.try_lock_shared() {
             Ok(()) => Ok(ReadOnlyDir {
                 path,
-                lock: Some(Arc::new(lock)),
+                lock: Some(Arc::new(Locked(lock))),
             }),
             Err(TryLockError::WouldBlock) => Err(Error::InUse {
                 directory,
