@@ -1,4 +1,7 @@
 //! The blocks of a sums file that are in memory, and how they get there and back.
+//!
+//! Whoever goes through a file from end to end, as a snapshot, a backup and the scrubber do, needs each block once. So there is room for
+//! few blocks at first, and for one more with each that is asked for out of turn: a large file costs memory only if it is read here and there.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -15,6 +18,10 @@ use crate::error::Error;
 
 /// Most blocks of one file that are kept in memory.
 pub const MAX_BLOCKS: usize = 8192;
+/// How many there is room for at first.
+const FIRST_BLOCKS: usize = 256;
+/// A block that lies no further than this from the last one read is in turn.
+const NEAR_BLOCKS: u32 = 64;
 /// Most blocks that one write carries.
 const RUN_BLOCKS: usize = 512;
 
@@ -24,7 +31,8 @@ pub(crate) struct Sums {
     path: PathBuf,
     file: Arc<dyn BackendFile>,
     page_size: u32,
-    blocks: HashMap<u32, Block>,
+    /// Boxed, because a map has twice as many places as entries.
+    blocks: HashMap<u32, Box<Block>>,
     /// Blocks that differ from the file; all of them are in `blocks`.
     dirty: BTreeSet<u32>,
     /// Blocks, and header, that were found damaged.
@@ -34,7 +42,10 @@ pub(crate) struct Sums {
     in_file: u64,
     /// Whether something was written since [`take_unsynced`](Self::take_unsynced).
     unsynced: bool,
+    /// How many blocks may be in memory now, and ever.
+    room: usize,
     most_blocks: usize,
+    last_loaded: u32,
 }
 
 /// Block of a page, and its slot there.
@@ -83,7 +94,9 @@ impl Sums {
             header_damaged: found == Header::Damaged,
             in_file: len.div_ceil(BLOCK_BYTES as u64).saturating_sub(1),
             unsynced: !matches!(found, Header::Good(_)),
+            room: FIRST_BLOCKS,
             most_blocks: MAX_BLOCKS,
+            last_loaded: 0,
         })
     }
 
@@ -219,17 +232,23 @@ impl Sums {
                     }
                 }
             }
-            self.blocks.insert(number, block);
+            self.blocks.insert(number, Box::new(block));
+            if std::mem::replace(&mut self.last_loaded, number).abs_diff(number) > NEAR_BLOCKS {
+                self.room = self.most_blocks.min(self.room + 1);
+            }
         }
-        Ok(self.blocks.entry(number).or_insert(Block::EMPTY))
+        Ok(self
+            .blocks
+            .entry(number)
+            .or_insert_with(|| Box::new(Block::EMPTY)))
     }
 
     /// Makes room in memory once there are too many blocks.
     fn shrink(&mut self) -> io::Result<()> {
-        if self.blocks.len() < self.most_blocks {
+        if self.blocks.len() < self.room {
             return Ok(());
         }
-        if self.dirty.len() > self.most_blocks / 2 {
+        if self.dirty.len() > self.room / 2 {
             self.flush()?;
         }
         let dirty = &self.dirty;
@@ -265,6 +284,27 @@ mod tests {
         }
     }
 
+    /// Protects: the memory of backups and snapshots of large databases, and the speed of lookups in them.
+    #[test]
+    fn only_reads_out_of_turn_take_room() {
+        const BLOCKS: u32 = 2000;
+        let directory = Directory::on(Arc::new(MemBackend::new()), Path::new("d"));
+        let mut sums = Sums::open(&directory, "s", 512, false).unwrap();
+        let page = |block: u32| block % BLOCKS * BLOCK_PAGES + 1;
+        for page in (0..BLOCKS).map(page) {
+            sums.set(page, Some(entry(page))).unwrap();
+            assert!(sums.blocks.len() <= FIRST_BLOCKS);
+        }
+        for page in (0..BLOCKS).map(page) {
+            assert_eq!(sums.get(page).unwrap(), Some(entry(page)));
+            assert!(sums.blocks.len() <= FIRST_BLOCKS + 1);
+        }
+        for nth in 0..2 * BLOCKS {
+            sums.get(page(nth * 777)).unwrap();
+        }
+        assert_eq!(sums.blocks.len(), BLOCKS as usize);
+    }
+
     #[derive(Debug, Clone)]
     enum Step {
         Set(u32, u32),
@@ -294,7 +334,7 @@ mod tests {
             let directory = Directory::on(Arc::new(MemBackend::new()), Path::new("d"));
             let open = || {
                 let mut sums = Sums::open(&directory, "s", 512, false).unwrap();
-                sums.most_blocks = most;
+                (sums.room, sums.most_blocks) = (most, most);
                 sums
             };
             let mut sums = open();
