@@ -13,6 +13,9 @@
 //! Nobody takes pages from a session but itself: it looks at its share whenever one of its statements has ended. That costs
 //! some loads from memory, and changes something only when there are twice or half as many at work.
 //!
+//! In a full cache the engine drops the pages that came last, so that those which filled it would stay for good, and a few that are
+//! needed all the time would be read again and again. So a session clears a part of a full cache now and then.
+//!
 //! `PRAGMA cache_size` is a wish: a session does not get more than it, nor more than its share.
 
 use std::sync::Arc;
@@ -24,6 +27,9 @@ use limbo_core::Connection;
 const FEW: usize = 16;
 /// What a session that writes may have in any case: what it would get by itself, in KiB.
 const WRITER_KIB: usize = 2000;
+/// After so many statements, one page of so many is made free.
+const CLEARED_AFTER: usize = 256;
+const CLEARED_ONE_OF: usize = 16;
 /// The bound of a database that is opened without one, in bytes.
 const DEFAULT_BYTES: u64 = 64 << 20;
 
@@ -66,6 +72,7 @@ pub(crate) struct Share {
     page_bytes: u64,
     pages: AtomicUsize,
     is_at_work: AtomicBool,
+    statements: AtomicUsize,
 }
 
 impl Share {
@@ -75,6 +82,7 @@ impl Share {
             page_bytes: u64::from(page_size.max(1)),
             pages: AtomicUsize::new(0),
             is_at_work: AtomicBool::new(false),
+            statements: AtomicUsize::new(0),
         }
     }
 
@@ -106,6 +114,10 @@ impl Share {
         let even = most.checked_ilog2().map_or(0, |log| 1 << log);
         let pages = if wish <= most { wish } else { even }.max(least.min(wish));
         self.grant(pages);
+        let statements = self.statements.fetch_add(1, Ordering::Relaxed);
+        if !writes && statements.is_multiple_of(CLEARED_AFTER) {
+            self.resize(connection, pages - pages / CLEARED_ONE_OF);
+        }
         self.resize(connection, pages);
     }
 

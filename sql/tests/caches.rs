@@ -192,3 +192,17 @@ fn vacuum_is_refused_before_it_begins() {
     node.run(&mut session, "VACUUM");
     node.run(&mut session, BY_KEY);
 }
+
+/// Protects: a session that has read much, and then asks for the same few rows all the time.
+#[test]
+fn a_full_cache_takes_in_what_is_asked_for_often() {
+    let node = Node::new(64 << 20, 1 << 30);
+    let mut session = node.database.connect().unwrap();
+    node.run(&mut session, SCAN);
+    let often = "SELECT length(b) FROM t WHERE id IN (610, 630, 650, 670, 690, 710, 730, 750)";
+    assert!(node.run(&mut session, often) > 0);
+    for _ in 0..600 {
+        node.run(&mut session, often);
+    }
+    assert_eq!(node.run(&mut session, often), 0);
+}
