@@ -44,3 +44,25 @@ SELECT count(b), (SELECT max(c) FROM u WHERE c <= a) AS m FROM t GROUP BY a HAVI
 SELECT * FROM t GROUP BY a, b HAVING a NOT IN (SELECT c FROM u);
 -- @ columns of subqueries are called as they were written, those of views as in the table
 CREATE TABLE "Par"("Id" INTEGER PRIMARY KEY, "Uu" TEXT, lo); INSERT INTO par VALUES (1, 'a', 2); CREATE VIEW v AS SELECT id, uu, LO FROM par; SELECT * FROM (SELECT id, par.UU, LO FROM par); SELECT * FROM (SELECT rowid, OID, (lo), uu COLLATE nocase FROM par); WITH c AS (SELECT id, uu FROM par) SELECT * FROM c; WITH c(Aa, BB) AS (SELECT id, uu FROM par) SELECT * FROM c; SELECT s.* FROM (SELECT ID, 1 FROM v) AS s; SELECT * FROM v; SELECT * FROM (SELECT * FROM par); SELECT * FROM (SELECT id, uu FROM par UNION ALL SELECT LO, id FROM par);
+-- @ a view in a join is built anew for each run of a trigger
+CREATE TABLE item(id INTEGER PRIMARY KEY, kind INT);
+CREATE TABLE seen(id, n);
+CREATE VIEW counted AS SELECT kind, count(*) AS n FROM item GROUP BY kind;
+CREATE TRIGGER noted AFTER INSERT ON item BEGIN INSERT INTO seen SELECT i.id, c.n FROM item AS i LEFT JOIN counted AS c ON c.kind = i.kind WHERE i.id > 1; END;
+INSERT INTO item(kind) VALUES (1), (1), (2), (1);
+SELECT * FROM seen ORDER BY 1, 2;
+DROP TRIGGER noted;
+INSERT INTO item(kind) SELECT c.n FROM item AS i LEFT JOIN counted AS c ON c.kind = i.kind WHERE i.id > 1;
+SELECT * FROM item ORDER BY id;
+CREATE TABLE copied AS SELECT i.id, c.kind, c.n FROM item AS i LEFT JOIN counted AS c ON c.kind = i.kind WHERE i.id > 1;
+SELECT name, type FROM pragma_table_info('copied');
+SELECT * FROM copied ORDER BY id;
+SELECT i.id, c.n FROM item AS i LEFT JOIN counted AS c ON c.kind = i.kind WHERE i.id > 5 UNION SELECT c.n, d.n FROM counted AS c JOIN counted AS d ON d.n = c.kind ORDER BY 1, 2;
+-- @ texts of a union compare as those of its first part
+CREATE TABLE plain(name TEXT UNIQUE);
+CREATE TABLE loose(name TEXT COLLATE NOCASE UNIQUE);
+INSERT INTO plain VALUES ('a'), ('A'), ('b');
+INSERT INTO loose VALUES ('A'), ('B');
+SELECT name FROM (SELECT name FROM plain UNION ALL SELECT name FROM loose) WHERE name = 'a';
+SELECT name FROM (SELECT name FROM plain UNION ALL SELECT name FROM loose) WHERE name < 'a';
+SELECT name FROM (SELECT name FROM loose UNION ALL SELECT name FROM plain) WHERE name IN ('a', 'c');

@@ -199,12 +199,12 @@ mod tests {
             &["CREATE TABLE a(x)", "CREATE TABLE b(y)"],
             &[
                 (
-                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a JOIN b ON y IN (SELECT x FROM w)",
-                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a JOIN b ON y IN (WITH w AS MATERIALIZED (SELECT x FROM a) SELECT x FROM w)",
+                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a LEFT OUTER JOIN b ON y IN (SELECT x FROM w)",
+                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a LEFT OUTER JOIN b ON y IN (WITH w AS MATERIALIZED (SELECT x FROM a) SELECT x FROM w)",
                 ),
                 (
-                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a JOIN b ON y IN (SELECT x FROM a) WHERE x IN (SELECT x FROM w)",
-                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a JOIN b ON y IN (SELECT x FROM a) WHERE x IN (SELECT x FROM w)",
+                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a LEFT OUTER JOIN b ON y IN (SELECT x FROM a) WHERE x IN (SELECT x FROM w)",
+                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a LEFT OUTER JOIN b ON y IN (SELECT x FROM a) WHERE x IN (SELECT x FROM w)",
                 ),
             ],
         );

@@ -39,7 +39,7 @@ use uses::{Counted, Uses};
 const MOST_GROWTH: usize = 20_000;
 
 /// How many tables the engine joins, less some.
-const MOST_TABLES: usize = 60;
+pub(super) const MOST_TABLES: usize = 60;
 
 /// Joins subqueries into the queries around them.
 pub(super) struct Flatten<'s> {

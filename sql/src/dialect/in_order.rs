@@ -36,7 +36,7 @@ pub(super) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     {
         for join in &mut from.joins {
             if !shape::is_left(join.operator) {
-                join.operator = JoinOperator::TypedJoin(Some(JoinType::INNER | JoinType::CROSS));
+                join.operator = shape::CROSS;
             }
         }
     }

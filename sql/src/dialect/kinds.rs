@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use limbo_core::schema::{IndexColumn, Schema, Table};
+use limbo_core::schema::{Index, IndexColumn, Schema, Table};
 use turso_parser::ast::{As, Expr, Literal, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
 use super::names::{Scope, is_rowid};
@@ -29,7 +29,15 @@ const TEXT: char = 'B';
 pub(super) struct Tables {
     of_schema: HashMap<String, Arc<Table>>,
     /// The columns of subqueries.
-    made: HashMap<String, HashMap<String, Option<Kind>>>,
+    made: HashMap<String, HashMap<String, Option<Vec<Origin>>>>,
+}
+
+/// Where values come from: a column of a table, or an expression. A column of a compound has several.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Origin {
+    affinity: char,
+    /// None if it is not declared.
+    collation: Option<String>,
 }
 
 struct Collect<'s, 't>(&'s Schema, &'t mut Tables);
@@ -79,14 +87,14 @@ impl Tables {
         Ok(tables)
     }
 
-    /// The columns of a subquery. Those of a compound are known if they are alike in all its parts.
-    fn columns(&self, select: &Select) -> HashMap<String, Option<Kind>> {
+    /// The columns of a subquery.
+    fn columns(&self, select: &Select) -> HashMap<String, Option<Vec<Origin>>> {
         let OneSelect::Select { columns, .. } = &select.body.select else {
             return HashMap::new();
         };
-        let kind = |one: &OneSelect, at: usize| match one {
+        let origins = |one: &OneSelect, at: usize| match one {
             OneSelect::Select { columns, .. } => match columns.get(at) {
-                Some(ResultColumn::Expr(expr, _)) => self.kind(expr),
+                Some(ResultColumn::Expr(expr, _)) => self.origins(expr),
                 _ => None,
             },
             OneSelect::Values(_) => None,
@@ -96,16 +104,40 @@ impl Tables {
                 return None;
             };
             let name = alias.as_ref().map(As::name)?.as_str().to_owned();
-            let first = kind(&select.body.select, at);
-            let mut others = select.body.compounds.iter();
-            let is_same = others.all(|part| kind(&part.select, at) == first);
-            Some((name, first.filter(|_| is_same)))
+            let others = select.body.compounds.iter().map(|part| &part.select);
+            let mut parts = std::iter::once(&select.body.select).chain(others);
+            let all = parts.try_fold(Vec::new(), |mut all, part| {
+                for origin in origins(part, at)? {
+                    if !all.contains(&origin) {
+                        all.push(origin);
+                    }
+                }
+                Some(all)
+            });
+            Some((name, all))
         });
         named.collect()
     }
 
+    /// The table of the schema that is called so.
+    pub(super) fn table(&self, called: &str) -> Option<&Table> {
+        self.of_schema.get(called).map(|table| &**table)
+    }
+
     /// Whether an expression is a column by which its table can be searched.
     pub(super) fn is_indexed(&self, expr: &Expr, schema: &Schema) -> bool {
+        self.leads(expr, schema, |_| true)
+    }
+
+    /// Whether it is one that has no value twice.
+    pub(super) fn is_key(&self, expr: &Expr, schema: &Schema) -> bool {
+        self.leads(expr, schema, |index| {
+            index.unique && index.columns.len() == 1
+        })
+    }
+
+    /// Whether it is the rowid, or the first column of an index that `counts`.
+    fn leads(&self, expr: &Expr, schema: &Schema, counts: fn(&Index) -> bool) -> bool {
         let Expr::Qualified(table, column) = expr else {
             return false;
         };
@@ -123,24 +155,54 @@ impl Tables {
                 let is_it = |first: &IndexColumn| {
                     first.expr.is_none() && first.name.eq_ignore_ascii_case(name)
                 };
-                index.where_clause.is_none() && columns.next().is_some_and(is_it)
+                index.where_clause.is_none() && counts(index) && columns.next().is_some_and(is_it)
             })
     }
 
-    /// How an expression compares, if that is known.
+    /// How an expression compares, if that is known and the same wherever its values come from.
     pub(super) fn kind(&self, expr: &Expr) -> Option<Kind> {
-        match expr {
+        match self.origins(expr)?.as_slice() {
+            [only] => Some((only.affinity, only.collation.is_none())),
+            _ => None,
+        }
+    }
+
+    /// What such values are changed to when they are compared with an expression, if that is the same wherever its own come from.
+    pub(super) fn affinity(&self, expr: &Expr, values: Values) -> Option<char> {
+        let origins = self.origins(expr)?;
+        let mut all = origins
+            .iter()
+            .map(|origin| values.simplest(origin.affinity));
+        all.next().filter(|first| all.all(|other| other == *first))
+    }
+
+    /// Whether a number that one of two equal columns is, the other is too: the first takes it as it is, and the second is one of numbers.
+    pub(super) fn is_same_number(&self, one: &Expr, other: &Expr) -> bool {
+        self.affinity(one, Values::Numbers) == Some(NONE)
+            && self
+                .kind(other)
+                .is_some_and(|(affinity, _)| is_number(affinity))
+    }
+
+    /// How the texts of a subquery's column compare that is this expression.
+    pub(super) fn collation(&self, expr: &Expr) -> Option<String> {
+        let first = self.origins(expr)?.into_iter().next()?;
+        Some(first.collation.unwrap_or_else(|| "BINARY".to_owned()))
+    }
+
+    fn origins(&self, expr: &Expr) -> Option<Vec<Origin>> {
+        let (affinity, collation) = match expr {
             Expr::Qualified(table, column) => {
                 let (table, column) = (table.as_str(), column.as_str());
                 if let Some(columns) = self.made.get(table) {
-                    return *columns.get(column)?;
+                    return columns.get(column)?.clone();
                 }
                 match self.of_schema.get(table)?.get_column_by_name(column) {
-                    Some((_, column)) => Some((
+                    Some((_, column)) => (
                         column.affinity().aff_mask(),
-                        !column.has_explicit_collation(),
-                    )),
-                    None => is_rowid(column).then_some((INTEGER, true)),
+                        column.collation_opt().map(|collation| collation.name()),
+                    ),
+                    None => is_rowid(column).then_some((INTEGER, None))?,
                 }
             }
             Expr::Literal(_)
@@ -148,9 +210,13 @@ impl Tables {
             | Expr::Binary(..)
             | Expr::Case { .. }
             | Expr::FunctionCall { .. }
-            | Expr::FunctionCallStar { .. } => Some((NONE, true)),
-            _ => None,
-        }
+            | Expr::FunctionCallStar { .. } => (NONE, None),
+            _ => return None,
+        };
+        Some(vec![Origin {
+            affinity,
+            collation,
+        }])
     }
 }
 
@@ -158,6 +224,17 @@ impl Tables {
 /// that one, and texts are not made of numbers, which can be written in several ways.
 pub(super) fn is_same_value(one: Kind, other: Option<Kind>) -> bool {
     one == (NONE, true) && matches!(other, Some((affinity, true)) if affinity != TEXT)
+}
+
+fn is_number(affinity: char) -> bool {
+    ![TEXT, BLOB, NONE].contains(&affinity)
+}
+
+/// Whether an index on a column of this kind finds what is equal to a value: neither is changed for the comparison, or the value alone.
+pub(super) fn is_found_by(column: Option<Kind>, value: Option<Kind>) -> bool {
+    column.zip(value).is_none_or(|(column, value)| {
+        value.0 == NONE || column.1 == value.1 && (is_number(column.0) || !is_number(value.0))
+    })
 }
 
 /// Whether a column of this kind is compared with a number as a number.
@@ -174,40 +251,45 @@ pub(super) enum Values {
 }
 
 impl Values {
-    pub(super) fn of(condition: &Expr) -> Self {
-        let is_column = |expr: &Expr| matches!(expr, Expr::Qualified(..));
+    /// None if it does something else than to compare a column with literals and parameters.
+    pub(super) fn of(condition: &Expr) -> Option<Self> {
+        let is_column = |expr: &Expr| matches!(shape::without_collation(expr), Expr::Qualified(..));
         let values: Vec<&Expr> = match condition {
             Expr::Binary(left, operator, right) if compares(*operator) => {
                 match (is_column(left), is_column(right)) {
                     (true, false) => vec![&**right],
                     (false, true) => vec![&**left],
-                    _ => return Self::Others,
+                    _ => return None,
                 }
             }
             Expr::InList { lhs, rhs, .. } if is_column(lhs) => {
                 rhs.iter().map(|value| &**value).collect()
             }
-            _ => return Self::Others,
+            _ => return None,
         };
         let all = |is_it: fn(&Literal) -> bool| {
             let mut values = values.iter();
             values.all(|value| matches!(value, Expr::Literal(literal) if is_it(literal)))
         };
         match () {
-            () if all(|literal| matches!(literal, Literal::Numeric(_))) => Self::Numbers,
-            () if all(|literal| matches!(literal, Literal::String(_))) => Self::Texts,
-            () => Self::Others,
+            () if all(|literal| matches!(literal, Literal::Numeric(_))) => Some(Self::Numbers),
+            () if all(|literal| matches!(literal, Literal::String(_))) => Some(Self::Texts),
+            () => {
+                let is_value =
+                    |value: &&Expr| matches!(value, Expr::Literal(_) | Expr::Variable(_));
+                values.iter().all(is_value).then_some(Self::Others)
+            }
         }
     }
 
-    /// The kind of no column, if such a value compares with this kind as with that: a number is changed for columns of texts only, and a text for
+    /// The affinity of no column, if such a value compares with this one as with that: a number is changed for columns of texts only, and a text for
     /// those of numbers.
-    pub(super) fn simplest(self, (affinity, by_bytes): Kind) -> Kind {
+    fn simplest(self, affinity: char) -> char {
         let changes = match self {
             Self::Numbers => affinity == TEXT,
-            Self::Texts => ![TEXT, BLOB, NONE].contains(&affinity),
+            Self::Texts => is_number(affinity),
             Self::Others => true,
         };
-        (if changes { affinity } else { NONE }, by_bytes)
+        if changes { affinity } else { NONE }
     }
 }

@@ -12,17 +12,18 @@
 //! This is where ON compares a column further left with one of the subquery that is an indexed column of a table, and both compare alike,
 //! by their bytes. ON stays as it is: what moves only leaves out rows that it would leave out. Each row costs a run of the subquery. So one that
 //! groups, numbers or unites rows is asked only where a condition leaves few on the left; [`push_down`](super::push_down) then says what may
-//! move. One with `random()` and its like stays as it is.
+//! move. One with `random()` and its like stays as it is. In an inner join it is for the [order of the tables](super::join_order) to say.
 //!
 //! Names have to be [certain](super::plain).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, OneSelect, Operator, Select, SelectTable,
+    CompoundOperator, Expr, FromClause, JoinConstraint, OneSelect, Operator, Select, SelectTable,
 };
 
 use super::push_down::PushDown;
 use super::shape::{self, Look};
+use super::views;
 use super::walk::Result;
 
 /// Asks the right sides of a query's LEFT JOINs for what belongs to a row. `known` is what holds for all rows of the query, and if it says that there
@@ -54,17 +55,11 @@ pub(super) fn ask(
                 None => is_of_tables(select, push.schema)?,
             }
         {
-            let whole = &mut Expr::Exists(Box::new(select.clone()));
-            let is_volatile = Look::at([whole], push.schema)?.volatile;
             let mut parts = Vec::new();
             shape::parts(on, &mut parts);
             for condition in parts {
-                if !is_volatile
-                    && is_about_both(push, condition, called, &left)
-                    && finds(push, select, called, condition)?
-                {
-                    push.asked.push(condition.clone());
-                    *lateral |= push.push(select, called, condition, None)?;
+                if is_about_left(condition, &left) && may_ask(push, select, called, condition)? {
+                    *lateral |= ask_by(push, select, called, condition)?;
                 }
             }
         }
@@ -73,20 +68,57 @@ pub(super) fn ask(
     Ok(())
 }
 
-/// Whether a condition says that a column of a subquery is one of a table on the left, and both compare alike.
-fn is_about_both(push: &PushDown<'_>, condition: &Expr, called: &str, left: &[String]) -> bool {
-    let is_it = |inner: &Expr, outer: &Expr| match (inner, outer) {
-        (Expr::Qualified(table, _), Expr::Qualified(other, _)) => {
-            let kind = push.tables.kind(inner);
-            table.as_str() == called
-                && left.iter().any(|left| left == other.as_str())
-                && matches!(kind, Some((_, true)))
-                && kind == push.tables.kind(outer)
-        }
-        _ => false,
+/// Whether a subquery may be asked by a condition: it says that a column of it is one of another table, both compare alike, and indexes find the rows.
+pub(super) fn may_ask(
+    push: &PushDown<'_>,
+    query: &mut Select,
+    called: &str,
+    condition: &Expr,
+) -> Result<bool> {
+    let Some((one @ Expr::Qualified(left, _), other @ Expr::Qualified(right, _))) =
+        shape::sides(condition)
+    else {
+        return Ok(false);
     };
-    let sides = shape::sides(condition);
-    sides.is_some_and(|(one, other)| is_it(one, other) || is_it(other, one))
+    let kind = push.tables.kind(one);
+    Ok((left.as_str() == called) != (right.as_str() == called)
+        && matches!(kind, Some((_, true)))
+        && kind == push.tables.kind(other)
+        && !Look::inside(query, push.schema)?.volatile
+        && finds(push, query, called, condition)?)
+}
+
+/// Puts such a condition into a subquery, and into those inside of it as far as the tables. Whether it has is the result.
+pub(super) fn ask_by(
+    push: &mut PushDown<'_>,
+    query: &mut Select,
+    called: &str,
+    condition: &Expr,
+) -> Result<bool> {
+    let Some(moved) = push.moved(query, called, condition, None)? else {
+        return Ok(false);
+    };
+    for (from, mut condition) in views::froms(query).zip(moved) {
+        let about = Look::at([&mut condition], push.schema)?.tables;
+        for (table, _) in shape::tables(from) {
+            if let SelectTable::Select {
+                select,
+                alias: Some(alias),
+                ..
+            } = table
+                && about.contains(alias.name().as_str())
+            {
+                ask_by(push, select, alias.name().as_str(), &condition)?;
+            }
+        }
+    }
+    push.push(query, called, condition, None)
+}
+
+/// Whether one side of a comparison is a column of a table on the left.
+fn is_about_left(condition: &Expr, left: &[String]) -> bool {
+    let is_it = |side: &Expr| matches!(side, Expr::Qualified(table, _) if left.iter().any(|left| left == table.as_str()));
+    shape::sides(condition).is_some_and(|(one, other)| is_it(one) || is_it(other))
 }
 
 /// Whether a condition that all rows meet leaves few of these tables: it says what value a column has.
@@ -112,24 +144,28 @@ fn leaves_few(known: &[Expr], tables: &[String], schema: &Schema) -> Result<bool
 }
 
 /// Whether a query takes the rows of tables as they come, so that a run of it builds nothing.
-fn is_of_tables(query: &mut Select, schema: &Schema) -> Result<bool> {
-    if !shape::is_plain(query, schema)? {
+pub(super) fn is_of_tables(query: &mut Select, schema: &Schema) -> Result<bool> {
+    let mut operators = query.body.compounds.iter().map(|part| part.operator);
+    let is_all = operators.all(|operator| operator == CompoundOperator::UnionAll);
+    if !is_all || query.with.is_some() || query.limit.is_some() {
         return Ok(false);
     }
-    let OneSelect::Select {
-        from: Some(from), ..
-    } = &query.body.select
-    else {
-        return Ok(false);
-    };
-    let joined = from.joins.iter().map(|join| &join.table);
-    let mut tables = std::iter::once(&from.select).chain(joined);
-    Ok(tables.all(|table| {
-        matches!(
-            **table,
-            SelectTable::Table(..) | SelectTable::Select { lateral: true, .. }
-        )
-    }))
+    for one in shape::members(query) {
+        if !shape::is_plain_part(one, &mut [], schema)? {
+            return Ok(false);
+        }
+    }
+    for (table, _) in views::froms(query).flat_map(shape::tables) {
+        let is_so = match table {
+            SelectTable::Table(..) | SelectTable::Select { lateral: true, .. } => true,
+            SelectTable::Select { select, .. } => is_of_tables(select, schema)?,
+            SelectTable::TableCall(..) | SelectTable::Sub(..) => false,
+        };
+        if !is_so {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Whether indexes find the rows of a subquery for which a condition holds, and nothing else in it is built anew for that.
@@ -137,9 +173,7 @@ fn finds(push: &PushDown<'_>, query: &mut Select, called: &str, condition: &Expr
     let Some(moved) = push.moved(query, called, condition, None)? else {
         return Ok(false);
     };
-    let compounds = query.body.compounds.iter_mut().map(|part| &mut part.select);
-    let parts = std::iter::once(&mut query.body.select).chain(compounds);
-    for (part, condition) in parts.zip(&moved) {
+    for (part, condition) in shape::members(query).zip(&moved) {
         let OneSelect::Select {
             from: Some(from), ..
         } = part
@@ -149,10 +183,8 @@ fn finds(push: &PushDown<'_>, query: &mut Select, called: &str, condition: &Expr
         if shape::has_right(from) {
             return Ok(false);
         }
-        let joined = from.joins.iter_mut();
-        let joined = joined.map(|join| (&mut *join.table, shape::is_left(join.operator)));
         let mut is_found = false;
-        for (table, is_left) in std::iter::once((&mut *from.select, false)).chain(joined) {
+        for (table, operator) in shape::tables(from) {
             let name = shape::called(table).map(|name| name.as_str().to_owned());
             let name = name.unwrap_or_default();
             let is_its =
@@ -160,7 +192,7 @@ fn finds(push: &PushDown<'_>, query: &mut Select, called: &str, condition: &Expr
             let sides = shape::sides(condition);
             let column = sides.and_then(|(one, other)| [one, other].into_iter().find(is_its));
             match (table, column) {
-                (_, Some(_)) if is_left => return Ok(false),
+                (_, Some(_)) if shape::is_left(operator) => return Ok(false),
                 (SelectTable::Table(..), Some(column)) => {
                     is_found = push.tables.is_indexed(column, push.schema);
                 }

@@ -38,6 +38,7 @@ mod in_table;
 mod in_the_way;
 mod in_time;
 mod instead_of;
+mod join_order;
 mod joined_blobs;
 mod kept;
 mod kinds;
@@ -49,6 +50,7 @@ mod like;
 mod looked_up;
 mod mismatch;
 mod names;
+mod once;
 mod owed;
 mod plain;
 mod prohibited;
@@ -72,6 +74,7 @@ mod together;
 mod trees;
 mod triggers;
 mod unnamed;
+mod unused_join;
 mod upserts;
 mod view_trigger;
 mod views;
@@ -212,7 +215,8 @@ fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Findings> {
     if survey.subqueries && !stay_apart() {
         together::rewrite(stmt, scope);
     }
-    if survey.sorted {
+    // A view may have brought the condition.
+    if survey.sorted || survey.subqueries {
         walk::statement(stmt, scope, &mut sought::Sought)?;
     }
     if survey.carried {

@@ -14,14 +14,15 @@
 //!
 //! Where conditions exclude each other, as `v.k = 7 AND v.k IN (8, 9)`, nothing is read: each query in the FROM gets the condition `0`.
 //!
-//! The parts of a compound have to [compare alike](super::kinds) with the values of the condition.
+//! The parts of a compound have to [compare alike](super::kinds) with the values of the condition. Texts compare as in the first part, which
+//! a COLLATE tells the others.
 //!
 //! The condition stays outside as well. Names have to be [certain](super::plain).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    CompoundOperator, Distinctness, Expr, FromClause, JoinConstraint, Literal, OneSelect, Over,
-    ResultColumn, Select, SelectBody, SelectTable,
+    CompoundOperator, Distinctness, Expr, FromClause, JoinConstraint, Literal, Name, OneSelect,
+    Over, ResultColumn, Select, SelectBody, SelectTable,
 };
 
 use super::first_rows;
@@ -29,7 +30,7 @@ use super::kinds::{self, Kind, Tables, Values};
 use super::lateral;
 use super::names::Scope;
 use super::ranges::Ranges;
-use super::shape::{self, Look};
+use super::shape::{self, Look, nothing};
 use super::views;
 use super::walk::{self, Result, Rewrite, Way};
 
@@ -41,8 +42,6 @@ pub(super) struct PushDown<'s> {
     known: Vec<Expr>,
     /// How much of that was known at the queries around.
     depths: Vec<usize>,
-    /// Conditions by which rows [ask a subquery beside them](super::lateral), in its words and in those of what is inside of it.
-    pub(super) asked: Vec<Expr>,
     /// How much has moved.
     pub(super) done: usize,
 }
@@ -54,7 +53,6 @@ impl<'s> PushDown<'s> {
             tables,
             known: Vec::new(),
             depths: Vec::new(),
-            asked: Vec::new(),
             done: 0,
         }
     }
@@ -91,9 +89,7 @@ impl Rewrite for PushDown<'_> {
 
     fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
         self.known.truncate(self.depths.pop().unwrap_or_default());
-        let parts = select.body.compounds.iter_mut();
-        let parts = parts.map(|part| &mut part.select);
-        for one in std::iter::once(&mut select.body.select).chain(parts) {
+        for one in shape::members(select) {
             if let OneSelect::Select {
                 from: Some(from), ..
             } = one
@@ -119,18 +115,7 @@ impl PushDown<'_> {
         if shape::has_right(from) {
             return Ok(false);
         }
-        let mut known = Vec::new();
-        for join in &from.joins {
-            if let (Some(JoinConstraint::On(on)), false) =
-                (&join.constraint, shape::is_left(join.operator))
-            {
-                shape::parts(on, &mut known);
-            }
-        }
-        if let Some(condition) = where_clause {
-            shape::parts(condition, &mut known);
-        }
-        let known: Vec<Expr> = known.into_iter().cloned().collect();
+        let known = shape::known(from, where_clause.as_deref());
         if known.contains(&nothing())
             || Ranges::of(&known, self.tables, self.schema)?.leave_nothing(self.tables)
         {
@@ -177,8 +162,7 @@ impl PushDown<'_> {
             let mut moved = Vec::new();
             for (nth, condition) in asked.iter().enumerate() {
                 let look = self.look(condition)?;
-                let is_own = look.tables.contains(name)
-                    && (look.tables.len() == 1 || self.asked.contains(condition));
+                let is_own = look.tables.contains(name) && look.tables.len() == 1;
                 if is_own && !look.volatile && !look.queries {
                     let pushed = self.push(select, name, condition, None)?;
                     if let (Some(has_moved), None) = (has_moved.get_mut(nth), left_on) {
@@ -226,9 +210,7 @@ impl PushDown<'_> {
         add(condition);
         views::tables(from, &mut |table| {
             if let SelectTable::Select { select, .. } = table {
-                let parts = select.body.compounds.iter_mut();
-                let parts = parts.map(|part| &mut part.select);
-                for part in std::iter::once(&mut select.body.select).chain(parts) {
+                for part in shape::members(select) {
                     if let OneSelect::Select { where_clause, .. } = part {
                         add(where_clause);
                     }
@@ -249,13 +231,7 @@ impl PushDown<'_> {
         let Some(moved) = self.moved(select, called, condition, kind)? else {
             return Ok(false);
         };
-        if self.asked.contains(condition) {
-            self.asked.extend(moved.iter().cloned());
-        }
-        let compounds = select.body.compounds.iter_mut();
-        let compounds = compounds.map(|part| &mut part.select);
-        let parts = std::iter::once(&mut select.body.select).chain(compounds);
-        for (part, condition) in parts.zip(moved) {
+        for (part, condition) in shape::members(select).zip(moved) {
             if let OneSelect::Select { where_clause, .. } = part {
                 *where_clause = shape::both(where_clause.take(), Some(Box::new(condition)));
             }
@@ -299,21 +275,33 @@ impl PushDown<'_> {
             return Ok(None);
         };
         let values = Values::of(condition);
+        let collates = self.look(condition)?.collates;
+        let mut collation = None;
         let mut inner = Vec::with_capacity(compounds.len() + 1);
         let mut kinds = Vec::new();
         let parts = compounds.iter_mut().map(|part| &mut part.select);
         for part in std::iter::once(&mut *first).chain(parts) {
-            let Some(columns) = self.columns(part, &used, is_all)? else {
+            let Some(mut columns) = self.columns(part, &used, is_all)? else {
                 return Ok(None);
             };
-            let found = columns.iter().map(|column| {
-                let found = self.tables.kind(column)?;
-                Some(match kind {
-                    Some(_) => found,
-                    None => values.simplest(found),
-                })
-            });
-            kinds.push(found.collect());
+            if let ([column], Some(values), None) = (columns.as_mut_slice(), values, kind) {
+                let mut found = self.tables.affinity(column, values);
+                let own = self.tables.collation(column);
+                let first = collation.get_or_insert_with(|| own.clone());
+                match first {
+                    _ if collates => {}
+                    Some(first) if own.as_ref() != Some(first) => {
+                        let compared = shape::bracketed(column.clone());
+                        *column = Expr::Collate(compared, Name::exact(first.clone()));
+                    }
+                    Some(_) => {}
+                    None => found = None,
+                }
+                kinds.push(vec![found.map(|affinity| (affinity, true))]);
+            } else {
+                let found = columns.iter().map(|column| self.tables.kind(column));
+                kinds.push(found.collect());
+            }
             let mut moved = condition.clone();
             let mut put = PutIn {
                 called,
@@ -420,11 +408,6 @@ impl PushDown<'_> {
         }
         Ok(Some(found))
     }
-}
-
-/// A condition that no row meets.
-fn nothing() -> Expr {
-    Expr::Literal(Literal::Numeric("0".to_owned()))
 }
 
 pub(super) fn column(column: &ResultColumn) -> Option<&Expr> {

@@ -6,7 +6,7 @@
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Literal, Operator};
 
-use super::kinds::{self, Tables};
+use super::kinds::{self, Tables, Values};
 use super::shape::{self, Look};
 use super::walk::Result;
 
@@ -162,11 +162,14 @@ impl Ranges {
                 let kind = tables.kind(other);
                 let is_alike =
                     matches!(kind, Some((_, true))) && kind == tables.kind(&range.column);
+                let is_number = range.is_value()
+                    && Values::of(&range.condition) == Some(Values::Numbers)
+                    && tables.is_same_number(&range.column, other);
                 let found = Range {
                     column: other.clone(),
                     condition: range.about(other),
                 };
-                if is_alike && ranges.len() < MOST && !ranges.contains(&found) {
+                if (is_alike || is_number) && ranges.len() < MOST && !ranges.contains(&found) {
                     ranges.push(found);
                 }
             }
@@ -182,6 +185,12 @@ impl Ranges {
                 others.any(|other| other.admits(value) == Some(false))
             })
         })
+    }
+
+    /// The conditions that say which values a column has.
+    pub(super) fn values(&self) -> impl Iterator<Item = &Expr> {
+        let values = self.0.iter().filter(|range| range.is_value());
+        values.map(|range| &range.condition)
     }
 
     /// What is known of a column.

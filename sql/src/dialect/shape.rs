@@ -6,7 +6,8 @@ use limbo_core::schema::Schema;
 use limbo_core::{Dialect as _, Func, NamespaceId};
 use turso_parser::ast::{
     As, Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, JoinOperator, JoinType,
-    JoinedSelectTable, Name, OneSelect, Operator, ResultColumn, Select, SelectTable,
+    JoinedSelectTable, Literal, Name, OneSelect, Operator, ResultColumn, Select, SelectBody,
+    SelectTable, SortedColumn, UnaryOperator,
 };
 
 use super::chains;
@@ -15,6 +16,10 @@ use super::views;
 use super::walk::{self, Result, Rewrite, Way};
 
 pub(super) const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// The join whose tables are asked in the order in which they stand.
+pub(super) const CROSS: JoinOperator =
+    JoinOperator::TypedJoin(Some(JoinType::INNER.union(JoinType::CROSS)));
 
 /// Functions that need not say the same when they are asked twice.
 const VOLATILE: [&str; 5] = [
@@ -35,6 +40,8 @@ pub(super) struct Look {
     pub(super) volatile: bool,
     pub(super) queries: bool,
     pub(super) collates: bool,
+    /// A WITH.
+    pub(super) defines: bool,
     /// The tables whose columns it has.
     pub(super) tables: HashSet<String>,
     pub(super) size: usize,
@@ -53,6 +60,14 @@ impl Look {
         for expr in exprs {
             walk::expr(expr, &scope, &mut look)?;
         }
+        look.tables.retain(|table| !look.own.contains(table));
+        Ok(look)
+    }
+
+    /// What there is in a query; its tables are those around it.
+    pub(super) fn inside(query: &mut Select, schema: &Schema) -> Result<Self> {
+        let mut look = Self::default();
+        walk::select(query, &Scope::of(schema), &mut look)?;
         look.tables.retain(|table| !look.own.contains(table));
         Ok(look)
     }
@@ -114,6 +129,7 @@ impl Rewrite for Look {
     }
 
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        self.defines |= select.with.is_some();
         self.depth += 1;
         self.size += 1;
         for from in views::froms(select) {
@@ -150,6 +166,15 @@ pub(super) fn is_plain(query: &mut Select, schema: &Schema) -> Result<bool> {
     if query.with.is_some() || query.limit.is_some() || !query.body.compounds.is_empty() {
         return Ok(false);
     }
+    is_plain_part(&mut query.body.select, &mut query.order_by, schema)
+}
+
+/// The same of a part of a query.
+pub(super) fn is_plain_part(
+    one: &mut OneSelect,
+    order_by: &mut [SortedColumn],
+    schema: &Schema,
+) -> Result<bool> {
     let OneSelect::Select {
         distinctness: None | Some(turso_parser::ast::Distinctness::All),
         columns,
@@ -157,14 +182,14 @@ pub(super) fn is_plain(query: &mut Select, schema: &Schema) -> Result<bool> {
         group_by: None,
         window_clause,
         ..
-    } = &mut query.body.select
+    } = one
     else {
         return Ok(false);
     };
     if !window_clause.is_empty() || has_right(from) {
         return Ok(false);
     }
-    let sorted = query.order_by.iter_mut().map(|term| &mut *term.expr);
+    let sorted = order_by.iter_mut().map(|term| &mut *term.expr);
     let look = Look::at(shown(columns).chain(sorted), schema)?;
     Ok(!look.aggregates && !look.windows && !look.volatile)
 }
@@ -188,6 +213,11 @@ pub(super) fn is_left(operator: JoinOperator) -> bool {
     matches!(operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::LEFT))
 }
 
+/// Whether a join says that its right side is asked after the left.
+pub(super) fn is_cross(operator: JoinOperator) -> bool {
+    matches!(operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::CROSS))
+}
+
 /// Whether there is a RIGHT or FULL JOIN in a FROM.
 pub(super) fn has_right(from: &FromClause) -> bool {
     let is_it =
@@ -205,6 +235,16 @@ pub(super) fn without_collation(expr: &Expr) -> &Expr {
         Expr::Collate(inner, _) => without_collation(inner),
         expr => expr,
     }
+}
+
+/// A condition that no row meets.
+pub(super) fn nothing() -> Expr {
+    Expr::Literal(Literal::Numeric("0".to_owned()))
+}
+
+/// The same condition, for which no index is asked.
+pub(super) fn not_indexed(condition: Expr) -> Expr {
+    Expr::Unary(UnaryOperator::Positive, bracketed(condition))
 }
 
 /// One condition of two.
@@ -243,6 +283,36 @@ pub(super) fn in_a_row(from: FromClause) -> Vec<JoinedSelectTable> {
         constraint: None,
     };
     std::iter::once(first).chain(from.joins).collect()
+}
+
+/// The tables of a FROM where they stand, each with how it is joined to those on its left.
+pub(super) fn tables(
+    from: &mut FromClause,
+) -> impl Iterator<Item = (&mut SelectTable, JoinOperator)> {
+    let joined = from
+        .joins
+        .iter_mut()
+        .map(|join| (&mut *join.table, join.operator));
+    std::iter::once((&mut *from.select, JoinOperator::Comma)).chain(joined)
+}
+
+/// The parts of a compound, or the only one of another query.
+pub(super) fn members(query: &mut Select) -> impl Iterator<Item = &mut OneSelect> {
+    let others = query.body.compounds.iter_mut().map(|part| &mut part.select);
+    std::iter::once(&mut query.body.select).chain(others)
+}
+
+/// A query of one part.
+pub(super) fn alone(select: OneSelect) -> Select {
+    Select {
+        with: None,
+        body: SelectBody {
+            select,
+            compounds: Vec::new(),
+        },
+        order_by: Vec::new(),
+        limit: None,
+    }
 }
 
 /// The FROM that has these tables.
@@ -352,6 +422,20 @@ pub(super) fn all_parts<'e>(
         }
     }
     Some(found)
+}
+
+/// The conditions that each row of a query meets: those of WHERE, and of the ON of inner joins.
+pub(super) fn known(from: &FromClause, condition: Option<&Expr>) -> Vec<Expr> {
+    let mut known = Vec::new();
+    for join in &from.joins {
+        if let (Some(JoinConstraint::On(on)), false) = (&join.constraint, is_left(join.operator)) {
+            parts(on, &mut known);
+        }
+    }
+    if let Some(condition) = condition {
+        parts(condition, &mut known);
+    }
+    known.into_iter().cloned().collect()
 }
 
 /// The conditions that all have to hold for this one to hold.

@@ -270,8 +270,7 @@ impl Compared<'_> {
                         || lists.any(|found| self.is_key(found)));
                 if is_left {
                     let list = std::mem::replace(condition, Expr::Literal(Literal::Null));
-                    let list = Expr::Parenthesized(vec![Box::new(list)]);
-                    *condition = Expr::Unary(UnaryOperator::Positive, Box::new(list));
+                    *condition = shape::not_indexed(list);
                 }
             }
             _ => {}

@@ -13,7 +13,7 @@
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     As, CompoundOperator, CompoundSelect, Expr, InsertBody, Name, OneSelect, ResultColumn, Select,
-    SelectBody, SelectTable, Stmt,
+    SelectTable, Stmt,
 };
 
 use super::kinds::Tables;
@@ -86,7 +86,7 @@ fn parts_of(
     schema: &Schema,
     named: &mut usize,
 ) -> Result<Option<Vec<OneSelect>>> {
-    let mut alone = alone(one.clone());
+    let mut alone = shape::alone(one.clone());
     if !shape::is_plain(&mut alone, schema)? {
         return Ok(None);
     }
@@ -153,18 +153,6 @@ fn parts_of(
         made.push(whole);
     }
     Ok(Some(made))
-}
-
-fn alone(select: OneSelect) -> Select {
-    Select {
-        with: None,
-        body: SelectBody {
-            select,
-            compounds: Vec::new(),
-        },
-        order_by: Vec::new(),
-        limit: None,
-    }
 }
 
 /// Which table of a query's FROM is the compound, and what it is called.
@@ -242,7 +230,7 @@ fn take_parts(one: &mut OneSelect, at: usize) -> Option<Vec<Select>> {
                 }
             }
         }
-        alone(part)
+        shape::alone(part)
     });
     Some(parts.collect())
 }

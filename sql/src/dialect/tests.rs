@@ -12,6 +12,7 @@ use turso_parser::ast::Cmd;
 use crate::database::{connect, open_engine};
 
 mod flatten;
+mod joins;
 mod same;
 
 thread_local! {
@@ -86,7 +87,7 @@ fn a_view_is_its_query() {
             ("SELECT z.q FROM w AS z", "SELECT 'x' AS q FROM t"),
             (
                 "WITH t(a) AS (SELECT 1) SELECT * FROM v, t",
-                r#"SELECT "t:3".a, 'x' AS c, t.a FROM main.t AS "t:3", (SELECT 1 AS a) AS t"#,
+                r#"SELECT "t:3".a, 'x' AS c, t.a FROM (SELECT 1 AS a) AS t CROSS INNER JOIN main.t AS "t:3""#,
             ),
             (
                 "WITH v AS (SELECT 1) SELECT * FROM v",

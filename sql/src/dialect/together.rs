@@ -3,13 +3,17 @@
 //! The engine builds a subquery whole before it looks at what the query around wants of it. SQLite does so only where it has to. Here
 //! a statement first gets [names that are certain](super::plain). Then subqueries are [joined](super::flatten) into the query around
 //! them, conditions [go into](super::push_down) those that stay, and [`IN (SELECT …)`](super::in_query) and
-//! [values that are worked out](super::looked_up) ask an index.
+//! [values that are worked out](super::looked_up) ask an index. At last joins get [their order](super::join_order), and what has to be
+//! built is built [once](super::once).
 
 use turso_parser::ast::Stmt;
 
 use super::names::Scope;
 use super::walk::{self, Result};
-use super::{asked, flatten, in_query, kinds, looked_up, plain, push_down, spread};
+use super::{
+    asked, flatten, in_query, join_order, kinds, looked_up, once, plain, push_down, spread,
+    unused_join,
+};
 
 /// Puts the queries of a statement together. One that has nothing to gain stays as it is.
 pub(super) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) {
@@ -35,12 +39,19 @@ fn put(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<usize> {
         walk::statement(stmt, scope, &mut flatten)?;
         tables = kinds::Tables::of(stmt, schema)?;
     }
+    let mut unused = unused_join::UnusedJoin::new(&tables, schema);
+    walk::statement(stmt, scope, &mut unused)?;
     let mut push_down = push_down::PushDown::new(&tables, schema);
     walk::statement(stmt, scope, &mut push_down)?;
     let mut in_query = in_query::InQuery::new(&tables, schema);
     walk::statement(stmt, scope, &mut in_query)?;
     let mut looked_up = looked_up::LookedUp::new(&tables, schema);
     walk::statement(stmt, scope, &mut looked_up)?;
-    let done = flatten.done + push_down.done + in_query.done + looked_up.done;
-    Ok(done + named)
+    let done = flatten.done + unused.done + push_down.done + in_query.done + looked_up.done;
+    let mut order = join_order::JoinOrder::new(push_down);
+    walk::statement(stmt, scope, &mut order)?;
+    let in_with = matches!(stmt, Stmt::Insert { with: Some(_), .. });
+    let mut once = once::Once::new(schema, order.met_once, in_with);
+    walk::statement(stmt, scope, &mut once)?;
+    Ok(done + named + order.done + once.done)
 }

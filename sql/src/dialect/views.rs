@@ -17,6 +17,7 @@ use turso_parser::ast::{
 };
 
 use super::names::Scope;
+use super::shape;
 use super::walk::{self, Result, Rewrite};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -62,13 +63,7 @@ pub(super) fn tables(from: &mut FromClause, act: &mut impl FnMut(&mut SelectTabl
 
 /// The FROMs of a query, without those of the queries inside.
 pub(super) fn froms(select: &mut Select) -> impl Iterator<Item = &mut FromClause> {
-    let parts = select
-        .body
-        .compounds
-        .iter_mut()
-        .map(|part| &mut part.select);
-    let parts = std::iter::once(&mut select.body.select).chain(parts);
-    parts.filter_map(|part| match part {
+    shape::members(select).filter_map(|part| match part {
         OneSelect::Select { from, .. } => from.as_mut(),
         OneSelect::Values(_) => None,
     })

@@ -25,11 +25,11 @@ fn a_subquery_is_joined_into_the_query_around() {
             ),
             (
                 "SELECT v.*, u.c FROM u JOIN (SELECT id, a + 1 AS d FROM t) AS v ON v.id = u.t_id",
-                "SELECT t.id, t.a + 1 AS d, u.c FROM u JOIN t ON t.id = u.t_id",
+                "SELECT t.id, t.a + 1 AS d, u.c FROM u CROSS INNER JOIN t WHERE t.id = u.t_id",
             ),
             (
                 "SELECT c FROM (SELECT v.id, c FROM u LEFT JOIN (SELECT t.id, n.w FROM t JOIN n ON n.id = t.a) AS v ON v.id = t_id) WHERE id = 7",
-                "SELECT u.c FROM u JOIN t JOIN n ON n.id = t.a WHERE t.id = u.t_id AND t.id = 7",
+                "SELECT u.c FROM t CROSS INNER JOIN n CROSS INNER JOIN u WHERE n.id = t.a AND t.id = u.t_id AND t.id = 7 AND u.t_id = 7",
             ),
         ],
     );
@@ -62,8 +62,8 @@ fn what_is_known_of_a_column_is_known_of_its_equals() {
         &[
             (
                 "SELECT u.c, v.n FROM u JOIN (SELECT a, count(*) AS n FROM t GROUP BY a) AS v ON v.a = u.t_id WHERE u.t_id IN (7, 8)",
-                "SELECT u.c, v.n FROM u JOIN (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a IN (7, 8) GROUP BY t.a) AS v ON v.a = u.t_id \
-                 WHERE u.t_id IN (7, 8)",
+                "SELECT u.c, v.n FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a IN (7, 8) GROUP BY t.a) AS v CROSS INNER JOIN u \
+                 WHERE v.a = u.t_id AND + (u.t_id IN (7, 8))",
             ),
             (
                 "SELECT c FROM u WHERE t_id = 7 AND EXISTS (SELECT 1 FROM (SELECT DISTINCT a FROM t) AS v WHERE v.a = t_id)",
@@ -82,7 +82,7 @@ fn a_left_join_asks_for_what_belongs_to_a_row() {
         &[
             (
                 "SELECT u.id, v.w FROM u LEFT JOIN (SELECT t.id, n.w FROM t JOIN n ON n.id = t.a) AS v ON v.id = u.t_id",
-                "SELECT u.id, v.w FROM u LEFT OUTER JOIN LATERAL (SELECT t.id AS id, n.w AS w FROM t JOIN n ON n.id = t.a WHERE t.id = u.t_id) AS v \
+                "SELECT u.id, v.w FROM u LEFT OUTER JOIN LATERAL (SELECT t.id AS id, n.w AS w FROM t CROSS INNER JOIN n WHERE n.id = t.a AND t.id = u.t_id) AS v \
                  ON v.id = u.t_id",
             ),
             (
@@ -118,8 +118,14 @@ fn a_condition_goes_where_it_compares_alike() {
             (
                 "SELECT v.n FROM (SELECT t_id, max(c) AS m FROM u GROUP BY t_id) AS o JOIN (SELECT a, count(*) AS n FROM t GROUP BY a) AS v \
                  ON v.a = o.m WHERE o.m = 7",
-                "SELECT v.n FROM (SELECT u.t_id AS t_id, max (u.c) AS m FROM u GROUP BY u.t_id) AS o JOIN (SELECT t.a AS a, count (*) AS n FROM t \
-                 WHERE t.a = 7 GROUP BY t.a) AS v ON v.a = o.m WHERE o.m = 7",
+                "WITH \"o:once\" AS MATERIALIZED (SELECT * FROM (SELECT u.t_id AS t_id, max (u.c) AS m FROM u GROUP BY u.t_id) AS o WHERE o.m = 7), \
+                 \"v:once\" AS MATERIALIZED (SELECT * FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a = 7 GROUP BY t.a) AS v \
+                 WHERE EXISTS (SELECT 1 FROM \"o:once\" AS o WHERE o.m = 7)) \
+                 SELECT v.n FROM \"o:once\" AS o CROSS INNER JOIN (VALUES (0)) CROSS INNER JOIN \"v:once\" AS v WHERE v.a = o.m AND o.m = 7",
+            ),
+            (
+                "SELECT x FROM (SELECT b AS x FROM t UNION ALL SELECT w FROM n) AS v WHERE x = ?1",
+                "SELECT v.x FROM (SELECT t.b AS x FROM t WHERE t.b = ?1 UNION ALL SELECT n.w FROM n WHERE n.w COLLATE BINARY = ?1) AS v WHERE v.x = ?1",
             ),
         ],
     );
@@ -134,9 +140,11 @@ fn a_condition_goes_where_it_compares_alike() {
         "SELECT o.m FROM t JOIN (SELECT DISTINCT upper(c) AS m FROM u) AS o ON t.a = o.m WHERE t.a = 7",
     ] {
         let words = rewritten(&connection, sql);
-        assert_eq!(
-            words.matches(['5', '7']).count(),
-            sql.matches(['5', '7']).count(),
+        // The condition may be said again, but of no other column.
+        let (_, condition) = sql.rsplit_once("WHERE ").unwrap();
+        assert!(words.contains(condition), "{words}");
+        assert!(
+            !words.replace(condition, "").contains(['5', '7']),
             "{words}"
         );
     }
@@ -161,8 +169,8 @@ fn conditions_that_exclude_each_other_read_nothing() {
         &TABLES,
         &[(
             "SELECT count(*) FROM (SELECT DISTINCT a FROM t WHERE a IN (1, 2)) AS v JOIN u ON u.t_id = v.a WHERE u.t_id = 3",
-            "SELECT count (*) FROM (SELECT DISTINCT t.a AS a FROM t WHERE 0 AND t.a IN (1, 2) AND t.a = 3) AS v JOIN u ON u.t_id = v.a \
-             WHERE u.t_id = 3",
+            "SELECT count (*) FROM (SELECT DISTINCT t.a AS a FROM t WHERE 0 AND t.a IN (1, 2) AND t.a = 3) AS v CROSS INNER JOIN u \
+             WHERE u.t_id = v.a AND u.t_id = 3",
         )],
     );
     let connection = database(&TABLES);

@@ -111,7 +111,7 @@ fn a_statement_says_what_it_is_rewritten_to() {
 /// Protects: rows of views on views, which are put together most.
 #[test]
 fn a_query_over_views_says_the_same_apart() {
-    let mut compared = [0; 2];
+    let mut compared = [0; 4];
     for seed in 0..VIEWERS {
         let connection = database(&[]);
         let client = Client::new(Arc::clone(&connection), Arc::default());
@@ -127,8 +127,9 @@ fn a_query_over_views_says_the_same_apart() {
         for _ in 0..QUERIES {
             let query = layers.query();
             let words = rewritten(&connection, &query.sql);
-            let gains = ["LATERAL", "WHERE 0"].map(|part| words.contains(part));
-            if gains == [false; 2] {
+            let gains =
+                ["LATERAL", "WHERE 0", "CROSS", "MATERIALIZED"].map(|part| words.contains(part));
+            if gains == [false; 4] {
                 continue;
             }
             for (times, gain) in compared.iter_mut().zip(gains) {
