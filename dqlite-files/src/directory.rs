@@ -1,14 +1,13 @@
 //! A directory as a whole: which of its segments count, and what they say.
 
-use std::fs::{File, TryLockError};
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::command::Commands;
 use crate::databases::{Database, Databases};
-use crate::error::{Error, Place, Result};
+use crate::error::{Place, Result};
 use crate::listing::{Closed, Listing, Snapshot};
+use crate::lock::Lock;
 use crate::members::{self, Member};
 use crate::metadata::{self, Vote};
 use crate::reader::FileReader;
@@ -37,7 +36,7 @@ pub struct Directory {
     members: Vec<Member>,
     cut_off: Option<Place>,
     /// Held for as long as the directory is read.
-    _lock: Option<File>,
+    _lock: Option<Lock>,
 }
 
 impl Directory {
@@ -52,12 +51,12 @@ impl Directory {
     /// Opens a directory, and reads the log that is in it. There is none where none of dqlite's files are.
     ///
     /// # Errors
-    /// [`Error::Running`] when a node is using it, [`Error::Damaged`] when something is wrong with a file or missing, and the system's.
+    /// [`Running`](crate::Error::Running) when a node is using it, [`Damaged`](crate::Error::Damaged) when something is wrong with a file or missing, and the system's.
     pub fn open(path: &Path) -> Result<Option<Self>> {
         if !Self::is_at(path)? {
             return Ok(None);
         }
-        let lock = lock(path)?;
+        let lock = Lock::take(path)?;
         let mut listing = Listing::read(path)?;
         let snapshot = listing.snapshots.pop();
         let covered = snapshot.as_ref().map(|snapshot| Position {
@@ -131,7 +130,7 @@ impl Directory {
     /// was wrong within a database still is.
     ///
     /// # Errors
-    /// [`Error::Damaged`] when something is wrong with a snapshot or a command of the log, and the system's.
+    /// [`Damaged`](crate::Error::Damaged) when something is wrong with a snapshot or a command of the log, and the system's.
     pub fn write_databases(&self, into: &Path) -> Result<Vec<Database>> {
         Ok(self.replay(Some(into))?.into_files())
     }
@@ -151,22 +150,6 @@ impl Directory {
             })?;
         }
         Ok(databases)
-    }
-}
-
-/// Keeps nodes from starting, if they are of a version that looks.
-fn lock(directory: &Path) -> Result<Option<File>> {
-    let path = directory.join("dqlite-lock");
-    let file = match File::open(&path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        file => file.map_err(Error::io("read", &path))?,
-    };
-    match file.try_lock_shared() {
-        Err(TryLockError::WouldBlock) => Err(Error::Running {
-            path: directory.to_owned(),
-        }),
-        // Some file systems have no locks; then dqlite does not run there.
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(Some(file)),
     }
 }
 

@@ -41,6 +41,7 @@ mod databases;
 mod directory;
 mod error;
 mod listing;
+mod lock;
 mod members;
 mod metadata;
 mod reader;
