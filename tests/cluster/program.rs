@@ -277,7 +277,17 @@ async fn roles_are_as_the_flags_say() {
     }
 }
 
-/// Protects: a system without a place for temporary files, where the engine wants one for all that it sorts. They go below the
+/// Has a node sort more than the engine keeps in memory.
+async fn assert_sorts(address: &str) {
+    let client = ferrolite_client::Client::connect([address]).await.unwrap();
+    let statement =
+        "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 20000)
+        SELECT count(y) FROM (SELECT DISTINCT x || hex(zeroblob(200)) AS y FROM n ORDER BY y DESC)";
+    let sorted: i64 = client.query_one(statement, params![]).await.unwrap();
+    assert_eq!(sorted, 20000);
+}
+
+/// Protects: a system without a place for temporary files, where the engine wants one for much that it sorts. They go below the
 /// data directory; what a run that was killed has left there goes with the next one, and an orderly end leaves nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn temporary_files_have_a_place_of_their_own() {
@@ -292,17 +302,20 @@ async fn temporary_files_have_a_place_of_their_own() {
     assert_eq!(count(), 1);
     node.start(&[]).await;
     assert_eq!(count(), 1);
-    let client = ferrolite_client::Client::connect([&node.address])
-        .await
-        .unwrap();
-    let statement =
-        "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 20000)
-        SELECT count(*) FROM (SELECT DISTINCT x % 1000 AS y FROM n ORDER BY y DESC)";
-    let sorted: i64 = client.query_one(statement, params![]).await.unwrap();
-    assert_eq!(sorted, 1000);
+    assert_sorts(&node.address).await;
     node.signal(Signal::INT);
     assert!(node.ended().await.success());
     assert_eq!(count(), 0);
+}
+
+/// Protects: a container whose files are read-only, `/tmp` among them. Nobody can make a file in `/proc`, not even root.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn temporary_files_go_where_they_can_be_written() {
+    let mut cluster = Cluster::with_options(0, &[]).await;
+    let mut node = cluster.add(1);
+    node.environment.push(("TMPDIR".to_owned(), "/proc".into()));
+    node.start(&["--bootstrap"]).await;
+    assert_sorts(&node.address).await;
 }
 
 /// Protects: the way in and the way out. What comes out is what went in, by rows, and by bytes when it goes round
