@@ -53,6 +53,7 @@ mod names;
 mod once;
 mod owed;
 mod plain;
+mod printf;
 mod prohibited;
 mod push_down;
 mod quoted_text;
@@ -117,13 +118,15 @@ use crate::replacement;
 use names::Scope;
 use survey::Survey;
 
-/// Functions that stand for what the engine has not.
-const OWN_FUNCTIONS: [&str; 5] = [
+/// Functions that stand for what the engine has not, or has otherwise.
+const OWN_FUNCTIONS: [&str; 7] = [
     children::ENFORCED,
     left::LOOK_UP,
     left::NOTE,
     like::FUNCTION,
     owed::FUNCTION,
+    printf::FORMAT,
+    printf::PRINTF,
 ];
 
 type Result<T> = std::result::Result<T, LimboError>;
@@ -431,6 +434,7 @@ impl limbo_core::Dialect for Dialect {
                 return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
             }
             like::FUNCTION => return like::run(arguments),
+            printf::FORMAT | printf::PRINTF => return printf::run(arguments),
             left::LOOK_UP => return left::look_up(connection),
             left::NOTE | owed::FUNCTION => {
                 owed::note(connection, name, arguments);
