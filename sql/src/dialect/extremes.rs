@@ -18,6 +18,7 @@ use turso_parser::ast::{
 use super::functions::{self, Collation, Extreme};
 use super::grouped;
 use super::names::{Found, Origin, Scope, Source};
+use super::shape;
 use super::walk::{self, Result, Rewrite, Way};
 
 pub(super) struct Extremes;
@@ -60,13 +61,9 @@ impl Rewrite for Extremes {
         if let Some(with) = &select.with {
             scope.define(with);
         }
-        if select.body.compounds.is_empty() {
-            return one_select(&mut select.body.select, &mut select.order_by, &scope);
-        }
-        // What ORDER BY names there are columns of the result.
-        one_select(&mut select.body.select, &mut [], &scope)?;
-        let mut others = select.body.compounds.iter_mut();
-        others.try_for_each(|part| one_select(&mut part.select, &mut [], &scope))
+        shape::sorted_members(select).try_for_each(|(part, order_by)| {
+            one_select(part, order_by.unwrap_or(&mut Vec::new()), &scope)
+        })
     }
 }
 

@@ -78,17 +78,13 @@ pub(super) fn ask(query: &mut Select, tables: &Tables, schema: &Schema) -> Resul
         };
         places.push(place);
     }
-    let parts = select.body.compounds.iter().map(|part| &part.select);
-    for part in std::iter::once(&select.body.select).chain(parts) {
+    for part in shape::members(select) {
         let OneSelect::Select { columns, .. } = part else {
             return Ok(false);
         };
         let by_bytes = |place: &usize| {
             let column = columns.get(*place).and_then(column);
-            matches!(
-                column.and_then(|column| tables.kind(column)),
-                Some((_, true))
-            )
+            column.is_some_and(|column| tables.is_by_bytes(column))
         };
         if !places.iter().all(by_bytes) {
             return Ok(false);
@@ -102,12 +98,7 @@ pub(super) fn ask(query: &mut Select, tables: &Tables, schema: &Schema) -> Resul
             ..term.clone()
         });
     let sorted: Vec<SortedColumn> = sorted.collect();
-    let parts = select.body.compounds.iter_mut();
-    let parts = parts.map(|part| &mut part.select);
-    for (nth, part) in std::iter::once(&mut select.body.select)
-        .chain(parts)
-        .enumerate()
-    {
+    for (nth, part) in shape::members(select).enumerate() {
         let OneSelect::Select { columns, .. } = part else {
             return Ok(false);
         };

@@ -80,12 +80,7 @@ impl Rewrite for Flatten<'_> {
     }
 
     fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        if select.body.compounds.is_empty() {
-            return self.one(&mut select.body.select, Some(&mut select.order_by));
-        }
-        self.one(&mut select.body.select, None)?;
-        let mut parts = select.body.compounds.iter_mut();
-        parts.try_for_each(|part| self.one(&mut part.select, None))
+        shape::sorted_members(select).try_for_each(|(part, order_by)| self.one(part, order_by))
     }
 }
 

@@ -20,6 +20,7 @@ use turso_parser::ast::{
 
 use super::chains::{chain, terms};
 use super::names::Scope;
+use super::shape;
 use super::walk::{self, Result, Rewrite, Way};
 
 /// Whether an expression by itself, without its parts, fails with an error for some values.
@@ -105,9 +106,7 @@ impl Rewrite for Guarded {
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let compounds = select.body.compounds.iter_mut();
-        let parts = compounds.map(|part| &mut part.select);
-        for part in std::iter::once(&mut select.body.select).chain(parts) {
+        for part in shape::members(select) {
             let OneSelect::Select {
                 from,
                 where_clause,

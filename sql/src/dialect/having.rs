@@ -13,6 +13,7 @@ use turso_parser::ast::{Expr, GroupBy, OneSelect, ResultColumn, Select, SortedCo
 use super::extremes::{is_aggregate, is_own_column, owns, show_each, spell_out};
 use super::grouped;
 use super::names::Scope;
+use super::shape;
 use super::walk::{self, Result, Rewrite, Way};
 
 pub(super) struct Having;
@@ -41,15 +42,9 @@ impl Rewrite for Having {
         if let Some(with) = &select.with {
             scope.define(with);
         }
-        let is_one = select.body.compounds.is_empty();
-        let order_by = is_one.then_some(&mut *select.order_by);
-        one_select(
-            &mut select.body.select,
-            order_by.unwrap_or_default(),
-            &scope,
-        )?;
-        let mut others = select.body.compounds.iter_mut();
-        others.try_for_each(|part| one_select(&mut part.select, &mut [], &scope))
+        shape::sorted_members(select).try_for_each(|(part, order_by)| {
+            one_select(part, order_by.unwrap_or(&mut Vec::new()), &scope)
+        })
     }
 }
 

@@ -43,9 +43,7 @@ impl Rewrite for InQuery<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        self.one(&mut select.body.select)?;
-        let mut parts = select.body.compounds.iter_mut();
-        parts.try_for_each(|part| self.one(&mut part.select))
+        shape::members(select).try_for_each(|part| self.one(part))
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) struct JoinOrder<'s> {
     /// The tables and subqueries that a join comes to once at most: keys find all that is before them.
     pub(super) met_once: HashSet<String>,
     /// The way is inside of a query in an expression.
-    is_repeated: bool,
+    in_expression: bool,
     /// How many joins have got an order.
     pub(super) done: usize,
 }
@@ -49,9 +49,9 @@ impl Rewrite for JoinOrder<'_> {
         let (Expr::Exists(query) | Expr::Subquery(query)) = expr else {
             return Ok(Way::Into);
         };
-        let around = std::mem::replace(&mut self.is_repeated, true);
+        let around = std::mem::replace(&mut self.in_expression, true);
         walk::select(query, scope, self)?;
-        self.is_repeated = around;
+        self.in_expression = around;
         Ok(Way::Past)
     }
 
@@ -67,7 +67,7 @@ impl<'s> JoinOrder<'s> {
         Self {
             push,
             met_once: HashSet::new(),
-            is_repeated: false,
+            in_expression: false,
             done: 0,
         }
     }
@@ -79,12 +79,13 @@ impl<'s> JoinOrder<'s> {
         let Some(mut join) = Join::of(one, &self.push)? else {
             return Ok(());
         };
+        let mut plan = Plan::best(&join);
         // The engine keeps nothing from one run to the next that has a LATERAL inside.
-        if self.is_repeated && Plan::best(&join).is_long() {
+        if self.in_expression && plan.is_long() {
             let terms = join.sources.iter_mut().flat_map(|source| &mut source.terms);
             terms.for_each(|term| term.goes_inside = false);
+            plan = Plan::best(&join);
         }
-        let plan = Plan::best(&join);
         let mut several = plan.steps.iter().skip_while(|step| step.is_single);
         let leads = several.next().map(|step| step.source);
         let mut inner = join.sources.iter().filter(|source| !source.is_left);

@@ -167,6 +167,22 @@ impl Tables {
         }
     }
 
+    /// Whether it is known that the texts of an expression compare by their bytes.
+    pub(super) fn is_by_bytes(&self, expr: &Expr) -> bool {
+        matches!(self.kind(expr), Some((_, true)))
+    }
+
+    /// Whether two expressions compare alike and by their bytes, so that one may stand for the other where they are equal.
+    pub(super) fn are_alike(&self, one: &Expr, other: &Expr) -> bool {
+        let kind = self.kind(one);
+        matches!(kind, Some((_, true))) && kind == self.kind(other)
+    }
+
+    /// Whether an expression compares as a parameter does: it changes nothing on the other side, and has no collation of its own.
+    pub(super) fn is_like_parameter(&self, expr: &Expr) -> bool {
+        self.kind(expr) == Some((NONE, true))
+    }
+
     /// What such values are changed to when they are compared with an expression, if that is the same wherever its own come from.
     pub(super) fn affinity(&self, expr: &Expr, values: Values) -> Option<char> {
         let origins = self.origins(expr)?;

@@ -17,6 +17,7 @@ use turso_parser::ast::{
 
 use super::chains::{chain, terms};
 use super::names::{Scope, Source};
+use super::shape;
 use super::walk::{self, Result, Rewrite, Way};
 
 /// Whether some ON may name a later table. It is only asked what the names look like.
@@ -105,9 +106,7 @@ impl Rewrite for LaterTable {
         if let Some(with) = &select.with {
             scope.define(with);
         }
-        let compounds = select.body.compounds.iter_mut();
-        let parts = compounds.map(|part| &mut part.select);
-        for part in std::iter::once(&mut select.body.select).chain(parts) {
+        for part in shape::members(select) {
             if let OneSelect::Select {
                 from: Some(from),
                 where_clause,

@@ -10,7 +10,7 @@
 //! It would be built whole, as by SQLite. LATERAL has it run for each row on the left, and an index finds what it is asked for.
 //!
 //! This is where ON compares a column further left with one of the subquery that is an indexed column of a table, and both compare alike,
-//! by their bytes. ON stays as it is: what moves only leaves out rows that it would leave out. Each row costs a run of the subquery. So one that
+//! by their bytes; the one on the left may also be worked out, as `max(id)` is. ON stays as it is: what moves only leaves out rows that it would leave out. Each row costs a run of the subquery. So one that
 //! groups, numbers or unites rows is asked only where a condition leaves few on the left; [`push_down`](super::push_down) then says what may
 //! move. One with `random()` and its like stays as it is. In an inner join it is for the [order of the tables](super::join_order) to say.
 //!
@@ -80,10 +80,15 @@ pub(super) fn may_ask(
     else {
         return Ok(false);
     };
-    let kind = push.tables.kind(one);
-    Ok((left.as_str() == called) != (right.as_str() == called)
-        && matches!(kind, Some((_, true)))
-        && kind == push.tables.kind(other)
+    let (own, given) = match (left.as_str() == called, right.as_str() == called) {
+        (true, false) => (one, other),
+        (false, true) => (other, one),
+        _ => return Ok(false),
+    };
+    let tables = push.tables;
+    let is_alike =
+        tables.are_alike(own, given) || tables.is_by_bytes(own) && tables.is_like_parameter(given);
+    Ok(is_alike
         && !Look::inside(query, push.schema)?.volatile
         && finds(push, query, called, condition)?)
 }
@@ -95,11 +100,11 @@ pub(super) fn ask_by(
     called: &str,
     condition: &Expr,
 ) -> Result<bool> {
-    let Some(moved) = push.moved(query, called, condition, None)? else {
+    let Some(mut moved) = push.moved(query, called, condition, None)? else {
         return Ok(false);
     };
-    for (from, mut condition) in views::froms(query).zip(moved) {
-        let about = Look::at([&mut condition], push.schema)?.tables;
+    for (from, condition) in views::froms(query).zip(&mut moved) {
+        let about = Look::at([&mut *condition], push.schema)?.tables;
         for (table, _) in shape::tables(from) {
             if let SelectTable::Select {
                 select,
@@ -108,11 +113,12 @@ pub(super) fn ask_by(
             } = table
                 && about.contains(alias.name().as_str())
             {
-                ask_by(push, select, alias.name().as_str(), &condition)?;
+                ask_by(push, select, alias.name().as_str(), condition)?;
             }
         }
     }
-    push.push(query, called, condition, None)
+    push.put(query, moved);
+    Ok(true)
 }
 
 /// Whether one side of a comparison is a column of a table on the left.

@@ -122,18 +122,8 @@ impl<'s> Once<'s> {
         let tables: Vec<&SelectTable> = shape::tables(from).map(|(table, _)| &*table).collect();
         let mut is_asked = None;
         if is_fixed && !is_repeated && known.iter().all(|(_, look)| is_about(look, &tables)) {
-            // The engine plans a WITH anew wherever it is named, and so all that are inside of it.
-            let first = self.independent(&mut from.select)?;
-            let may_be_empty = shape::tables(from)
-                .take(first_built + 1)
-                .take_while(|(_, operator)| !shape::is_left(*operator))
-                .any(|(table, _)| about(&known, &[table]).is_some());
-            if may_be_empty
-                && !may_end_early
-                && first.is_some_and(|look| !look.defines && !look.volatile)
-            {
-                let own = about(&known, &[&from.select]);
-                made.extend(build(&mut from.select, own));
+            if !may_end_early {
+                made.extend(self.beginning(from, first_built, &known)?);
             }
             is_asked = has_rows(from, &known);
         }
@@ -150,6 +140,26 @@ impl<'s> Once<'s> {
             from.joins.insert(first_built, seemingly_many());
         }
         Ok(())
+    }
+
+    /// Builds the subquery with which a join begins, if conditions may leave no row before the join at `first_built`.
+    fn beginning(
+        &self,
+        from: &mut FromClause,
+        first_built: usize,
+        known: &[(Expr, Look)],
+    ) -> Result<Option<CommonTableExpr>> {
+        let may_be_empty = shape::tables(from)
+            .take(first_built + 1)
+            .take_while(|(_, operator)| !shape::is_left(*operator))
+            .any(|(table, _)| about(known, &[table]).is_some());
+        // The engine plans a WITH anew wherever it is named, and so all that are inside of it.
+        let first = self.independent(&mut from.select)?;
+        if !may_be_empty || first.is_none_or(|look| look.defines || look.volatile) {
+            return Ok(None);
+        }
+        let own = about(known, &[&from.select]);
+        Ok(build(&mut from.select, own))
     }
 
     /// What there is in a subquery that depends on no row around it.

@@ -221,7 +221,7 @@ impl PushDown<'_> {
     }
 
     /// Puts a condition about columns of a subquery into it, if it may go there. The columns have to compare in one way, if it is given.
-    pub(super) fn push(
+    fn push(
         &mut self,
         select: &mut Select,
         called: &str,
@@ -231,13 +231,18 @@ impl PushDown<'_> {
         let Some(moved) = self.moved(select, called, condition, kind)? else {
             return Ok(false);
         };
+        self.put(select, moved);
+        Ok(true)
+    }
+
+    /// Gives each part of a subquery what a condition [is there](Self::moved).
+    pub(super) fn put(&mut self, select: &mut Select, moved: Vec<Expr>) {
         for (part, condition) in shape::members(select).zip(moved) {
             if let OneSelect::Select { where_clause, .. } = part {
                 *where_clause = shape::both(where_clause.take(), Some(Box::new(condition)));
             }
         }
         self.done += 1;
-        Ok(true)
     }
 
     /// What such a condition is in each part of the subquery.
@@ -393,7 +398,7 @@ impl PushDown<'_> {
             let is_whole = wholes.iter().all(|whole| whole.contains(column));
             // Of values that are alike but not the same, one stands for all.
             let is_shared = is_distinct || !is_all || !wholes.is_empty();
-            let by_bytes = matches!(self.tables.kind(column), Some((_, true)));
+            let by_bytes = self.tables.is_by_bytes(column);
             if !is_whole
                 || is_shared && !by_bytes
                 || look.volatile

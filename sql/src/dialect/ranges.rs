@@ -159,9 +159,7 @@ impl Ranges {
                     () if **right == range.column => *left,
                     () => continue,
                 };
-                let kind = tables.kind(other);
-                let is_alike =
-                    matches!(kind, Some((_, true))) && kind == tables.kind(&range.column);
+                let is_alike = tables.are_alike(other, &range.column);
                 let is_number = range.is_value()
                     && Values::of(&range.condition) == Some(Values::Numbers)
                     && tables.is_same_number(&range.column, other);

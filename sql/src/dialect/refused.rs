@@ -16,15 +16,14 @@ use turso_parser::ast::{
 
 use super::functions::Collation;
 use super::names::Scope;
+use super::shape;
 use super::walk::{self, Result, Rewrite, Way};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// HAVING asks for groups: those of GROUP BY, or the one that an aggregate in the result makes of all rows.
 pub(super) fn having(select: &mut Select, scope: &Scope<'_>) -> Result {
-    let compounds = select.body.compounds.iter_mut();
-    let parts = compounds.map(|part| &mut part.select);
-    for part in std::iter::once(&mut select.body.select).chain(parts) {
+    for part in shape::members(select) {
         let OneSelect::Select {
             columns,
             group_by:

@@ -302,6 +302,16 @@ pub(super) fn members(query: &mut Select) -> impl Iterator<Item = &mut OneSelect
     std::iter::once(&mut query.body.select).chain(others)
 }
 
+/// The same, each with the ORDER BY that is about its tables. That of a compound names columns of the result, and belongs to no part.
+pub(super) fn sorted_members(
+    query: &mut Select,
+) -> impl Iterator<Item = (&mut OneSelect, Option<&mut Vec<SortedColumn>>)> {
+    let SelectBody { select, compounds } = &mut query.body;
+    let order_by = compounds.is_empty().then_some(&mut query.order_by);
+    let others = compounds.iter_mut().map(|part| (&mut part.select, None));
+    std::iter::once((select, order_by)).chain(others)
+}
+
 /// A query of one part.
 pub(super) fn alone(select: OneSelect) -> Select {
     Select {

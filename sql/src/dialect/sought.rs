@@ -52,16 +52,9 @@ impl Rewrite for Sought {
         if let Some(with) = &select.with {
             around.define(with);
         }
-        let is_single = select.body.compounds.is_empty();
-        let mut none = Vec::new();
-        let order_by = if is_single {
-            &mut select.order_by
-        } else {
-            &mut none
-        };
-        one(&mut select.body.select, order_by, &around)?;
-        let mut parts = select.body.compounds.iter_mut();
-        parts.try_for_each(|part| one(&mut part.select, &mut Vec::new(), &around))
+        shape::sorted_members(select).try_for_each(|(part, order_by)| {
+            one(part, order_by.unwrap_or(&mut Vec::new()), &around)
+        })
     }
 }
 

@@ -247,9 +247,7 @@ impl Rewrite for Compared<'_> {
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Way> {
         self.is_alike &= match expr {
-            Expr::Qualified(table, _) if *table == self.called => {
-                matches!(self.tables.kind(expr), Some((_, true)))
-            }
+            Expr::Qualified(table, _) if *table == self.called => self.tables.is_by_bytes(expr),
             // Their tables would have to be named, too.
             Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => false,
             _ => true,

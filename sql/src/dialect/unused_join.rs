@@ -52,9 +52,8 @@ impl<'s> UnusedJoin<'s> {
             (false, true) => other,
             _ => return None,
         };
-        let kind = self.tables.kind(one);
-        let is_alike = matches!(kind, Some((_, true))) && kind == self.tables.kind(other);
-        (is_alike && self.tables.is_key(key, self.schema)).then(|| called.to_owned())
+        (self.tables.are_alike(one, other) && self.tables.is_key(key, self.schema))
+            .then(|| called.to_owned())
     }
 }
 

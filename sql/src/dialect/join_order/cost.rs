@@ -16,7 +16,7 @@ const TWO_BOUNDS: f64 = 1.0 / 64.0;
 const ONE_VALUE: f64 = 1.0 / 4.0;
 const ANY_CONDITION: f64 = 0.9;
 /// To find a place in a tree, and to put a row into one.
-const SEEK: f64 = 4.0;
+const SEEK: f64 = 5.0;
 const INSERT: f64 = 25.0;
 
 /// What something costs, and how many rows come of it.

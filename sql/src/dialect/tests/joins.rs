@@ -50,6 +50,9 @@ fn no_table_is_read_whole_for_a_few_rows() {
         "SELECT count(*) FROM named WHERE name LIKE '%2%'",
         "SELECT b.up FROM twice AS a JOIN twice AS b ON b.id = a.up WHERE a.id = 7",
         "SELECT id FROM (SELECT id FROM many WHERE up = 8) ORDER BY id LIMIT 7",
+        "SELECT t.up FROM (SELECT max(up) AS last FROM few WHERE id = 3) AS f
+            LEFT JOIN (SELECT m.id, n.up FROM many AS m JOIN many AS n ON n.id = m.up) AS t ON t.id = f.last",
+        "SELECT m.name FROM (SELECT * FROM few) AS f JOIN many AS m ON m.up = f.id WHERE f.up = 14",
         // No row asks for the view.
         "SELECT r.place FROM few AS f LEFT JOIN ranked AS r ON r.id = f.up WHERE f.id > 10",
         "SELECT r.place FROM ranked AS r JOIN few AS f ON f.id = r.place WHERE r.place = 11",
