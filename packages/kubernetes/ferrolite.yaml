@@ -157,7 +157,12 @@ spec:
               mountPath: /data
             - name: settings
               mountPath: /etc/ferrolite
+            - name: temporary
+              mountPath: /tmp
       volumes:
+        # For large sorts, and for `ferrolite restore --into` inside of a pod.
+        - name: temporary
+          emptyDir: {}
         - name: settings
           configMap:
             name: ferrolite
