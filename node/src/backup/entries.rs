@@ -10,7 +10,7 @@ use super::shipper::{Leading, Shipper};
 
 /// A piece is shipped at once when it has so many bytes; and no piece has more, unless a single entry does.
 pub(super) const PIECE_BYTES: u64 = 2 << 20;
-/// How often it is looked whether there is something to ship: so many times in the time that it may wait.
+/// How often it is looked whether what waits is due: so many times in the time that it may wait.
 const LOOKS: u32 = 10;
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
 
@@ -30,9 +30,10 @@ impl Shipper {
         loop {
             self.look_for_gap(leading);
             if !self.is_due(leading) {
+                let through = leading.chain().through;
                 tokio::select! {
                     biased;
-                    () = tokio::time::sleep(pause) => {}
+                    () = self.pause_after(through, pause) => {}
                     () = self.progress.bell.notified() => {}
                 }
                 continue;

@@ -116,7 +116,7 @@ impl Shipper {
     async fn keep_times(&self) {
         let mut kept = 0;
         loop {
-            tokio::time::sleep(TIMES_PAUSE).await;
+            self.pause_after(kept, TIMES_PAUSE).await;
             let committed = self.handle.status.borrow().committed;
             if committed <= kept {
                 continue;
@@ -133,6 +133,14 @@ impl Shipper {
                 log::debug!(error:%; "the times of the newest entries are not written down");
             }
         }
+    }
+
+    /// Waits until an entry behind `index` is applied, and then for some more to gather. So a node at rest is not woken.
+    pub(super) async fn pause_after(&self, index: Index, pause: Duration) {
+        let mut applied = self.handle.journal.progress();
+        // The sender is in the handle.
+        drop(applied.wait_for(|applied| *applied > index).await);
+        tokio::time::sleep(pause).await;
     }
 
     async fn ship(&self, cluster: watch::Receiver<ClusterId>) {

@@ -135,8 +135,13 @@ impl Feed {
                 let message = "this node stops: go on with another";
                 return Err(Failure::new(ErrorCode::BUSY, message));
             }
-            self.progress.mark_unchanged();
-            let read = self.read().await?;
+            let applied = *self.progress.borrow_and_update();
+            // To read is to wake another thread, which a cluster at rest can be spared.
+            let has_all = !self.is_new && self.cursor.position.whole() >= applied;
+            let read = match has_all {
+                true => Vec::new(),
+                false => self.read().await?,
+            };
             let has_read = !read.is_empty();
             let mut changes = Vec::with_capacity(read.len());
             for some in read {

@@ -313,7 +313,12 @@ impl SimNode {
     /// Backs the cluster up whenever this node leads, if the settings ask for it.
     pub async fn run_backup(&self) {
         if let Some(shipper) = self.shipper.take() {
-            shipper.run(self.cluster.clone()).await;
+            let mut shipping = std::pin::pin!(shipper.run(self.cluster.clone()));
+            let counted = std::future::poll_fn(|context| {
+                self.wake();
+                shipping.as_mut().poll(context)
+            });
+            counted.await;
         }
     }
 

@@ -86,8 +86,9 @@ fn a_dead_voter_is_replaced() {
 /// time brings about.
 #[test]
 fn a_cluster_at_rest_wakes_seldom() {
-    for seed in 1..=3 {
-        let wakes = ferrolite_sim::wakes_in_a_minute(seed).expect("a leader that stays");
+    for (seed, has_backup) in [(1, false), (2, false), (3, false), (1, true), (2, true)] {
+        let wakes =
+            ferrolite_sim::wakes_in_a_minute(seed, has_backup).expect("a leader that stays");
         let is_seldom = |wakes: &u64| *wakes <= 12 * 60;
         assert!(wakes.iter().all(is_seldom), "seed {seed}: {wakes:?}");
     }
