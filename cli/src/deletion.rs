@@ -4,6 +4,7 @@
 
 use std::io::{BufRead, IsTerminal, Write};
 
+use anstream::println;
 use clap::Args;
 use ferrolite_client::{Client, DatabaseInfo, ErrorCode};
 

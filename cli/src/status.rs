@@ -6,6 +6,7 @@
 
 use std::time::{Duration, Instant};
 
+use anstream::println;
 use clap::Args;
 use ferrolite_client::Role;
 use serde_json::{Value as Json, json};

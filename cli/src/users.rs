@@ -8,6 +8,7 @@ mod typing;
 
 use std::path::{Path, PathBuf};
 
+use anstream::println;
 use clap::{Args, Subcommand, ValueEnum};
 use ferrolite_client::{Client, params};
 use ferrolite_users::schema::{DATABASE, EVERY};

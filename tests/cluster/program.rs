@@ -277,6 +277,19 @@ async fn roles_are_as_the_flags_say() {
     }
 }
 
+/// Protects: `ferrolite status | head -1`, and every command like it, from a panic.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nobody_has_to_read_what_is_printed() {
+    let cluster = Cluster::start(1).await;
+    let (unread, out) = std::io::pipe().unwrap();
+    drop(unread);
+    let mut status = program();
+    status.args(["status", "--servers", &cluster.addresses().join(",")]);
+    let ended = tokio::task::spawn_blocking(move || status.stdout(out).output());
+    let said = text(&ended.await.unwrap().unwrap().stderr);
+    assert!(!said.contains("panicked"), "{said}");
+}
+
 /// Has a node sort more than the engine keeps in memory.
 async fn assert_sorts(address: &str) {
     let client = ferrolite_client::Client::connect([address]).await.unwrap();

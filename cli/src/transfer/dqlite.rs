@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anstream::println;
 use clap::Args;
 use ferrolite_client::{Client, Concessions};
 use ferrolite_dqlite_files::{self as dqlite, Database, Directory};

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use anstream::println;
 use clap::Args;
 use ferrolite_client::{Client, Export};
 

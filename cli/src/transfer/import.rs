@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
+use anstream::println;
 use clap::Args;
 use ferrolite_client::{Client, Concessions, ImportOptions, ImportProgress};
 use tokio::io::{AsyncRead, AsyncSeekExt, ReadBuf};

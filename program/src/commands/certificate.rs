@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
+use anstream::println;
 use clap::Args;
 use ferrolite_tls::{Authority, Details, Issued, Purpose, shared};
 

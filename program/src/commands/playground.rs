@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
+use anstream::println;
 use clap::Args;
 use ferrolite_cli::shell::{self, ShellOptions};
 use ferrolite_node::{Error, Node, Options};

@@ -4,6 +4,7 @@ use std::io::{BufRead, IsTerminal, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anstream::println;
 use clap::Args;
 use ferrolite_node::Error;
 use ferrolite_node::recovery::{self, Member, Role};

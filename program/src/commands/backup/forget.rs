@@ -4,6 +4,7 @@
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
+use anstream::println;
 use clap::Args;
 use ferrolite_cli::interrupt::Interrupts;
 use ferrolite_cli::{Error, Result};
