@@ -37,6 +37,7 @@ mod program;
 mod protocol;
 mod reads;
 mod replication;
+mod restoring;
 mod rot;
 mod sharing;
 mod stale;

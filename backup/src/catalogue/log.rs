@@ -71,10 +71,14 @@ impl Log {
         cover.get(begin..end).unwrap_or_default()
     }
 
+    /// The index of the last entry that there is.
+    pub(super) fn last_index(&self) -> Option<u64> {
+        self.cover().last().map(|found| found.stretch.last)
+    }
+
     /// Whether there are entries after this index.
     pub(super) fn goes_beyond(&self, index: u64) -> bool {
-        let last = self.cover().last();
-        last.is_some_and(|found| found.stretch.last > index)
+        self.last_index().is_some_and(|last| last > index)
     }
 
     pub(super) fn holes(&self) -> impl Iterator<Item = Trouble> {

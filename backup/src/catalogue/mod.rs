@@ -270,6 +270,13 @@ impl Archive {
         troubles
     }
 
+    /// How far the cluster is known to have come. Where objects are missing, that may lie behind all [spans](Self::spans).
+    #[must_use]
+    pub fn last_index(&self) -> Option<u64> {
+        let restorable = self.usable().into_iter().map(|basis| basis.to.index);
+        restorable.chain(self.log.last_index()).max()
+    }
+
     /// Where to go on; nothing if there is no complete snapshot.
     #[must_use]
     pub fn frontier(&self) -> Option<Frontier> {

@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use anstream::println;
 use clap::Args;
 use ferrolite_cli::interrupt::Interrupts;
 use ferrolite_cli::progress::bytes;
 use ferrolite_cli::report::ReportFormat;
 use ferrolite_cli::transfer::import::{self, ImportArgs};
 use ferrolite_cli::{Error, Result, Servers};
-use ferrolite_node::backup::{Backup, Database, Event, Rebuilt, Target, Time};
+use ferrolite_node::backup::{Archive, Backup, Database, Event, Rebuilt, Target, Time};
 use serde_json::json;
 
 use super::{Chosen, describe, failed, is_one, moment, spans_to_json, unread};
@@ -88,11 +89,12 @@ impl RestoreArgs {
         }
     }
 
-    fn target(&self) -> Target {
+    fn target(&self, archive: &Archive) -> Target {
         match (self.at, self.at_index) {
             (Some(time), _) => Target::At(time),
             (None, Some(index)) => Target::Index(index),
-            (None, None) => Target::Last,
+            // Not just the last that can be had: nobody is to take what was before a hole for the newest.
+            (None, None) => archive.last_index().map_or(Target::Last, Target::Index),
         }
     }
 }
@@ -216,20 +218,25 @@ impl<'a> To<'a> {
 async fn restore(args: RestoreArgs) -> Result<()> {
     let to = To::read(&args)?;
     let backup = args.chosen.open(&args.source).await?;
-    let cluster = args.chosen.archive(&backup)?.cluster();
+    // It loses what turns out to be damaged.
+    let mut left = args.chosen.archive(&backup)?.clone();
+    let (cluster, target) = (left.cluster(), args.target(&left));
     let aside = to.aside()?;
     let tell = &mut |event: Event<'_>| {
         if let Event::Lost(error) = event {
             eprintln!("-- {error}; looking for another way");
+            if let Some(object) = error.lost() {
+                left.lose(&object);
+            }
         }
     };
-    let (target, only) = (args.target(), args.database.as_deref());
+    let only = args.database.as_deref();
     let rebuilt = backup
         .restore(cluster, only, target, aside.path(), tell)
         .await;
     let rebuilt = rebuilt.map_err(|error| match error.is_full() {
         true => full(to, aside.path(), &error),
-        false => refused(&backup, &args, &error),
+        false => refused(&backup, &left, &args, &error),
     })?;
     let wanted = rebuilt.databases.iter();
     let wanted = wanted.filter(|found| only.is_none_or(|only| only == found.name));
@@ -307,20 +314,27 @@ fn full(to: To<'_>, aside: &Path, error: &ferrolite_node::Error) -> Error {
 }
 
 /// Why it cannot be restored, and what can be.
-fn refused(backup: &Backup, args: &RestoreArgs, error: &ferrolite_node::Error) -> Error {
-    let Some(archive) = args
-        .chosen
-        .archive(backup)
-        .ok()
-        .filter(|_| !error.is_locked())
-    else {
+fn refused(
+    backup: &Backup,
+    left: &Archive,
+    args: &RestoreArgs,
+    error: &ferrolite_node::Error,
+) -> Error {
+    if error.is_locked() {
         return unread(error);
-    };
-    let others = args.chosen.others(backup, archive.cluster());
-    let advice = [Some(describe(&archive.spans())), others];
+    }
+    let spans = left.spans();
+    let mut message = vec![error.to_string()];
+    let mut advice = vec![describe(&spans)];
+    if matches!(error, ferrolite_node::Error::NotInBackup(_)) {
+        message.extend(left.troubles().iter().map(ToString::to_string));
+        let last = spans.last().map(|span| span.to.index);
+        advice.extend(last.map(|last| format!("  --at-index {last} takes the last of them")));
+    }
+    advice.extend(args.chosen.others(backup, left.cluster()));
     Error::Input {
-        message: error.to_string(),
-        advice: Some(advice.into_iter().flatten().collect::<Vec<_>>().join("\n")),
+        message: message.join("\n  "),
+        advice: Some(advice.join("\n")),
     }
 }
 

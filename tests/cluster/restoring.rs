@@ -1,0 +1,87 @@
+//! `ferrolite restore` out of a backup of which something is lost.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Output;
+
+use ferrolite_client::{Client, Value, params};
+
+use crate::harness::{Cluster, eventually, files, finished, program, text};
+
+/// A backup of three runs of a node, each of which adds a row. The result has the last piece of the log that each run has shipped.
+async fn three_runs(cluster: &mut Cluster, bucket: &Path) -> Vec<PathBuf> {
+    let mut node = cluster.add(1);
+    let mut pieces = Vec::new();
+    let (place, file) = (bucket.to_str().unwrap(), bucket.with_file_name("so-far"));
+    for run in 1..=3 {
+        node.start(&["--bootstrap", "--backup", place, "--backup-delay-ms", "100"])
+            .await;
+        let client = Client::connect([&node.address]).await.unwrap();
+        let client = client.with_database("app");
+        for sql in [
+            "CREATE TABLE IF NOT EXISTS t(x)",
+            "INSERT INTO t VALUES (1)",
+        ] {
+            client.execute(sql, params![]).await.unwrap();
+        }
+        eventually("the row in the backup", async || {
+            let is_restored = restore(bucket, &file, &["--replace"])
+                .await
+                .status
+                .success();
+            let rows = is_restored.then(|| files::query(&file, "SELECT count(*) FROM t"))?;
+            (rows == [[Value::Integer(run)]]).then_some(())
+        })
+        .await;
+        assert!(node.terminate().await.success());
+        pieces.push(last_in(&last_in(bucket).join("log")));
+    }
+    pieces
+}
+
+fn last_in(folder: &Path) -> PathBuf {
+    let entries = fs::read_dir(folder).unwrap();
+    entries.map(|entry| entry.unwrap().path()).max().unwrap()
+}
+
+async fn restore(bucket: &Path, file: &Path, moment: &[&str]) -> Output {
+    let mut command = program();
+    command.arg("restore").args([bucket, file]);
+    finished(command.args(["--database", "app"]).args(moment)).await
+}
+
+/// Asks for the last state, which has to be refused, and then for what is offered. The result is what the refusal said.
+async fn refused_with_an_offer(bucket: &Path) -> String {
+    let file = bucket.with_file_name("app.sqlite");
+    let refused = restore(bucket, &file, &["--last"]).await;
+    let said = text(&refused.stderr);
+    assert!(!refused.status.success() && !file.exists(), "{said}");
+    let (_, offer) = said.split_once("--at-index ").expect(&said);
+    let index = offer.split(' ').next().unwrap();
+    let offered = restore(bucket, &file, &["--at-index", index]).await;
+    assert!(offered.status.success(), "{}", text(&offered.stderr));
+    said
+}
+
+/// Protects: who restores after a disaster from taking an old state for the newest.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_was_before_a_hole_is_not_the_last() {
+    let mut cluster = Cluster::with_options(0, &[]).await;
+    let bucket = cluster.root().join("bucket");
+    let pieces = three_runs(&mut cluster, &bucket).await;
+    fs::remove_file(&pieces[1]).unwrap();
+    let said = refused_with_an_offer(&bucket).await;
+    assert!(said.contains("are missing"), "{said}");
+}
+
+/// Protects: the same where only reading shows the loss; and that nothing is offered which needs the damaged piece.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_is_damaged_is_not_offered() {
+    let mut cluster = Cluster::with_options(0, &[]).await;
+    let bucket = cluster.root().join("bucket");
+    let pieces = three_runs(&mut cluster, &bucket).await;
+    fs::write(&pieces[2], "something else").unwrap();
+    let said = refused_with_an_offer(&bucket).await;
+    let name = pieces[2].file_name().unwrap().to_str().unwrap();
+    assert!(said.contains(name), "{said}");
+}
