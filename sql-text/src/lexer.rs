@@ -186,6 +186,18 @@ pub fn tokens(text: &str) -> impl Iterator<Item = Token> {
     std::iter::from_fn(move || lexer.next_token(text))
 }
 
+/// A statement after which a semicolon counts. The schema keeps some with a comment at their end, which would swallow it.
+pub fn closed(statement: &str) -> String {
+    let mut lexer = Lexer::new();
+    while lexer.next_token(statement).is_some() {}
+    let end = match lexer.inside {
+        Inside::LineComment => "\n",
+        Inside::BlockComment => " */",
+        Inside::Nothing | Inside::Quote { .. } => "",
+    };
+    format!("{statement}{end}")
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
@@ -206,6 +218,19 @@ mod tests {
         );
         assert_eq!(texts("/*/ still a comment */ x"), ["x"]);
         assert_eq!(texts("größe"), ["größe"]);
+    }
+
+    /// Protects: dumps, in which a view with a comment at its end would run into the next statement.
+    #[test]
+    fn no_comment_swallows_the_semicolon() {
+        for (kept, written) in [
+            ("SELECT 1 -- one", "SELECT 1 -- one\n"),
+            ("SELECT 1 /* one", "SELECT 1 /* one */"),
+            ("SELECT '--' /* one */", "SELECT '--' /* one */"),
+            ("SELECT 1 -- one\n", "SELECT 1 -- one\n"),
+        ] {
+            assert_eq!(closed(kept), written);
+        }
     }
 
     proptest! {

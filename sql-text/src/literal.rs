@@ -37,6 +37,25 @@ pub fn text(value: &str) -> String {
     literal
 }
 
+/// An expression that is this very text when sqlite3 reads it from a script, which a [plain literal](text) is not always.
+///
+/// sqlite3 takes a NUL for the end of the line, and with it loses the closing quote: what follows would be read as SQL. And it drops a carriage
+/// return at the end of a line, so that these are written as something else, and put back when the statement is run.
+pub fn text_in_script(value: &str) -> String {
+    if value.contains('\0') {
+        return format!("CAST({} AS TEXT)", blob(value.as_bytes()));
+    }
+    if !value.contains('\r') {
+        return text(value);
+    }
+    let mut stand_in = "\\r".to_owned();
+    while value.contains(&stand_in) {
+        stand_in.push('_');
+    }
+    let masked = text(&value.replace('\r', &stand_in));
+    format!("replace({masked},'{stand_in}',char(13))")
+}
+
 /// A name in double quotes, whatever it is made of: `"order"`.
 pub fn identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))

@@ -5,6 +5,7 @@ mod text;
 
 use std::io::{self, IsTerminal, Write};
 
+use anstream::println;
 use clap::{Args, ValueEnum};
 use ferrolite_client::{ChangeEvent, ChangesFrom, ChangesOptions, Client};
 
@@ -21,7 +22,7 @@ use crate::servers::Servers;
 Examples:
   ferrolite changes shop
   ferrolite changes shop --from 1234 --format json --tables customer,invoice
-  ferrolite changes shop --from first --until-now --format sql | sqlite3 copy.sqlite
+  ferrolite changes shop --from first --until-now --format sql > changes.sql
 
 The nodes keep the changes of a database from when somebody first asks for them. Each comes with its position; whoever goes on
 from the last one that was dealt with misses nothing, whichever node answers.")]

@@ -1,19 +1,21 @@
 //! Changes as statements, for a copy of the database.
 //!
 //! A row that has changed is taken out and put in again, in place of any that is in its way. So it does not matter in which order
-//! the rows of a transaction have changed, if their values are unique. The copy enforces no foreign keys.
+//! the rows of a transaction have changed, if their values are unique. The copy enforces no foreign keys, and runs no triggers.
 
+use ferrolite_client::Value;
 use ferrolite_client::changes::{Change, ChangedRow, ChangedTable, RowChange};
 
 use crate::render::cell;
-use crate::sql::literal::identifier;
+use crate::sql::lexer::closed;
+use crate::sql::literal::{identifier, text_in_script};
 
 /// The statements that make the same change to a copy of the database, without a semicolon at their end.
 #[must_use]
 pub fn statement(change: &Change) -> String {
     match change {
         Change::Row(row) => of_row(row),
-        Change::Definition(definition) => definition.statement.trim_end_matches(';').to_owned(),
+        Change::Definition(definition) => closed(definition.statement.trim_end_matches(';')),
         _ => {
             "-- more has changed than is told: make a new copy\nSELECT 'make a new copy'".to_owned()
         }
@@ -40,7 +42,7 @@ fn fields(table: &ChangedTable, row: &ChangedRow) -> Vec<(String, String)> {
         .map(|row_id| (row_id_name(table).to_owned(), row_id.to_string()));
     let columns = table.columns.iter().zip(&row.values);
     let columns = columns.filter(|(column, _)| !column.is_generated);
-    let columns = columns.map(|(column, value)| (identifier(&column.name), cell::sql(value)));
+    let columns = columns.map(|(column, value)| (identifier(&column.name), written(value)));
     row_id.into_iter().chain(columns).collect()
 }
 
@@ -52,8 +54,15 @@ fn key(table: &ChangedTable, row: &ChangedRow) -> String {
     let columns = table.columns.iter().zip(&row.values);
     let keys = columns.filter(|(column, _)| column.key.is_some());
     let keys =
-        keys.map(|(column, value)| format!("{} IS {}", identifier(&column.name), cell::sql(value)));
+        keys.map(|(column, value)| format!("{} IS {}", identifier(&column.name), written(value)));
     keys.collect::<Vec<_>>().join(" AND ")
+}
+
+fn written(value: &Value) -> String {
+    match value {
+        Value::Text(text) | Value::Iso8601(text) => text_in_script(text),
+        other => cell::sql(other),
+    }
 }
 
 /// The name of the rowid that no column has.
@@ -72,7 +81,6 @@ fn row_id_name(table: &ChangedTable) -> &'static str {
 mod tests {
     use std::sync::Arc;
 
-    use ferrolite_client::Value;
     use ferrolite_client::changes::ChangedColumn;
 
     use super::*;
@@ -124,6 +132,29 @@ mod tests {
         assert_eq!(
             change(&keyed, row(None, &one), None),
             r#"DELETE FROM "a b" WHERE "k" IS 1"#
+        );
+    }
+
+    /// Protects: a copy from running what somebody has stored as a text, and from losing a part of one.
+    #[test]
+    fn texts_stay_texts() {
+        let row = ChangedRow {
+            row_id: None,
+            values: vec!["a\0".into(), "b\r\n".into()],
+        };
+        let table = ChangedTable {
+            name: "t".to_owned(),
+            columns: vec![column("k", Some(0), false), column("v", None, false)],
+        };
+        let change = Change::Row(RowChange {
+            table: Arc::new(table),
+            before: Some(row.clone()),
+            after: Some(row),
+        });
+        assert_eq!(
+            statement(&change),
+            "DELETE FROM \"t\" WHERE \"k\" IS CAST(X'6100' AS TEXT);\n\
+             INSERT OR REPLACE INTO \"t\"(\"k\",\"v\") VALUES(CAST(X'6100' AS TEXT),replace('b\\r\n','\\r',char(13)))"
         );
     }
 }

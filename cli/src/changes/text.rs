@@ -14,15 +14,17 @@ pub(super) fn line(event: &ChangeEvent) -> String {
         Change::Definition(definition) => definition.statement.clone(),
         _ => "more has changed than is told: read the database anew".to_owned(),
     };
-    let who = who(event.user.as_deref());
-    format!("{}  {time}  {who}{what}", event.position)
+    format!(
+        "{}  {time}  {}",
+        event.position,
+        told(event.user.as_deref(), &what)
+    )
 }
 
-fn who(user: Option<&str>) -> String {
-    user.map_or_else(String::new, |user| {
-        // Nobody's name may pass for another line.
-        format!("{}  ", cell::escape_controls(user.into(), false))
-    })
+/// On one line: no name and no value may pass for another change.
+fn told(user: Option<&str>, what: &str) -> String {
+    let told = user.map_or_else(|| what.to_owned(), |user| format!("{user}  {what}"));
+    cell::escape_controls(told.into(), false).into_owned()
 }
 
 fn of_row(change: &RowChange) -> String {
@@ -78,11 +80,12 @@ fn key(table: &ChangedTable, row: &ChangedRow) -> String {
 mod tests {
     use super::*;
 
-    /// Protects: who has changed what is told apart from what, and no name passes for another line.
+    /// Protects: who has changed what is told apart from what, and no name or value passes for another line.
     #[test]
     fn who_has_done_it() {
-        assert_eq!(who(None), "");
-        assert_eq!(who(Some("ada")), "ada  ");
-        assert_eq!(who(Some("eve\n1205")), "eve\\n1205  ");
+        assert_eq!(told(None, "insert"), "insert");
+        assert_eq!(told(Some("ada"), "insert"), "ada  insert");
+        assert_eq!(told(Some("eve\n1205"), "insert"), "eve\\n1205  insert");
+        assert_eq!(told(None, "a='x\n1206'"), "a='x\\n1206'");
     }
 }

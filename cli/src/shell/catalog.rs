@@ -10,6 +10,7 @@ use crate::cluster;
 use crate::error::Result;
 use crate::render::cell;
 use crate::report::Report;
+use crate::sql::lexer::closed;
 use crate::sql::literal;
 
 /// Tables whose columns are fetched one table at a time, where one statement cannot fetch all.
@@ -65,7 +66,7 @@ pub async fn schema(following: &mut Following, table: Option<&str>) -> Result<St
     let statements = texts(following, &sql).await?;
     Ok(statements
         .iter()
-        .map(|statement| format!("{statement};\n"))
+        .map(|statement| format!("{};\n", closed(statement)))
         .collect())
 }
 

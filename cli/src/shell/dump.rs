@@ -18,6 +18,7 @@ use ferrolite_wire::Value;
 use super::follow::Following;
 use super::output::Output;
 use crate::error::{Error, Result};
+use crate::sql::lexer::closed;
 use crate::sql::literal;
 
 /// How the names of the engine's own tables begin. What they hold is also in tables that SQLite knows.
@@ -151,7 +152,7 @@ async fn write_all(
                 ))?;
                 continue;
             }
-            (_, Some(sql)) => output.print(&format!("{sql};\n"))?,
+            (_, Some(sql)) => output.print(&format!("{};\n", closed(sql)))?,
             (_, None) => continue,
         }
         write_rows(transaction, &entry.name, output).await?;
@@ -159,7 +160,7 @@ async fn write_all(
     // In the order in which they were made: a trigger may belong to a view.
     for entry in entries.iter().filter(|entry| entry.kind != "table") {
         if let Some(sql) = &entry.sql {
-            output.print(&format!("{sql};\n"))?;
+            output.print(&format!("{};\n", closed(sql)))?;
         }
     }
     if writable_schema {
@@ -273,24 +274,10 @@ fn sql_literal(value: &Value, class: char) -> String {
         Value::Integer(number) | Value::UnixTime(number) => number.to_string(),
         Value::Boolean(truth) => if *truth { "1" } else { "0" }.to_owned(),
         Value::Float(number) => literal::real(*number),
-        Value::Text(text) | Value::Iso8601(text) => text_literal(text),
+        Value::Text(text) | Value::Iso8601(text) => literal::text_in_script(text),
         Value::Blob(bytes) if class == 't' => format!("CAST({} AS TEXT)", literal::blob(bytes)),
         Value::Blob(bytes) => literal::blob(bytes),
     }
-}
-
-/// A text. sqlite3 drops a carriage return at the end of a line that it reads, also inside a literal, so
-/// that carriage returns are written as something else and put back when the statement is run.
-fn text_literal(text: &str) -> String {
-    if !text.contains('\r') {
-        return literal::text(text);
-    }
-    let mut stand_in = "\\r".to_owned();
-    while text.contains(&stand_in) {
-        stand_in.push('_');
-    }
-    let masked = literal::text(&text.replace('\r', &stand_in));
-    format!("replace({masked},'{stand_in}',char(13))")
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::lexer::closed;
 use ferrolite_sql_text::literal;
 use ferrolite_wire::{ErrorCode, Value};
 
@@ -35,7 +36,7 @@ pub(super) async fn write(
             "sqlite_sequence" => out.push("DELETE FROM sqlite_sequence;\n"),
             _ if name.starts_with("sqlite_") || name.starts_with(ENGINES_OWN) => continue,
             _ => {
-                out.push(sql);
+                out.push(&closed(sql));
                 out.push(";\n");
             }
         }
@@ -44,7 +45,7 @@ pub(super) async fn write(
     for of_kind in ["index", "trigger", "view"] {
         let entries = entries().filter(|[kind, _, _, sql]| kind == of_kind && !sql.is_empty());
         for [.., sql] in entries {
-            out.push(sql);
+            out.push(&closed(sql));
             out.push(";\n");
         }
     }
@@ -161,14 +162,7 @@ fn write_literal(out: &mut String, value: &Value) {
         Value::Integer(integer) | Value::UnixTime(integer) => number(out, integer),
         Value::Boolean(truth) => number(out, u8::from(*truth)),
         Value::Float(float) => out.push_str(&literal::real(*float)),
-        // A literal would end at a NUL.
-        Value::Text(text) | Value::Iso8601(text) if text.contains('\0') => {
-            number(
-                out,
-                format_args!("CAST({} AS TEXT)", literal::blob(text.as_bytes())),
-            );
-        }
-        Value::Text(text) | Value::Iso8601(text) => out.push_str(&literal::text(text)),
+        Value::Text(text) | Value::Iso8601(text) => out.push_str(&literal::text_in_script(text)),
         Value::Blob(bytes) => out.push_str(&literal::blob(bytes)),
     }
 }
