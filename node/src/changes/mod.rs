@@ -30,7 +30,7 @@ use crate::sessions::failure::Failure;
 const QUIET: Duration = Duration::from_secs(1);
 /// A node that knows of no leader for so long may miss what others commit: its readers had better go on elsewhere.
 const LEADERLESS: Duration = Duration::from_secs(5);
-/// How long the journal may take to hear that changes are to be kept.
+/// How long the journal may take to hear that changes are to be kept, and a node to come as far as another.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What somebody wants to be told.
@@ -74,40 +74,24 @@ pub(crate) struct Told {
 impl Feed {
     pub(crate) async fn begin(handle: &Handle, wish: Wish) -> Result<Self, Failure> {
         let Wish { name, from, .. } = wish;
-        let mut progress = handle.journal.progress();
+        let progress = handle.journal.progress();
+        // Whoever has told it knew that changes are kept. A node that has come as far knows, too.
+        if let ChangesFrom::After(position) = from {
+            come_to(handle, position).await?;
+        }
         if first(handle, &name).await?.is_none() {
             match from {
-                ChangesFrom::After(position) => {
-                    // Whoever has told it knew that changes are kept. A node that lags behind will know, too.
-                    if !handle.status.borrow().leads {
-                        let reached = progress.wait_for(|applied| *applied >= position.whole());
-                        let _ = tokio::time::timeout(PATIENCE, reached).await;
-                    }
-                    if first(handle, &name).await?.is_none() {
-                        return Err(unread(&name, &Unread::Off));
-                    }
-                }
+                ChangesFrom::After(_) => return Err(unread(&name, &Unread::Off)),
                 ChangesFrom::Now | ChangesFrom::First => {
                     keep(handle, &name, wish.may_switch).await?;
                 }
             }
         }
         let committed = handle.committed();
-        let (leads, last) = {
-            let status = handle.status.borrow();
-            (status.leads, status.last)
-        };
+        let leads = handle.status.borrow().leads;
         let position = match from {
             ChangesFrom::Now => Position::after(committed),
             ChangesFrom::First => Position::after(handle.journal.first(&name).unwrap_or(committed)),
-            ChangesFrom::After(position) if leads && position.index > last => {
-                return Err(Failure::new(
-                    ErrorCode::RANGE_CHANGES,
-                    format!(
-                        "this cluster has not come to position {position} yet: it is one of another cluster, or of data that was lost"
-                    ),
-                ));
-            }
             ChangesFrom::After(position) => position,
         };
         // A leader that has been replaced may not know of the last commits.
@@ -187,9 +171,34 @@ impl Feed {
         if self.led.elapsed() < LEADERLESS {
             return Ok(());
         }
-        let message = "this node knows of no leader, and may miss changes: go on with another";
-        Err(Failure::new(ErrorCode::BUSY, message))
+        Err(leaderless())
     }
+}
+
+/// Waits for a node that lags behind a position, and refuses one of the future: its reader would miss all changes up to there.
+async fn come_to(handle: &Handle, position: Position) -> Result<(), Failure> {
+    if !handle.status.borrow().leads {
+        let mut progress = handle.journal.progress();
+        let reached = progress.wait_for(|applied| *applied >= position.whole());
+        // Its log tells what has come of it.
+        drop(tokio::time::timeout(PATIENCE, reached).await);
+    }
+    let status = handle.status.borrow();
+    match (position.index <= status.last, &status.leader) {
+        (true, _) => Ok(()),
+        (false, None) => Err(leaderless()),
+        (false, Some(_)) => Err(Failure::new(
+            ErrorCode::RANGE_CHANGES,
+            format!(
+                "this cluster has not come to position {position} yet: it is one of another cluster, or of data that was lost"
+            ),
+        )),
+    }
+}
+
+fn leaderless() -> Failure {
+    let message = "this node knows of no leader, and may miss changes: go on with another";
+    Failure::new(ErrorCode::BUSY, message)
 }
 
 /// Says how far a feed is.

@@ -407,3 +407,31 @@ async fn a_database_that_is_another_one() {
     assert_eq!(content(&copy).await, content(&writer).await);
     node.stop().await;
 }
+
+/// Protects: who comes to a restored cluster with a position of the lost one, from missing all changes up to there. When the leader refuses, the
+/// client asks the others.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_node_takes_a_position_of_the_future() {
+    let root = tempfile::tempdir().unwrap();
+    let leader = start(&builder(1, root.path(), Options::default()).bootstrap()).await;
+    let joins = builder(2, root.path(), Options::default()).join([leader.address()]);
+    let follower = start(&joins).await;
+    let reader = Client::connect([leader.address(), follower.address()])
+        .await
+        .unwrap();
+    let reader = reader.with_database("app");
+    reader
+        .execute("CREATE TABLE t(a)", params![])
+        .await
+        .unwrap();
+    assert!(
+        all(reader.changes(until_now(ChangesFrom::Now)).await)
+            .await
+            .is_empty()
+    );
+    let ahead = from(ChangesFrom::After(Position::after(1 << 40)));
+    let error = reader.changes(ahead).await.unwrap_err();
+    assert!(error.are_changes_gone(), "{error}");
+    follower.stop().await;
+    leader.stop().await;
+}
