@@ -180,8 +180,9 @@ async fn come_to(handle: &Handle, position: Position) -> Result<(), Failure> {
     if !handle.status.borrow().leads {
         let mut progress = handle.journal.progress();
         let reached = progress.wait_for(|applied| *applied >= position.whole());
-        // Its log tells what has come of it.
-        drop(tokio::time::timeout(PATIENCE, reached).await);
+        if tokio::time::timeout(PATIENCE, reached).await.is_ok() {
+            return Ok(());
+        }
     }
     let status = handle.status.borrow();
     match (position.index <= status.last, &status.leader) {

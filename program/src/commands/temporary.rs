@@ -1,9 +1,9 @@
 //! Where statements put what does not fit into memory, on a system that has no place for temporary files.
 //!
 //! The SQL engine asks for a directory of its own for what it sorts, or indexes on the way, beyond a few megabytes. A static program in
-//! a root directory of its own, or a device with a small image, may have no `/tmp`, and a container one that is read-only. Then such files go below the data
-//! directory, into a directory for each run of the program, which its end removes. What a run that was killed has
-//! left, the next one removes once the data directory is its own.
+//! a root directory of its own, or a device with a small image, may have no `/tmp`, and a container one that is read-only. Then such
+//! files go below the data directory, into a directory for each run of the program, which its end removes. What a run that was killed
+//! has left, the next one removes once the data directory is its own.
 
 use std::io;
 use std::path::{Path, PathBuf};
