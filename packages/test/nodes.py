@@ -133,15 +133,17 @@ def scenario(title, describe):
         def succeeds(node, *words):
             return subprocess.run(node.command(PROGRAM, *words), capture_output=True).returncode == 0
 
-        def lists_all():
+        def all_vote():
+            """A node is a member, and ready, a moment before it votes. Until all three do, none may go."""
             said = subprocess.run(nodes[0].command(PROGRAM, *status[1:]), capture_output=True, text=True)
-            return said.returncode == 0 and all(f"{node.names[-1]}:9001" in said.stdout for node in nodes)
+            voters = [line for line in said.stdout.splitlines() if "| voter " in line]
+            return said.returncode == 0 and all(any(f"{node.names[-1]}:9001" in line for line in voters) for node in nodes)
 
         servers = ["--servers", ",".join(f"{node.names[0]}:9001" for node in nodes)]
         held = [
             check(f"{title}: all nodes are alive", lambda: all(node.answers(alive) for node in nodes)),
             check(f"{title}: all get ready", lambda: all(node.answers(ready) for node in nodes)),
-            check(f"{title}: they are one cluster", lists_all),
+            check(f"{title}: they are one cluster, in which all vote", all_vote),
             check(f"{title}: which takes SQL", lambda: succeeds(nodes[1], "shell", *servers, "app", "CREATE TABLE IF NOT EXISTS t(x)")),
         ]
         nodes[0].stop()
