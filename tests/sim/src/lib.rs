@@ -54,7 +54,7 @@ mod world;
 pub use handover::a_leader_hands_over_while_it_backs_up;
 pub use minimise::minimise;
 pub use plan::{Load, Plan};
-pub use rest::wakes_in_a_minute;
+pub use rest::{wakes_in_a_minute, wakes_in_a_minute_with_a_backup};
 pub use roles::a_dead_voter_is_replaced;
 pub use run::{Extent, Report, note_panics, run};
 pub use says::print_log;

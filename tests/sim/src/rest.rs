@@ -17,14 +17,26 @@ use crate::world::World;
 const SETTLING: Duration = Duration::from_secs(10);
 const SECONDS: u64 = 60;
 
-/// Three nodes form a cluster, which may have a backup, and then nobody comes. Returns how often the leader has to wake in a minute, and then the others.
+/// Three nodes form a cluster, and then nobody comes. Returns how often the leader has to wake in a minute, and then the others.
 ///
 /// # Errors
 /// When the cluster does not form, or does not keep its leader.
-pub fn wakes_in_a_minute(seed: u64, has_backup: bool) -> Result<Vec<u64>, String> {
+pub fn wakes_in_a_minute(seed: u64) -> Result<Vec<u64>, String> {
+    wakes(seed, None)
+}
+
+/// The same for a cluster that backs itself up.
+///
+/// # Errors
+/// As [`wakes_in_a_minute`].
+pub fn wakes_in_a_minute_with_a_backup(seed: u64) -> Result<Vec<u64>, String> {
+    wakes(seed, Some(Fault::Bucket))
+}
+
+fn wakes(seed: u64, more: Option<Fault>) -> Result<Vec<u64>, String> {
     let mut plan = Plan::draw(seed, None);
     plan.faults = BTreeSet::from([Fault::Roles]);
-    plan.faults.extend(has_backup.then_some(Fault::Bucket));
+    plan.faults.extend(more);
     plan.keep = None;
     plan.latency_ms = (1, 10);
     in_virtual_time(async {

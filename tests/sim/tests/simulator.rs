@@ -87,8 +87,11 @@ fn a_dead_voter_is_replaced() {
 #[test]
 fn a_cluster_at_rest_wakes_seldom() {
     for (seed, has_backup) in [(1, false), (2, false), (3, false), (1, true), (2, true)] {
-        let wakes =
-            ferrolite_sim::wakes_in_a_minute(seed, has_backup).expect("a leader that stays");
+        let wakes = match has_backup {
+            true => ferrolite_sim::wakes_in_a_minute_with_a_backup(seed),
+            false => ferrolite_sim::wakes_in_a_minute(seed),
+        };
+        let wakes = wakes.expect("a leader that stays");
         let is_seldom = |wakes: &u64| *wakes <= 12 * 60;
         assert!(wakes.iter().all(is_seldom), "seed {seed}: {wakes:?}");
     }
