@@ -8,14 +8,25 @@ mod beside;
 mod joined;
 mod options;
 
-use limbo_core::{Func, LimboError, Value};
+use limbo_core::{Connection, Dialect as _, Func, LimboError, SqliteDialect, Value};
 use turso_parser::ast::{Expr, FunctionTail, Name};
 
-use super::in_time;
+use super::{children, in_time, last_rowid, left, like, owed, printf, upserts};
 
 pub(super) use affinity::conversion;
 pub(super) use beside::{BESIDE, Collation, Extreme};
 pub(super) use joined::JOINED;
+
+/// Functions that stand for what the engine has not, or has otherwise.
+const OWN_FUNCTIONS: [&str; 7] = [
+    children::ENFORCED,
+    left::LOOK_UP,
+    left::NOTE,
+    like::FUNCTION,
+    owed::FUNCTION,
+    printf::FORMAT,
+    printf::PRINTF,
+];
 
 /// All functions of our own, and how many arguments they take.
 const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 9] = [
@@ -69,8 +80,56 @@ pub(super) fn beside(expr: &Expr) -> Option<&Expr> {
     Some(value)
 }
 
-/// The function of this name, if it is one of ours.
+/// Resolves a function name for the engine.
 pub(super) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
+    let mut own = OWN_FUNCTIONS.iter();
+    if let Some(own) = own.find(|own| own.eq_ignore_ascii_case(name)) {
+        return Ok(Some(Func::Dialect((*own).to_owned())));
+    }
+    if arguments == 0 && name.eq_ignore_ascii_case(last_rowid::FUNCTION) {
+        return Ok(Some(Func::Dialect(last_rowid::FUNCTION.to_owned())));
+    }
+    match upserts::function(name) {
+        Some(function) => Ok(Some(function)),
+        None => match SqliteDialect.resolve_function(name, arguments)? {
+            None => resolve_own(name, arguments),
+            found => Ok(found),
+        },
+    }
+}
+
+/// Executes a function that [`resolve`] returned as the dialect's.
+pub(super) fn execute(
+    connection: &Connection,
+    name: &str,
+    arguments: &[Value],
+) -> Result<Value, LimboError> {
+    if let Some(answer) = in_time::answer(name, arguments) {
+        return Ok(answer);
+    }
+    match name {
+        children::ENFORCED => {
+            return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
+        }
+        like::FUNCTION => return like::run(arguments),
+        printf::FORMAT | printf::PRINTF => return printf::run(arguments),
+        left::LOOK_UP => return left::look_up(connection),
+        left::NOTE | owed::FUNCTION => {
+            owed::note(connection, name, arguments);
+            return Ok(Value::Null);
+        }
+        _ => {}
+    }
+    if name == last_rowid::FUNCTION {
+        return Ok(last_rowid::answer(connection));
+    }
+    upserts::answer(connection, name, arguments)
+        .or_else(|| call(name, arguments))
+        .unwrap_or_else(|| SqliteDialect.exec_scalar_function(connection, name, arguments))
+}
+
+/// The function of this name, if it is one of ours.
+fn resolve_own(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
     let mut known = FUNCTIONS.iter();
     let Some((name, takes)) = known.find(|(known, _)| known.eq_ignore_ascii_case(name)) else {
         return Ok(None);
@@ -84,7 +143,7 @@ pub(super) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, Limb
 }
 
 /// Calls one of these functions; none if there is none of this name.
-pub(super) fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
+fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
     let first = arguments.first()?;
     match name {
         affinity::NUMBER => Some(affinity::as_number(first)),

@@ -118,17 +118,6 @@ use crate::replacement;
 use names::Scope;
 use survey::Survey;
 
-/// Functions that stand for what the engine has not, or has otherwise.
-const OWN_FUNCTIONS: [&str; 7] = [
-    children::ENFORCED,
-    left::LOOK_UP,
-    left::NOTE,
-    like::FUNCTION,
-    owed::FUNCTION,
-    printf::FORMAT,
-    printf::PRINTF,
-];
-
 type Result<T> = std::result::Result<T, LimboError>;
 
 /// The text that is kept of a table, from the CREATE TABLE that asks for it: SQLite's own way of writing WITHOUT ROWID and STORED is
@@ -404,20 +393,7 @@ impl limbo_core::Dialect for Dialect {
     }
 
     fn resolve_function(&self, name: &str, arguments: usize) -> Result<Option<Func>> {
-        let mut own = OWN_FUNCTIONS.iter();
-        if let Some(own) = own.find(|own| own.eq_ignore_ascii_case(name)) {
-            return Ok(Some(Func::Dialect((*own).to_owned())));
-        }
-        if arguments == 0 && name.eq_ignore_ascii_case(last_rowid::FUNCTION) {
-            return Ok(Some(Func::Dialect(last_rowid::FUNCTION.to_owned())));
-        }
-        match upserts::function(name) {
-            Some(function) => Ok(Some(function)),
-            None => match SqliteDialect.resolve_function(name, arguments)? {
-                None => functions::resolve(name, arguments),
-                found => Ok(found),
-            },
-        }
+        functions::resolve(name, arguments)
     }
 
     fn exec_scalar_function(
@@ -426,28 +402,7 @@ impl limbo_core::Dialect for Dialect {
         name: &str,
         arguments: &[Value],
     ) -> Result<Value> {
-        if let Some(answer) = in_time::answer(name, arguments) {
-            return Ok(answer);
-        }
-        match name {
-            children::ENFORCED => {
-                return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
-            }
-            like::FUNCTION => return like::run(arguments),
-            printf::FORMAT | printf::PRINTF => return printf::run(arguments),
-            left::LOOK_UP => return left::look_up(connection),
-            left::NOTE | owed::FUNCTION => {
-                owed::note(connection, name, arguments);
-                return Ok(Value::Null);
-            }
-            _ => {}
-        }
-        if name == last_rowid::FUNCTION {
-            return Ok(last_rowid::answer(connection));
-        }
-        upserts::answer(connection, name, arguments)
-            .or_else(|| functions::call(name, arguments))
-            .unwrap_or_else(|| SqliteDialect.exec_scalar_function(connection, name, arguments))
+        functions::execute(connection, name, arguments)
     }
 }
 
