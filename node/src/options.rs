@@ -1,5 +1,6 @@
 //! A node's settings.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use ferrolite_backup::Config as Backup;
@@ -87,6 +88,18 @@ pub struct Options {
     pub backup: Option<Backup>,
     /// Threads that serve sockets, and run statements that take little. As many as there are processors by default.
     pub network_threads: usize,
+    /// Origins whose web pages may use the HTTP APIs, such as `https://app.example`. None by default.
+    pub allowed_origins: Vec<String>,
+    /// Host names under which browsers may reach this node, in addition to IP addresses, `localhost` and the names of the
+    /// cluster's members. Clients that are not browsers may use any name. None by default.
+    pub allowed_hosts: Vec<String>,
+    /// Accepted values of a JSON Web Token's `aud` claim. None by default, so a token that names an audience is rejected.
+    pub jwt_audiences: Vec<String>,
+    /// Certificate names that identify nodes. If the list is empty, which is the default, every trusted server certificate whose
+    /// name is not a user's identifies a node.
+    pub node_names: Vec<String>,
+    /// A PEM file of revoked certificates, which is reloaded when it changes. None by default.
+    pub revoked_certificates: Option<PathBuf>,
 }
 
 impl Default for Options {
@@ -116,6 +129,11 @@ impl Default for Options {
             cache_bytes: 64 << 20,
             backup: None,
             network_threads: std::thread::available_parallelism().map_or(2, usize::from),
+            allowed_origins: Vec::new(),
+            allowed_hosts: Vec::new(),
+            jwt_audiences: Vec::new(),
+            node_names: Vec::new(),
+            revoked_certificates: None,
         }
     }
 }

@@ -61,6 +61,7 @@
 //! ```
 
 mod apply;
+mod budget;
 mod caches;
 pub mod convert;
 mod copy;

@@ -61,6 +61,28 @@ pub(crate) struct ServeArgs {
     /// node. Then start each again without this
     #[arg(long, requires = "tls_cert")]
     tls_optional: bool,
+    /// Certificate names that identify nodes; other certificates are clients. Default: every trusted server certificate whose name
+    /// is not a user's
+    #[arg(
+        long,
+        value_name = "NAME,…",
+        value_delimiter = ',',
+        requires = "tls_cert"
+    )]
+    tls_node_names: Vec<String>,
+    /// Revoked certificates, as PEM. The file is reloaded when it changes
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_revoked: Option<PathBuf>,
+    /// Accepted value of a JSON Web Token's `aud` claim. May be repeated. Default: tokens that name an audience are rejected
+    #[arg(long, value_name = "AUDIENCE")]
+    jwt_audience: Vec<String>,
+    /// Origins whose web pages may use the HTTP APIs, such as https://app.example
+    #[arg(long, value_name = "ORIGIN,…", value_delimiter = ',')]
+    #[allow(rustdoc::bare_urls, reason = "this is help text")]
+    allow_origin: Vec<String>,
+    /// Host names under which browsers may reach this node, in addition to IP addresses, localhost and the members' names
+    #[arg(long, value_name = "HOST,…", value_delimiter = ',')]
+    allow_host: Vec<String>,
     /// Where the node keeps its data; made if it is not there
     #[arg(long, value_name = "DIR", value_parser = super::directory())]
     data_dir: PathBuf,
@@ -192,6 +214,11 @@ impl ServeArgs {
         options.changes_bytes = self.changes_mib << 20;
         options.changes_age = Duration::from_secs(self.changes_hours * 3600);
         options.reserve_bytes = self.min_free_mib.saturating_mul(1 << 20);
+        options.node_names.clone_from(&self.tls_node_names);
+        options.revoked_certificates.clone_from(&self.tls_revoked);
+        options.jwt_audiences.clone_from(&self.jwt_audience);
+        options.allowed_origins.clone_from(&self.allow_origin);
+        options.allowed_hosts.clone_from(&self.allow_host);
         Ok(options)
     }
 
