@@ -10,6 +10,7 @@ use limbo_core::{
     OpenOptions,
 };
 
+use crate::budget::Limits;
 use crate::caches::{Caches, Share};
 use crate::counter;
 use crate::dialect::{self, Client, Dialect, Understood};
@@ -33,6 +34,7 @@ pub struct Database {
     io: Arc<EngineIo>,
     write_queue: WriteQueue,
     caches: Arc<Caches>,
+    limits: Mutex<Limits>,
     pub(crate) counters: counter::Changes,
 }
 
@@ -107,6 +109,7 @@ impl Database {
             io,
             write_queue: WriteQueue::new(),
             caches,
+            limits: Mutex::default(),
             counters: counter::Changes::default(),
         }))
     }
@@ -122,6 +125,21 @@ impl Database {
     pub(crate) fn has_small_names(&self) -> bool {
         let running = self.running();
         running.is_ok_and(|running| running.understood.has_small_names())
+    }
+
+    /// Sets the limits with which new sessions start.
+    pub fn set_limits(&self, limits: Limits) {
+        *self.limits.lock().unwrap_or_else(PoisonError::into_inner) = limits;
+    }
+
+    pub(crate) fn limits(&self) -> Limits {
+        let limits = self.limits.lock();
+        limits.unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// An upper bound of the database's size, in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.io.database_bytes()
     }
 
     /// A new session, with foreign keys on.

@@ -8,6 +8,7 @@ use std::io::ErrorKind;
 
 use limbo_core::{CompletionError, LimboError};
 
+use crate::budget::Exceeded;
 use crate::wording;
 
 /// SQLite's (extended) result codes, as far as this crate gives them.
@@ -22,6 +23,8 @@ pub mod code {
     pub const BUSY_SNAPSHOT: u32 = 517;
     /// A table is locked within the connection.
     pub const LOCKED: u32 = 6;
+    /// Memory is exhausted.
+    pub const NOMEM: u32 = 7;
     /// Write to something read-only.
     pub const READONLY: u32 = 8;
     /// The statement was interrupted.
@@ -101,6 +104,12 @@ pub enum Error {
     /// The statement was interrupted.
     #[error("interrupted")]
     Interrupted,
+    /// The statement needs more instructions than its [allowance](crate::Session::set_allowance). It has had no effect.
+    #[error("interrupted: the statement exceeded its allowance of instructions")]
+    AllowanceExceeded,
+    /// The statement exceeded one of its [limits](crate::Limits).
+    #[error(transparent)]
+    Limit(#[from] Exceeded),
     /// The session's snapshot was given up, because it kept too much of the log; its transaction is rolled back.
     #[error(
         "database is locked: the snapshot of this transaction is too old, since so much was written that the node does not keep it any longer; begin again"
@@ -122,7 +131,8 @@ impl Error {
             Self::TransactionTooLarge { .. } => code::TOOBIG,
             Self::Busy => code::BUSY,
             Self::SnapshotTooOld => code::BUSY_SNAPSHOT,
-            Self::Interrupted => code::INTERRUPT,
+            Self::Interrupted | Self::AllowanceExceeded => code::INTERRUPT,
+            Self::Limit(exceeded) => exceeded.code(),
             Self::Closed => code::IOERR,
         }
     }

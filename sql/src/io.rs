@@ -3,7 +3,7 @@
 //! The engine asks an `IO` to open files by path. Two paths are special and matched exactly: the
 //! database file, which is a [`PageFile`](ferrolite_pager::PageFile), and its `-wal`, which is a
 //! [`WalView`]. Temporary tables and sorters open files of their own, some of them named
-//! `…-wal` too; those go to the platform.
+//! `…-wal` too; those go to the platform, and are [counted](temporary).
 //!
 //! Everything completes before the call returns: a page comes from memory, the log or a file, and a
 //! write goes to memory. The one exception to "writes go to memory" is a checkpoint, and the gate makes
@@ -23,6 +23,7 @@ use limbo_core::{
     PlatformIO, WallClockInstant,
 };
 
+use crate::budget::{self, temporary};
 use crate::surroundings::Surroundings;
 
 type Result<T> = std::result::Result<T, LimboError>;
@@ -89,6 +90,12 @@ fn failed(read: &Completion, error: LimboError) -> LimboError {
     error
 }
 
+/// Charges the page that was read to the current statement, and fails the read if that stops the statement.
+fn account_for(read: &Completion) -> Result<()> {
+    let noted = budget::note_page(read.as_read().buf().as_slice());
+    noted.map_err(|_| temporary::refuse(read))
+}
+
 fn count(n: usize) -> Result<i32> {
     i32::try_from(n).map_err(|_| failure(ErrorKind::InvalidInput, "length of a transfer"))
 }
@@ -121,6 +128,15 @@ impl EngineIo {
             platform: PlatformIO::new()?,
             surroundings,
         })
+    }
+
+    /// An upper bound of the database's size: its file, and the committed pages that may not be there yet.
+    pub(crate) fn database_bytes(&self) -> u64 {
+        let frames = self
+            .view
+            .frame_count()
+            .saturating_sub(self.view.backfilled());
+        self.file.len().unwrap_or(0) + frames * u64::from(self.view.page_size())
     }
 
     pub(crate) fn main_file(&self) -> Arc<dyn File> {
@@ -161,7 +177,8 @@ impl IO for EngineIo {
                 view: Arc::clone(&self.view),
             }))
         } else {
-            self.platform.open_file(path, flags, direct)
+            let file = self.platform.open_file(path, flags, direct)?;
+            Ok(temporary::counted(file, self.database_bytes()))
         }
     }
 
@@ -238,6 +255,7 @@ impl File for MainFile {
             .map_err(|error| from_view(&error))
             .and_then(|read| read.map_err(|error| from_io(&error, "read of the database file")));
         let n = read.map_err(|error| failed(&c, error))?;
+        account_for(&c)?;
         c.complete(count(n)?);
         Ok(c)
     }
@@ -295,6 +313,7 @@ impl File for WalFile {
             .view
             .read_at(pos, buffer.buf().as_mut_slice())
             .map_err(|error| failed(&c, from_view(&error)))?;
+        account_for(&c)?;
         c.complete(count(n)?);
         Ok(c)
     }

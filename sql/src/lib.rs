@@ -62,6 +62,7 @@
 
 mod apply;
 mod budget;
+mod bytecode;
 mod caches;
 pub mod convert;
 mod copy;
@@ -91,6 +92,7 @@ mod write_lock;
 pub use apply::{
     Applier, NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, schema_cookie, schema_format,
 };
+pub use budget::{Exceeded, Host, Limits, Memory, Resources};
 pub use caches::Caches;
 pub use copy::Copy;
 pub use database::Database;

@@ -8,6 +8,7 @@
 
 mod dropping;
 mod ending;
+mod limits;
 mod mending;
 mod partial;
 mod savepoints;
@@ -17,9 +18,11 @@ mod trees;
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use limbo_core::{Connection, LimboError, StepResult};
 
+use crate::budget::{self, Budget};
 use crate::caches::Share;
 use crate::database::Database;
 use crate::dialect::{self, Client, ViewTriggers};
@@ -43,6 +46,10 @@ pub struct Session {
     connection: Arc<Connection>,
     client: Arc<Client>,
     cache: Share,
+    budget: Arc<Budget>,
+    /// The budget's limit for values, which each step needs.
+    max_value_bytes: AtomicUsize,
+    temporary_journal_lost: AtomicBool,
     lock: Option<WriteLock>,
     transaction: Transaction,
     savepoints: Savepoints,
@@ -68,13 +75,13 @@ pub enum Step {
     Done,
 }
 
-/// How many instructions of the engine pass between two looks at whether to go on.
-const PROGRESS_INSTRUCTIONS: u64 = 4096;
-
 impl Session {
     pub(crate) fn new(database: Arc<Database>, client: Arc<Client>) -> Self {
-        Self {
+        let session = Self {
             cache: database.share(),
+            budget: Arc::default(),
+            max_value_bytes: AtomicUsize::new(0),
+            temporary_journal_lost: AtomicBool::new(false),
             versions: Versions::new(database.view().commits()),
             connection: Arc::clone(&client.connection),
             client,
@@ -83,20 +90,15 @@ impl Session {
             transaction: Transaction::default(),
             savepoints: Savepoints::default(),
             abandoned: false,
-        }
+        };
+        session.set_limits(session.database.limits());
+        session
     }
 
     /// The database.
     #[must_use]
     pub fn database(&self) -> &Arc<Database> {
         &self.database
-    }
-
-    /// Has `interrupted` asked every few thousand instructions while a statement runs; once it says yes,
-    /// the statement ends with [`Error::Interrupted`].
-    pub fn interrupt_when(&self, interrupted: impl Fn() -> bool + Send + Sync + 'static) {
-        self.connection
-            .set_progress_handler(PROGRESS_INSTRUCTIONS, Some(Box::new(interrupted)));
     }
 
     /// Prepares the first statement of `sql`; `None` if there is none but blanks and comments.
@@ -107,9 +109,20 @@ impl Session {
         if self.database.is_closed() {
             return Err(Error::Closed);
         }
+        let _budget = self.enter_budget();
+        self.budget.begin_compilation();
+        let prepared = self.prepare_first(sql);
+        // A rewrite may have recovered from the stop.
+        let stop = self.stop();
+        self.budget.end_run();
+        stop.map_or(prepared, Err)
+    }
+
+    fn prepare_first(&self, sql: &str) -> Result<Option<Statement>, Error> {
         let Inspected { kind, marks, place } = guard::inspect(sql)?;
         let start = place.start;
         let sql = sql.get(place).unwrap_or_default();
+        self.admit_text(sql)?;
         let quoted = dialect::with_quotes(sql)?;
         let sql = quoted.as_ref().map_or(sql, |quoted| &quoted.text);
         let prepared = if kind == Kind::Pragma {
@@ -143,7 +156,9 @@ impl Session {
                 tail,
                 pragma: None,
                 findings: findings.unwrap_or_default(),
-                journal: None,
+                shape: None,
+                counters: limits::Counters::default(),
+                largest_parameter_bytes: 0,
                 columns: None,
             })),
             Ok(None) => Ok(None),
@@ -232,28 +247,40 @@ impl Session {
             return Err(Error::Busy);
         }
         self.cache.wake(&self.connection);
+        let _budget = self.enter_budget();
+        let stepped = self.step_admitted(statement);
+        if !matches!(stepped, Ok(Step::Row)) {
+            self.budget.end_run();
+        }
+        stepped
+    }
+
+    fn step_admitted(&self, statement: &mut Statement) -> Result<Step, Error> {
+        let is_first = statement.inner.row().is_none();
+        let was_open = self.in_transaction();
+        if is_first {
+            budget::unstoppable(|| {
+                self.before(statement)?;
+                self.keep_last_rowid(statement)
+            })?;
+            self.begin_run(statement, was_open)?;
+        }
         if statement.kind == Kind::Vacuum {
             vacuum::check(&self.connection, self.database.view())?;
         }
-        let was_open = self.in_transaction();
         if !was_open {
             self.savepoints.forget();
         }
-        self.before(statement)?;
         if let Some(triggers) = &statement.findings.triggers {
             return self.make(triggers, statement.kind);
         }
         let keeps_rowid = statement.findings.keeps_rowid;
         let last_rowid = keeps_rowid.then(|| self.last_insert_rowid());
-        self.keep_last_rowid(statement)?;
         let result = if let Some(table) = self.to_be_emptied(statement) {
             self.empty_and_drop(&table, statement)
         } else {
             let is_query = statement.kind == Kind::Query && !statement.needs_write_lock();
             let _nested = (was_open && is_query).then(|| Nested::query(&self.connection));
-            if statement.changes_rows() {
-                statement.keep_journal();
-            }
             self.run(statement)
         };
         if let Some(last_rowid) = last_rowid {
@@ -261,7 +288,9 @@ impl Session {
         } else if statement.kind == Kind::Insert && self.connection.changes() > 0 {
             self.client.last_rowid.show();
         }
-        self.after(statement, &result);
+        if !matches!(result, Ok(Step::Row)) {
+            budget::unstoppable(|| self.after(statement));
+        }
         match result {
             Ok(step) => {
                 let began = !was_open && self.in_transaction();
@@ -271,24 +300,36 @@ impl Session {
                 }
                 Ok(step)
             }
-            Err(error) => {
-                statement.inner.reset_best_effort();
-                self.database.counters.note();
-                if was_open {
-                    self.keep_transaction(&error, statement.kind);
-                } else if transaction::counts_children(statement.inner.get_program().prepared()) {
-                    self.forget_children();
-                }
-                Err(self.say(statement.inner.get_sql(), error))
-            }
+            Err(error) => Err(budget::unstoppable(|| {
+                self.fail(statement, error, was_open)
+            })),
         }
     }
 
-    /// What a failed statement has counted for the end of its transaction, the engine would hold against the next one.
-    fn forget_children(&self) {
+    /// Cleans up after `statement` has failed, and returns the error for its client.
+    fn fail(&self, statement: &mut Statement, error: Error, was_open: bool) -> Error {
+        statement.inner.reset_best_effort();
+        self.database.counters.note();
+        self.undo_remains(statement, was_open);
+        let error = self.stop().unwrap_or(error);
+        let program = statement.inner.get_program().prepared();
+        if self.connection.get_auto_commit()
+            && (was_open || statement.may_change_schema() || transaction::counts_children(program))
+        {
+            self.complete_rollback();
+        }
+        if was_open {
+            self.keep_transaction(&error, statement.kind);
+        }
+        self.say(statement.inner.get_sql(), error)
+    }
+
+    /// When the engine rolls back after an error, it keeps the count of deferred foreign key violations and the changes to the
+    /// temporary schema. Only an explicit ROLLBACK resets them.
+    fn complete_rollback(&self) {
         let begun = self.connection.execute("BEGIN");
         if let Err(error) = begun.and_then(|()| self.connection.execute("ROLLBACK")) {
-            log::warn!(error:%; "the next transaction of a session may fail for children of the last");
+            log::warn!(error:%; "a session could not be reset after a failed transaction");
         }
     }
 
@@ -352,7 +393,8 @@ impl Session {
                 },
             };
             if step == Step::Done {
-                self.see_to_counters(statement)?;
+                // The statement may be committed already.
+                budget::unstoppable(|| self.see_to_counters(statement))?;
             }
             // Where keys act, all children without parents are noted.
             if statement.findings.acts
@@ -388,12 +430,12 @@ impl Session {
             match self.step_engine(statement) {
                 Ok(StepResult::Row) => return Ok(Step::Row),
                 Ok(StepResult::Done) => return Ok(Step::Done),
-                Ok(StepResult::Interrupt) => return Err(Error::Interrupted),
-                Ok(StepResult::Busy) => return Err(Error::Busy),
+                Ok(StepResult::Interrupt) => return Err(self.explain_write(LimboError::Interrupt)),
+                Ok(StepResult::Busy) => return Err(self.explain_write(LimboError::Busy)),
                 // All of our I/O is complete when it returns; what is left are the engine's own pauses.
                 Ok(StepResult::IO | StepResult::Yield | StepResult::Sleep { .. }) => {
                     if let Err(error) = statement.inner._io().step() {
-                        return Err(self.database.explain(error));
+                        return Err(self.explain_write(error));
                     }
                 }
                 Err(error) if statement.kind == Kind::Vacuum && Gate::refused(&error) => {
@@ -419,9 +461,13 @@ impl Session {
         stepped
     }
 
-    /// The engine reports a write that the view refused for its size as a bare I/O error.
+    /// The real cause of an engine error. The engine reports a stop in several ways, and a write that the view refused for its size
+    /// as a bare I/O error.
     fn explain_write(&self, error: LimboError) -> Error {
         use limbo_core::CompletionError::IOError;
+        if let Some(stop) = self.stop() {
+            return stop;
+        }
         if let LimboError::CompletionError(IOError(std::io::ErrorKind::FileTooLarge, _)) = error {
             return Error::TransactionTooLarge {
                 limit_bytes: self.database.view().limit_bytes(),
@@ -444,24 +490,23 @@ impl Session {
     /// # Errors
     /// What the engine says.
     pub fn take_over(&self, rowid: i64, changes: i64, total: i64) -> Result<(), Error> {
-        // The engine has no other way to set them than to insert something.
-        let own = self.connection.total_changes();
+        // The engine has no other way to set the last rowid than to insert a row.
         for sql in [
-            "CREATE TEMP TABLE IF NOT EXISTS ferrolite_taken_over(rowid INTEGER PRIMARY KEY)"
-                .to_owned(),
-            format!(
-                "INSERT OR REPLACE INTO temp.ferrolite_taken_over \
-                 SELECT {rowid} FROM generate_series(1, {})",
-                total.saturating_sub(own).max(1)
-            ),
-            "DROP TABLE temp.ferrolite_taken_over".to_owned(),
+            "CREATE TEMP TABLE IF NOT EXISTS ferrolite_taken_over(rowid INTEGER PRIMARY KEY)",
+            &format!("INSERT OR REPLACE INTO temp.ferrolite_taken_over VALUES ({rowid})"),
+            "DROP TABLE temp.ferrolite_taken_over",
         ] {
             self.connection
-                .execute(&sql)
+                .execute(sql)
                 .map_err(|error| self.database.explain(error))?;
         }
-        self.connection.set_changes(changes);
+        self.set_counters(changes, total);
         Ok(())
+    }
+
+    fn set_counters(&self, changes: i64, total: i64) {
+        self.connection.set_changes(changes);
+        self.client.total_changes.set(&self.connection, total);
     }
 
     /// Rowid of the session's last successful insert.
@@ -473,7 +518,7 @@ impl Session {
     /// Rows that all INSERTs, UPDATEs and DELETEs of the session changed.
     #[must_use]
     pub fn total_changes(&self) -> i64 {
-        self.connection.total_changes()
+        self.client.total_changes.get(&self.connection)
     }
 
     /// Rows that the last INSERT, UPDATE or DELETE changed.

@@ -19,12 +19,12 @@
 //! Only an error that the client itself has asked to end the transaction, with `OR ROLLBACK` or `RAISE(ROLLBACK)`, does that,
 //! as in SQLite.
 
-use std::fmt::{self, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use limbo_core::{Connection, PreparedProgram};
 use turso_parser::ast::ResolveType;
 
+use crate::bytecode::{Class, classes};
 use crate::error::{Error, code};
 use crate::guard::Kind;
 
@@ -126,6 +126,8 @@ impl Transaction {
             Error::Refused(_)
             | Error::Busy
             | Error::Interrupted
+            | Error::AllowanceExceeded
+            | Error::Limit(_)
             // Nothing is taken any more, and nothing is committed.
             | Error::Closed => true,
             // The lower byte is the primary result code.
@@ -184,64 +186,24 @@ impl Drop for Nested<'_> {
     }
 }
 
-/// Gives a change that may fail by more than its constraints a journal to be undone from.
-pub(crate) fn keep_journal(program: &PreparedProgram) {
-    let journal = &program.needs_stmt_subtransactions;
-    if !journal.load(Ordering::Relaxed) {
-        // With OR IGNORE and its like, no constraint undoes the statement. A key that is no number does.
-        let conflict = program.resolve_type != ResolveType::Abort;
-        let may_fail = program.insns.iter().any(|(insn, _)| match name(insn) {
-            Name::Computes | Name::Counts => true,
-            Name::Converts => conflict,
-            Name::Other => false,
-        });
-        journal.store(may_fail, Ordering::Relaxed);
-    }
+/// Whether a change may fail by more than its constraints, or the engine gives it a statement journal anyway.
+pub(crate) fn needs_journal(program: &PreparedProgram) -> bool {
+    // With OR IGNORE and its like, no constraint undoes the statement. A key that is no number does.
+    let conflict = program.resolve_type != ResolveType::Abort;
+    let may_fail = |class| match class {
+        Class::Computes | Class::Counts => true,
+        Class::Converts => conflict,
+        _ => false,
+    };
+    program.needs_stmt_subtransactions.load(Ordering::Relaxed) || classes(program).any(may_fail)
 }
 
 /// Whether a program counts rows whose parent may come later.
 pub(crate) fn counts_children(program: &PreparedProgram) -> bool {
-    let mut insns = program.insns.iter();
-    insns.any(|(insn, _)| name(insn) == Name::Counts)
+    classes(program).any(|class| class == Class::Counts)
 }
 
 /// Whether a program may fail because something is no integer.
 pub(crate) fn converts(program: &PreparedProgram) -> bool {
-    let mut insns = program.insns.iter();
-    insns.any(|(insn, _)| name(insn) == Name::Converts)
-}
-
-/// What matters of an instruction of the engine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Name {
-    /// It calls a function.
-    Computes,
-    /// It counts rows whose parent may come later. The count is taken back with the journal alone.
-    Counts,
-    /// It takes nothing but an integer.
-    Converts,
-    Other,
-}
-
-/// The type of instructions has no name outside of the engine, but tells theirs.
-fn name(insn: &impl fmt::Debug) -> Name {
-    /// Takes the first word, and no more.
-    struct First(Name);
-
-    impl fmt::Write for First {
-        fn write_str(&mut self, word: &str) -> fmt::Result {
-            self.0 = match word {
-                "Function" | "AggStep" => Name::Computes,
-                "FkCounter" => Name::Counts,
-                "MustBeInt" => Name::Converts,
-                _ => Name::Other,
-            };
-            Err(fmt::Error)
-        }
-    }
-
-    let mut first = First(Name::Other);
-    // The error is how it ends.
-    let _ = write!(first, "{insn:?}");
-    first.0
+    classes(program).any(|class| class == Class::Converts)
 }

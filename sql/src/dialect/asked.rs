@@ -18,6 +18,7 @@ use super::kept::Understood;
 use super::last_rowid::LastRowid;
 use super::mismatch;
 use super::owed::Owed;
+use super::total_changes::TotalChanges;
 use super::trees::Tree;
 use super::view_trigger::ViewTriggers;
 use crate::counter::Counter;
@@ -35,6 +36,7 @@ pub(crate) struct Client {
     /// The last schema of which the session knows that it is one of them.
     last: Mutex<Weak<Schema>>,
     pub(crate) last_rowid: LastRowid,
+    pub(crate) total_changes: TotalChanges,
     /// It has spoken of temporary tables. They hide others, and are in no schema that a dialect sees.
     has_temporary: AtomicBool,
     settings: Mutex<Settings>,
@@ -100,6 +102,7 @@ impl Client {
             understood,
             last: Mutex::default(),
             last_rowid: LastRowid::default(),
+            total_changes: TotalChanges::default(),
             has_temporary: AtomicBool::new(false),
             settings: Mutex::default(),
             settings_matter: AtomicBool::new(false),

@@ -11,7 +11,7 @@ mod options;
 use limbo_core::{Connection, Dialect as _, Func, LimboError, SqliteDialect, Value};
 use turso_parser::ast::{Expr, FunctionTail, Name};
 
-use super::{children, in_time, last_rowid, left, like, owed, printf, upserts};
+use super::{children, in_time, last_rowid, left, like, owed, printf, total_changes, upserts};
 
 pub(super) use affinity::conversion;
 pub(super) use beside::{BESIDE, Collation, Extreme};
@@ -89,6 +89,9 @@ pub(super) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, Limb
     if arguments == 0 && name.eq_ignore_ascii_case(last_rowid::FUNCTION) {
         return Ok(Some(Func::Dialect(last_rowid::FUNCTION.to_owned())));
     }
+    if arguments == 0 && name.eq_ignore_ascii_case(total_changes::FUNCTION) {
+        return Ok(Some(Func::Dialect(total_changes::FUNCTION.to_owned())));
+    }
     match upserts::function(name) {
         Some(function) => Ok(Some(function)),
         None => match SqliteDialect.resolve_function(name, arguments)? {
@@ -113,6 +116,7 @@ pub(super) fn execute(
         }
         like::FUNCTION => return like::run(arguments),
         printf::FORMAT | printf::PRINTF => return printf::run(arguments),
+        total_changes::FUNCTION => return Ok(total_changes::answer(connection)),
         left::LOOK_UP => return left::look_up(connection),
         left::NOTE | owed::FUNCTION => {
             owed::note(connection, name, arguments);

@@ -72,6 +72,7 @@ mod stored_columns;
 mod survey;
 pub(crate) mod text;
 mod together;
+mod total_changes;
 mod trees;
 mod triggers;
 mod unnamed;
@@ -289,6 +290,7 @@ impl limbo_core::Dialect for Dialect {
     }
 
     fn parse(&self, sql: &str) -> Result<(Option<Cmd>, usize)> {
+        crate::budget::note_compilation();
         let client = asked::client(sql);
         if let Some(client) = &client {
             // Others may have changed the schema. The engine looks for that only when it has the tree.

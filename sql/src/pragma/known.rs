@@ -31,6 +31,8 @@ enum Kind {
     Hint,
     /// A number, which is told when it is set. It is no less than this.
     Number(i64),
+    /// A hint that is one of these names, or its position among them.
+    Choice(&'static [&'static str]),
 }
 
 /// What a client can set for itself: the name, what a new session has, and what kind it is of.
@@ -38,6 +40,7 @@ const SETTINGS: &[(&str, i64, Kind)] = &[
     ("analysis_limit", 0, Kind::Number(0)),
     ("automatic_index", 1, Kind::Hint),
     (BUSY_TIMEOUT, 0, Kind::Number(0)),
+    ("cache_spill", 1, Kind::Hint),
     (CASE_SENSITIVE_LIKE, 0, Kind::Matters),
     ("cell_size_check", 0, Kind::Hint),
     ("checkpoint_fullfsync", 0, Kind::Hint),
@@ -54,6 +57,11 @@ const SETTINGS: &[(&str, i64, Kind)] = &[
     (RECURSIVE_TRIGGERS, 0, Kind::Matters),
     ("reverse_unordered_selects", 0, Kind::Hint),
     ("soft_heap_limit", 0, Kind::Number(0)),
+    (
+        "temp_store",
+        0,
+        Kind::Choice(&["default", "file", "memory"]),
+    ),
     ("threads", 0, Kind::Number(0)),
     ("trusted_schema", 1, Kind::Hint),
     (WAL_AUTOCHECKPOINT, 1000, Kind::Number(0)),
@@ -180,7 +188,6 @@ const ALWAYS: &[Always] = &[
 const ENGINES: &[&str] = &[
     "application_id",
     "cache_size",
-    "cache_spill",
     "count_changes",
     "database_list",
     "freelist_count",
@@ -195,7 +202,6 @@ const ENGINES: &[&str] = &[
     "require_where",
     "schema_version",
     "short_column_names",
-    "temp_store",
     "user_version",
 ];
 
@@ -269,10 +275,16 @@ impl<'a> Plan<'a> {
             let value = match kind {
                 Kind::Number(least) => number(value).max(*least),
                 Kind::Hint | Kind::Matters => is_on(value).into(),
+                Kind::Choice(names) => (0..)
+                    .zip(*names)
+                    .find(|(nth, name)| {
+                        name.eq_ignore_ascii_case(value) || *nth == number(value) && *nth > 0
+                    })
+                    .map_or(0, |(nth, _)| nth),
             };
             let answer = match kind {
                 Kind::Number(_) => tell(format!("SELECT {value} AS {shown}")),
-                Kind::Hint | Kind::Matters => nothing(),
+                Kind::Hint | Kind::Matters | Kind::Choice(_) => nothing(),
             };
             let change = Change { name: known, value };
             return Ok(Self {

@@ -76,6 +76,7 @@ impl Session {
     /// To be called whenever a statement has ended, well or badly. When no transaction is open any
     /// more, `submit` gets what the last one committed, if it changed anything, and the write lock goes on.
     pub fn settle(&mut self, submit: impl FnOnce(TakenTransaction)) {
+        self.budget.end_run();
         if self.transaction.is_lost() {
             // Nothing is left of it that another writer could disturb.
             self.lock = None;

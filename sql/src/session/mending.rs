@@ -220,7 +220,7 @@ impl Session {
             false => "ROLLBACK",
         });
         self.connection.set_foreign_keys_enabled(true);
-        self.forget_children();
+        self.complete_rollback();
         ended.map_err(|error| self.explain_write(error))
     }
 }

@@ -62,7 +62,7 @@ impl Session {
                 if self.connection.get_auto_commit() {
                     return done;
                 }
-                may_keep && error.code() & 0xff != code::MISMATCH
+                may_keep && error.code() & 0xff != code::MISMATCH && self.stop().is_none()
             }
         };
         if !stands {

@@ -1,6 +1,6 @@
 //! PRAGMA statements of a session, and what they set.
 
-use super::{Session, Statement, Step};
+use super::{Session, Statement};
 use crate::dialect;
 use crate::error::{Error, code};
 use crate::guard::{Kind, Marks, Words};
@@ -128,11 +128,8 @@ impl Session {
         Ok(explained.map(|statement| Statement { tail, ..statement }))
     }
 
-    /// A statement is to run, or to go on.
+    /// Prepares the session for a run of `statement`.
     pub(super) fn before(&self, statement: &mut Statement) -> Result<(), Error> {
-        if statement.inner.row().is_some() {
-            return Ok(());
-        }
         if statement.kind == Kind::Commit && self.client.is_on(known::DEFER_FOREIGN_KEYS) {
             dialect::restore_foreign_keys(&self.client)?;
         }
@@ -149,13 +146,10 @@ impl Session {
         Ok(())
     }
 
-    /// A statement has run so far.
-    pub(super) fn after(&self, statement: &Statement, result: &Result<Step, Error>) {
-        let is_done = !matches!(result, Ok(Step::Row));
-        if is_done {
-            self.client.left.forget();
-        }
-        let ended = is_done && self.connection.get_auto_commit();
+    /// Cleans up after a run of `statement` has ended.
+    pub(super) fn after(&self, statement: &Statement) {
+        self.client.left.forget();
+        let ended = self.connection.get_auto_commit();
         if ended {
             self.client.owed.forget();
         }

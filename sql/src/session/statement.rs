@@ -3,10 +3,13 @@
 use std::fmt;
 use std::num::NonZero;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use limbo_core::{MAIN_DB_ID, PreparedProgram, StatementStatusCounter};
+use limbo_core::{MAIN_DB_ID, PreparedProgram, StatementStatusCounter, TEMP_DB_ID};
 
+use super::limits::Counters;
 use super::settings::Pragma;
+use crate::bytecode::{Class, classes};
 use crate::dialect::{Findings, Shown};
 use crate::error::{Error, code};
 use crate::guard::{self, Kind, Marks};
@@ -21,9 +24,19 @@ pub struct Statement {
     pub(super) tail: usize,
     pub(super) pragma: Option<Pragma>,
     pub(super) findings: Findings,
-    /// The program for which it was seen to that it can be undone.
-    pub(super) journal: Option<Arc<PreparedProgram>>,
+    pub(super) shape: Option<Shape>,
+    /// The session's counters before the current run, if the statement writes.
+    pub(super) counters: Counters,
+    pub(super) largest_parameter_bytes: usize,
     pub(super) columns: Option<(Arc<PreparedProgram>, Arc<Columns>)>,
+}
+
+/// What the bytecode of a write requires. A statement that is compiled again has another program, and another shape.
+pub(super) struct Shape {
+    program: Arc<PreparedProgram>,
+    /// It has a loop, a trigger or a foreign key action, so its duration depends on the data.
+    repeats: bool,
+    needs_journal: bool,
 }
 
 /// The columns of a statement's result.
@@ -46,14 +59,51 @@ impl fmt::Debug for Statement {
 }
 
 impl Statement {
-    /// Sees to it that the program can be undone when it fails half-way.
-    pub(super) fn keep_journal(&mut self) {
+    fn shape(&mut self) -> &Shape {
         let program = self.inner.get_program().prepared();
-        let is_known = self.journal.as_ref();
-        if !is_known.is_some_and(|known| Arc::ptr_eq(known, program)) {
-            transaction::keep_journal(program);
-            self.journal = Some(Arc::clone(program));
-        }
+        self.shape
+            .take_if(|known| !Arc::ptr_eq(&known.program, program));
+        self.shape.get_or_insert_with(|| Shape {
+            repeats: classes(program).any(|class| class == Class::Repeats),
+            // A client that does not accept all rows of RETURNING stops the statement after its changes.
+            needs_journal: self.marks.returning || transaction::needs_journal(program),
+            program: Arc::clone(program),
+        })
+    }
+
+    /// Whether the number of instructions depends on the data.
+    pub(super) fn repeats(&mut self) -> bool {
+        self.shape().repeats
+    }
+
+    /// Gives the next run a statement journal if it can fail half-way, or `may_be_stopped`.
+    pub(super) fn keep_journal(&mut self, may_be_stopped: bool) {
+        let shape = self.shape();
+        let journal = &shape.program.needs_stmt_subtransactions;
+        journal.store(shape.needs_journal || may_be_stopped, Ordering::Relaxed);
+    }
+
+    /// Whether the last run had a statement journal.
+    pub(super) fn has_journal(&self) -> bool {
+        let program = self.inner.get_program().prepared();
+        program.needs_stmt_subtransactions.load(Ordering::Relaxed)
+    }
+
+    /// Runs the statement without a statement journal, even if it needs one.
+    pub(super) fn drop_journal(&self) {
+        let program = self.inner.get_program().prepared();
+        let journal = &program.needs_stmt_subtransactions;
+        journal.store(false, Ordering::Relaxed);
+    }
+
+    /// Whether the statement changes the database or the session's temporary tables.
+    pub(super) fn writes(&self) -> bool {
+        !self.is_transaction_control() && self.needs_write_lock() || self.writes_temporary()
+    }
+
+    pub(super) fn writes_temporary(&self) -> bool {
+        let written = &self.inner.get_program().prepared().write_databases;
+        !self.is_transaction_control() && written.get(TEMP_DB_ID)
     }
 
     /// Whether running this statement needs the write lock.
@@ -202,10 +252,9 @@ impl Statement {
             return Err(Error::statement(code::RANGE, "column index out of range"));
         }
         self.inner.clear_bindings();
+        self.largest_parameter_bytes = 0;
         for (nth, value) in values.enumerate() {
-            if let Some(index) = NonZero::new(nth + 1) {
-                self.inner.bind_at(index, value.to_engine())?;
-            }
+            self.give(nth, value.to_engine())?;
         }
         Ok(())
     }
@@ -227,6 +276,12 @@ impl Statement {
     }
 
     fn give(&mut self, nth: usize, value: limbo_core::Value) -> Result<(), Error> {
+        let bytes = match ValueRef::from(&value) {
+            ValueRef::Text(text) => text.len(),
+            ValueRef::Blob(blob) => blob.len(),
+            _ => 0,
+        };
+        self.largest_parameter_bytes = self.largest_parameter_bytes.max(bytes);
         if let Some(index) = NonZero::new(nth + 1) {
             self.inner.bind_at(index, value)?;
         }

@@ -1,0 +1,37 @@
+//! Counts how often a program copies one value.
+//!
+//! The engine copies values between registers without a callback, so `SELECT x, x, x, …` multiplies a large value before the next
+//! tick. The budget reserves memory for these copies when the value first appears. It does not know which register receives the
+//! value, so it assumes the one that is copied most often.
+
+use std::collections::{HashMap, HashSet};
+
+use limbo_core::PreparedProgram;
+
+use crate::bytecode::{self, Place};
+
+/// The engine ticks before it can make more copies than this.
+const MAX_COPIES: usize = 128;
+
+/// The largest number of registers that can hold the same value. At least 1.
+pub(super) fn count(program: &PreparedProgram) -> u64 {
+    let mut targets: HashMap<Place, Vec<Place>> = HashMap::new();
+    for (from, to) in bytecode::copies(program) {
+        targets.entry(from).or_default().push(to);
+    }
+    let reached = targets.keys().map(|from| reach(*from, &targets));
+    reached.max().unwrap_or(1) as u64
+}
+
+/// How many registers can hold the value of `from`.
+fn reach(from: Place, targets: &HashMap<Place, Vec<Place>>) -> usize {
+    let (mut seen, mut open) = (HashSet::from([from]), vec![from]);
+    while let Some(place) = open.pop()
+        && seen.len() <= MAX_COPIES
+    {
+        let next = targets.get(&place).into_iter().flatten();
+        open.extend(next.filter(|to| seen.insert(**to)).take(MAX_COPIES));
+    }
+    let registers = seen.iter().filter(|it| matches!(it, Place::Register(_)));
+    registers.count().min(MAX_COPIES)
+}

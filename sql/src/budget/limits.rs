@@ -1,0 +1,168 @@
+//! The limits of a statement, and the machine's resources that all statements share.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use crate::error::code;
+
+/// SQLite's limit for a string or blob, which no setting raises.
+pub(super) const MAX_VALUE_BYTES: usize = 1_000_000_000;
+
+/// The limits of each statement of a session. By default only SQLite's limit for values applies.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Limits {
+    /// The largest string or blob that a statement may be given or produce, in bytes. At most 1,000,000,000.
+    pub value_bytes: u64,
+    /// Memory of one statement, in bytes. Enforced only with [`resources`](Self::resources).
+    pub memory_bytes: u64,
+    /// Temporary files of all statements that share the [`resources`](Self::resources), in bytes. Enforced only with those.
+    pub temporary_bytes: u64,
+    /// Raises [`temporary_bytes`](Self::temporary_bytes) to this multiple of the size of the statement's database.
+    pub temporary_per_database_byte: u64,
+    /// Time from the start of a statement to its last row.
+    pub time: Option<Duration>,
+    /// The machine on which the statements run.
+    pub resources: Option<Arc<Resources>>,
+    /// Instructions between two checks of the budget. Tests lower it, to at least 8, so that statements stop in more places.
+    #[doc(hidden)]
+    pub tick_instructions: u64,
+    /// Size of the session's page cache and sort buffer, in pages. Tests set it so that small statements spill.
+    #[doc(hidden)]
+    pub cache_pages: Option<u32>,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            value_bytes: MAX_VALUE_BYTES as u64,
+            memory_bytes: u64::MAX,
+            temporary_bytes: u64::MAX,
+            temporary_per_database_byte: 0,
+            time: None,
+            resources: None,
+            tick_instructions: 128,
+            cache_pages: None,
+        }
+    }
+}
+
+impl Limits {
+    pub(crate) fn max_value_bytes(&self) -> usize {
+        usize::try_from(self.value_bytes).map_or(MAX_VALUE_BYTES, |it| it.min(MAX_VALUE_BYTES))
+    }
+
+    /// The limit for temporary files of a statement on a database of `database_bytes`.
+    pub(crate) fn temporary_bytes_for(&self, database_bytes: u64) -> u64 {
+        let scaled = database_bytes.saturating_mul(self.temporary_per_database_byte);
+        self.temporary_bytes.max(scaled)
+    }
+}
+
+/// Measurements of the machine. Each method returns `None` where the operating system does not provide the figure.
+pub trait Host: fmt::Debug + Send + Sync {
+    /// The memory of the process. Called up to once a millisecond by each long statement.
+    fn memory(&self) -> Option<Memory>;
+
+    /// An upper bound of the memory that the calling thread has made resident since it started, in bytes.
+    fn thread_touched_bytes(&self) -> Option<u64>;
+
+    /// Free space for temporary files, in bytes.
+    fn temporary_free_bytes(&self) -> Option<u64>;
+}
+
+/// The memory of a process, in bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Memory {
+    /// Private memory that is resident.
+    pub resident_bytes: u64,
+    /// Private memory that is mapped, whether or not it was touched.
+    pub mapped_bytes: u64,
+    /// How much more the process can allocate before it reaches its tightest limit.
+    pub available_bytes: u64,
+    /// That limit.
+    pub total_bytes: u64,
+}
+
+/// A machine, and how much of it the running statements have claimed.
+#[derive(Debug)]
+pub struct Resources {
+    pub(crate) host: Box<dyn Host>,
+    /// Memory that statements are about to allocate, and that no measurement shows yet.
+    pub(super) promised_bytes: AtomicU64,
+    /// Size of all temporary files.
+    pub(super) temporary_bytes: AtomicU64,
+}
+
+impl Resources {
+    /// Resources of `host`, with nothing claimed.
+    #[must_use]
+    pub fn new(host: impl Host + 'static) -> Arc<Self> {
+        Arc::new(Self {
+            host: Box::new(host),
+            promised_bytes: AtomicU64::new(0),
+            temporary_bytes: AtomicU64::new(0),
+        })
+    }
+}
+
+/// The limit that has stopped a statement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Exceeded {
+    /// [`Limits::memory_bytes`].
+    #[error(
+        "out of memory: the statement needs more than {} MiB; process less data at once, or raise --max-statement-mib",
+        limit_bytes >> 20
+    )]
+    Memory {
+        /// The limit, in bytes.
+        limit_bytes: u64,
+    },
+    /// The memory of the process.
+    #[error(
+        "out of memory: the node is close to its memory limit of {} MiB; process less data at once, or retry later",
+        total_bytes >> 20
+    )]
+    NodeMemory {
+        /// The memory that the process may use, in bytes.
+        total_bytes: u64,
+    },
+    /// [`Limits::temporary_bytes`].
+    #[error(
+        "database or disk is full: temporary files would exceed {} MiB; sort or group fewer rows, or raise --max-temporary-mib",
+        limit_bytes >> 20
+    )]
+    Temporary {
+        /// The limit, in bytes.
+        limit_bytes: u64,
+    },
+    /// The free space of the file system for temporary files.
+    #[error(
+        "database or disk is full: temporary files would take more than half of the free space in the temporary directory; \
+         sort or group fewer rows, or set TMPDIR to a larger file system"
+    )]
+    TemporaryDisk,
+    /// [`Limits::time`].
+    #[error(
+        "interrupted: the statement ran for more than {} ms; simplify it, or raise --max-statement-ms",
+        limit.as_millis()
+    )]
+    Time {
+        /// The limit.
+        limit: Duration,
+    },
+}
+
+impl Exceeded {
+    /// SQLite's result code.
+    pub(crate) fn code(self) -> u32 {
+        match self {
+            Self::Memory { .. } | Self::NodeMemory { .. } => code::NOMEM,
+            Self::Temporary { .. } | Self::TemporaryDisk => code::FULL,
+            Self::Time { .. } => code::INTERRUPT,
+        }
+    }
+}

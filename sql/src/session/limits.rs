@@ -1,0 +1,169 @@
+//! How a session runs its statements under a [budget](crate::budget), and what remains of a statement that was stopped.
+
+use std::sync::atomic::Ordering;
+
+use super::{Session, Statement};
+use crate::budget::{self, Limits, Stoppable};
+use crate::error::Error;
+
+/// A text of this size is counted before it is compiled.
+const LARGE_TEXT_BYTES: usize = 64 << 10;
+/// Memory that the syntax trees and the program need for each token of a statement.
+const BYTES_PER_TOKEN: u64 = 256;
+
+/// The session's counters at the start of a statement.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Counters {
+    changes: i64,
+    total_changes: i64,
+}
+
+impl Session {
+    /// Sets the limits of all following statements.
+    pub fn set_limits(&self, limits: Limits) {
+        self.max_value_bytes
+            .store(limits.max_value_bytes(), Ordering::Relaxed);
+        self.connection
+            .set_progress_handler(limits.tick_instructions, Some(Box::new(budget::tick)));
+        if let Some(pages) = limits.cache_pages
+            && let Err(error) = self
+                .connection
+                .execute(format!("PRAGMA cache_size = {pages}"))
+        {
+            log::warn!(error:%; "the session's cache size could not be set");
+        }
+        self.budget.set_limits(limits);
+    }
+
+    /// Polls `interrupted` at least every few thousand instructions while a statement is compiled or run. Once it returns true, the
+    /// statement ends with [`Error::Interrupted`].
+    pub fn interrupt_when(&self, interrupted: impl Fn() -> bool + Send + Sync + 'static) {
+        self.budget.set_callback(Box::new(interrupted));
+    }
+
+    /// Limits each following statement to about this many instructions, or lifts the limit.
+    ///
+    /// A statement that needs more ends with [`Error::AllowanceExceeded`]. It has then had no effect, inside a transaction too, and
+    /// can be run again with the same result. A statement that could not be undone in that way runs to its end.
+    pub fn set_allowance(&self, instructions: Option<u64>) {
+        self.budget.set_allowance(instructions);
+    }
+
+    /// Approximate number of instructions of the last statement, including its triggers and foreign key actions.
+    #[must_use]
+    pub fn last_instructions(&self) -> u64 {
+        self.budget.instructions()
+    }
+
+    /// Makes the session's budget current on this thread.
+    pub(super) fn enter_budget(&self) -> budget::Scope {
+        self.budget
+            .enter(self.max_value_bytes.load(Ordering::Relaxed))
+    }
+
+    /// Checks that there is memory to compile the statement `sql`.
+    pub(super) fn admit_text(&self, sql: &str) -> Result<(), Error> {
+        if sql.len() < LARGE_TEXT_BYTES {
+            return Ok(());
+        }
+        let bytes = crate::dialect::text::tokens(sql).count() as u64 * BYTES_PER_TOKEN;
+        budget::admit_memory(bytes).map_err(|error| self.explain_write(error))
+    }
+
+    /// Starts a run of `statement`. `in_transaction` is whether an explicit transaction is open.
+    pub(super) fn begin_run(
+        &self,
+        statement: &mut Statement,
+        in_transaction: bool,
+    ) -> Result<(), Error> {
+        let writes = statement.writes();
+        let kind = match (writes, in_transaction) {
+            _ if statement.is_transaction_control() => Stoppable::Never,
+            (false, _) => Stoppable::Anywhere,
+            _ if statement.is_ordinary() && !statement.repeats() => Stoppable::Never,
+            (true, false) => Stoppable::WithTransaction,
+            (true, true) => Stoppable::WithJournal,
+        };
+        let may_restart = writes && kind != Stoppable::Never && self.budget.has_allowance();
+        if writes && statement.is_ordinary() {
+            statement.keep_journal(may_restart);
+        }
+        if statement.writes_temporary() && self.lacks_temporary_journal() {
+            statement.drop_journal();
+        }
+        if writes {
+            statement.counters = Counters {
+                changes: self.changes(),
+                total_changes: self.total_changes(),
+            };
+            self.bound_temporary_tables(statement)?;
+        }
+        let program = statement.inner.get_program().prepared();
+        self.budget.begin_run(program, kind);
+        // The last rowid cannot be restored, and the deletion from a tree is compiled again without a statement journal.
+        let cannot_restart = statement.marks.observes
+            || statement.findings.tree.is_some()
+            || in_transaction && statement.writes_temporary();
+        if may_restart && cannot_restart {
+            return Err(Error::AllowanceExceeded);
+        }
+        budget::admit_value(statement.largest_parameter_bytes)
+            .map_err(|error| self.explain_write(error))
+    }
+
+    /// The engine writes temporary tables through an I/O of its own, so their limit is a page count.
+    fn bound_temporary_tables(&self, statement: &Statement) -> Result<(), Error> {
+        if !statement.writes_temporary() {
+            return Ok(());
+        }
+        let limits = self.budget.limits();
+        let Some(bytes) = budget::temporary::table_bytes(&limits, self.database.bytes()) else {
+            return Ok(());
+        };
+        let pages = (bytes / u64::from(self.database.view().page_size())).clamp(16, 1 << 30);
+        let bound = || {
+            self.connection
+                .execute(format!("PRAGMA temp.max_page_count = {pages}"))
+        };
+        budget::unstoppable(bound).map_err(|error| self.database.explain(error))
+    }
+
+    /// The reason for which the current statement was stopped, if it was.
+    pub(super) fn stop(&self) -> Option<Error> {
+        let stop = self.budget.stop()?;
+        Some(if self.database.is_closed() {
+            Error::Closed
+        } else {
+            stop
+        })
+    }
+
+    /// The engine does not release the statement journal of the temporary database when it interrupts a write to it, and reports
+    /// `Busy` to each later statement that wants that journal. Those run without one.
+    fn lacks_temporary_journal(&self) -> bool {
+        self.temporary_journal_lost.load(Ordering::Relaxed)
+    }
+
+    /// Undoes what remains of `statement`, which has failed and is reset. Where a statement journal has not undone its changes, the
+    /// whole transaction is rolled back, as SQLite does after an interrupt.
+    pub(super) fn undo_remains(&self, statement: &Statement, in_transaction: bool) {
+        let is_temporary = in_transaction && statement.writes_temporary();
+        if self.budget.stop().is_none() || !statement.writes() {
+            if is_temporary && self.lacks_temporary_journal() {
+                self.end_in_engine();
+            }
+            return;
+        }
+        if is_temporary && statement.has_journal() {
+            self.temporary_journal_lost.store(true, Ordering::Relaxed);
+        }
+        let is_undone = statement.is_ordinary()
+            && statement.has_journal()
+            && !is_temporary
+            && !self.budget.was_recompiled();
+        if !in_transaction || !is_undone {
+            self.end_in_engine();
+        }
+        self.set_counters(statement.counters.changes, statement.counters.total_changes);
+    }
+}
