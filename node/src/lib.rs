@@ -71,6 +71,8 @@ mod error;
 
 mod options;
 
+mod thresholds;
+
 mod buffers;
 
 mod messages;

@@ -61,6 +61,18 @@ pub struct Options {
     pub max_message_bytes: u64,
     /// The most pages that one transaction may change, in bytes. 512 MiB by default.
     pub max_transaction_bytes: u64,
+    /// The largest string or blob that a statement may be given or produce, in bytes; at most 1,000,000,000. By default a sixteenth
+    /// of the node's memory, and at least 16 MiB. The node's memory is the lowest of the machine's memory, the limit of its cgroup,
+    /// and the limits of the process.
+    pub max_value_bytes: Option<u64>,
+    /// The memory of one statement, in bytes. Measured on Linux only. By default a third of the node's memory, and at least 96 MiB.
+    pub max_statement_bytes: Option<u64>,
+    /// The temporary files of all statements together, and the temporary tables of each session, in bytes. By default half of the
+    /// node's memory or four times the size of the statement's database, whichever is more. In any case they get at most half of
+    /// the free space in the temporary directory.
+    pub max_temporary_bytes: Option<u64>,
+    /// The time from the start of a statement to its last row. Unlimited by default.
+    pub max_statement_time: Option<Duration>,
     /// So much log is kept, in bytes, for nodes that were away or are slow: one that misses more gets the databases
     /// instead. What is not in the database files yet comes on top, and up to a half, 32 MiB at most, that this may refer
     /// to. Of what all others have, at most 32,768 entries are kept. 64 MiB by default.
@@ -100,6 +112,9 @@ pub struct Options {
     pub node_names: Vec<String>,
     /// A PEM file of revoked certificates, which is reloaded when it changes. None by default.
     pub revoked_certificates: Option<PathBuf>,
+    /// Sets all internal size thresholds very low. For tests: results must not change.
+    #[doc(hidden)]
+    pub tiny_thresholds: bool,
 }
 
 impl Default for Options {
@@ -119,6 +134,10 @@ impl Default for Options {
             stale_idle: Duration::from_secs(30),
             max_message_bytes: 256 << 20,
             max_transaction_bytes: 512 << 20,
+            max_value_bytes: None,
+            max_statement_bytes: None,
+            max_temporary_bytes: None,
+            max_statement_time: None,
             log_bytes: 64 << 20,
             reader_log_bytes: 1 << 30,
             checkpoint_bytes: 8 << 20,
@@ -134,6 +153,7 @@ impl Default for Options {
             jwt_audiences: Vec::new(),
             node_names: Vec::new(),
             revoked_certificates: None,
+            tiny_thresholds: false,
         }
     }
 }

@@ -247,6 +247,14 @@ impl FollowerReads {
         Ok(attached)
     }
 
+    /// Closes the database that has this engine, if it is open here.
+    pub(crate) fn close_engine(&self, engine: &Arc<LiveDatabase>) {
+        let open = self.state().databases.get(&engine.name).cloned();
+        if let Some(open) = open.filter(|open| Arc::ptr_eq(&open.live, engine)) {
+            self.close(&open);
+        }
+    }
+
     /// Closes one database.
     fn close(&self, database: &Arc<FollowedDatabase>) {
         {

@@ -5,6 +5,7 @@
 //! ([`Environment::system`]). A simulation gives many nodes in one thread its own.
 
 pub(crate) mod descriptors;
+pub(crate) mod machine;
 
 use std::fmt;
 use std::future::pending;

@@ -40,6 +40,7 @@ impl Replica {
         self.step(now, Input::Applied { index: last });
         self.bind();
         self.write_imports();
+        self.reopen_failed();
         self.checkpoint_if_due();
     }
 

@@ -69,8 +69,11 @@ pub(crate) enum Event {
     Stored(Stored),
     /// The checkpointer has finished something.
     Checkpointed(Outcome),
-    /// The engine failed in a way that it cannot be trusted after: give up leadership and start afresh.
-    EngineFailed(String),
+    /// The engine of a database cannot be trusted any more, and has to be [replaced](super::reopening).
+    EngineFailed {
+        database: Arc<LiveDatabase>,
+        reason: String,
+    },
     /// Stop.
     Stop,
 }

@@ -46,14 +46,7 @@ impl Replica {
             Event::Disk(look) => self.looked_at_disk(now, look),
             Event::Stored(stored) => self.stored(now, stored),
             Event::Checkpointed(outcome) => self.checkpointed(now, outcome),
-            Event::EngineFailed(reason) => {
-                log::error!(
-                    reason:%;
-                    "the SQL engine failed; all databases are closed and opened anew"
-                );
-                self.stop_serving();
-                self.reopen_followed();
-            }
+            Event::EngineFailed { database, reason } => self.engine_failed(database, &reason),
             Event::Stop => self.stopping = true,
         }
     }

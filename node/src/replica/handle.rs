@@ -30,6 +30,8 @@ use crate::storage::pages::{Encoder, SmallTransaction};
 /// quorum. Together they limit the memory that a transaction of any size takes.
 const PARTS_AT_ONCE: usize = 2;
 const BATCHES_UNDER_WAY: usize = 2;
+/// How long a client waits for a database that is being reopened before it gets `SQLITE_BUSY`.
+const REOPENING_PATIENCE: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Waits until the oldest of these is committed.
 fn wait_for_first(under_way: &mut VecDeque<oneshot::Receiver<()>>) -> Result<(), Error> {
@@ -71,6 +73,14 @@ impl Handle {
     /// it from the dropped channel.
     pub(crate) fn send(&self, event: Event) {
         self.driver.send(event);
+    }
+
+    /// Reports that the engine of `database` cannot be trusted any more. The database is closed and reopened.
+    pub(crate) fn engine_failed(&self, database: &Arc<LiveDatabase>, reason: impl ToString) {
+        self.send(Event::EngineFailed {
+            database: Arc::clone(database),
+            reason: reason.to_string(),
+        });
     }
 
     /// The last entry that a quorum has: at least that of everything that was acknowledged.
@@ -138,7 +148,7 @@ impl Handle {
             database.commits.refuse_from(transaction.number);
             // With leadership the database is closed already.
             if !matches!(error, Error::LeadershipLost) || !database.sql.is_closed() {
-                self.send(Event::EngineFailed(error.to_string()));
+                self.engine_failed(database, error);
             }
         }
     }
@@ -154,7 +164,7 @@ impl Handle {
         let pages = database.sql.view().pages_of(transaction);
         let mut pages = pages.map(|page| page.map_err(unread));
         let mut under_way = VecDeque::new();
-        let content = if SmallTransaction::is_one(transaction) {
+        let content = if SmallTransaction::is_one(transaction, &self.store.thresholds) {
             let pages = pages.collect::<Result<Vec<StagedPage>, Error>>()?;
             self.store.recall(&database.name, &pages);
             Content::Small(SmallTransaction {
@@ -164,7 +174,8 @@ impl Handle {
                 user: user.cloned(),
             })
         } else {
-            let mut encoder = Encoder::new(&database.name, transaction.page_size, id)?;
+            let mut encoder = Encoder::new(&database.name, transaction.page_size, id)?
+                .with_part_bytes(self.store.thresholds.part_bytes);
             while let Some(page) = pages.next().transpose()? {
                 let Some(encoded) = encoder.push(&page, PARTS_AT_ONCE)? else {
                     continue;
@@ -199,6 +210,9 @@ impl Handle {
 
     /// Opens the database `name` on the leader. Blocks on the disk.
     pub(crate) fn open_database(&self, name: &str) -> Result<Arc<LiveDatabase>, OpenRefusal> {
+        if self.workers.may_wait() {
+            self.registry.wait_for_reopening(name, REOPENING_PATIENCE);
+        }
         let mut changed = None;
         let database = self.registry.get_or_open(name, || {
             let sql = self.store.open_engine(name)?;

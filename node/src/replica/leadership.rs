@@ -81,6 +81,8 @@ pub(super) struct Leadership {
     pub(super) imported: VecDeque<Imported>,
     /// Imports that are being written into their files, by the token of the job.
     pub(super) imports: BTreeMap<u64, Answer>,
+    /// Databases whose engine has failed, and that wait to be [reopened](super::reopening).
+    pub(super) failed: Vec<Arc<LiveDatabase>>,
     /// How far back the next transaction's differences may refer.
     pub(super) reach: Reach,
 }
@@ -94,6 +96,7 @@ impl Leadership {
             begun: BTreeMap::new(),
             imported: VecDeque::new(),
             imports: BTreeMap::new(),
+            failed: Vec::new(),
             reach: Reach::new(log_bytes),
         }
     }
@@ -115,6 +118,15 @@ impl Leadership {
     pub(super) fn replaces(&self, name: &str) -> bool {
         let ends = |what: &Proposed| matches!(what, Proposed::Import { name: of, last: true, .. } if of == name);
         self.pending.iter().any(|pending| ends(&pending.what))
+    }
+
+    /// Whether anything that was submitted for the database `name` is not yet committed and applied.
+    pub(super) fn awaits(&self, name: &str) -> bool {
+        let is_its = |pending: &Pending| match &pending.what {
+            Proposed::Transaction { database, .. } => database.name == name,
+            Proposed::Import { name: of, .. } => of == name,
+        };
+        self.pending.iter().any(is_its) || self.unbound.iter().any(|it| it.database.name == name)
     }
 
     /// Whether everything that was submitted is committed and applied.

@@ -44,6 +44,7 @@ pub(crate) mod lease;
 pub(crate) mod node_state;
 pub(crate) mod outlet;
 mod propose;
+mod reopening;
 mod requests;
 mod rest;
 mod retention;

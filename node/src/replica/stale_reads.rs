@@ -56,14 +56,6 @@ impl Replica {
         self.node.following.end();
     }
 
-    /// An engine has failed: if it was one of those for stale reads, they are all closed and reopened.
-    pub(super) fn reopen_followed(&mut self) {
-        if self.phase().is_none() {
-            self.node.following.close_all();
-            self.admit_followers();
-        }
-    }
-
     /// A leader learns from its own heartbeats how far the cluster is, so that it need not ask, even after it has lost leadership.
     pub(super) fn note_freshness(&mut self) {
         let confirmed = self.raft.confirmed_at();

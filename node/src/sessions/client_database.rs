@@ -44,7 +44,6 @@ use super::statements::Statements;
 use super::text::{Text, has_statement, has_tail, may_have_tail};
 use crate::counters::Client;
 use crate::databases::live::LiveDatabase;
-use crate::replica::event::Event;
 use crate::replica::handle::Handle;
 use crate::scheduling::places::Purpose;
 
@@ -223,6 +222,7 @@ impl ClientDatabase {
         else {
             return Err(Failure::engine_failed());
         };
+        let database = Arc::clone(&session.database);
         let job = self.handle.workers.run(move || {
             let outcome = work(&mut session);
             (session, outcome)
@@ -233,7 +233,7 @@ impl ClientDatabase {
                 Ok(outcome)
             }
             Err(error) => {
-                self.handle.send(Event::EngineFailed(error.to_string()));
+                self.handle.engine_failed(&database, error);
                 Err(Failure::engine_failed())
             }
         }
@@ -263,10 +263,10 @@ impl ClientDatabase {
                 if let SessionState::Open(session) =
                     std::mem::replace(&mut self.state, SessionState::Away)
                 {
+                    self.handle
+                        .engine_failed(&session.database, "a statement panicked");
                     session.sql.abandon();
                 }
-                let reason = "a statement panicked".to_owned();
-                self.handle.send(Event::EngineFailed(reason));
                 Err(Failure::engine_failed())
             }
         }

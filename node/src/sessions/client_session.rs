@@ -8,8 +8,8 @@
 //!
 //! Only a few of those on blocking threads work at once ([`places`](crate::scheduling::places)).
 //!
-//! A write inside a transaction cannot be interrupted without harm to the transaction. There only statements run inline whose
-//! last run was light.
+//! Inside a transaction only statements run inline whose last run was light. A write there gets a statement journal, so that it
+//! can be undone alone.
 //!
 //! [`with_statement`](ClientSession::with_statement) is the way of every statement: it is admitted, run, weighed and concluded.
 
@@ -19,7 +19,7 @@ mod rows;
 mod transaction;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use ferrolite_sql::{Error, Session, WriteLock};
@@ -27,7 +27,7 @@ use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
 pub(super) use self::admission::{Claim, Obstacle};
-pub(super) use self::ending::{Ending, INLINE_FRAMES};
+pub(super) use self::ending::Ending;
 use self::transaction::Transaction;
 use super::counters::SessionCounters;
 use super::failure::Failure;
@@ -39,15 +39,11 @@ use super::table::Head;
 use super::text::{Text, has_tail};
 use crate::databases::follower_reads::Attached;
 use crate::databases::live::{LiveDatabase, Opening};
-use crate::replica::event::Event;
 use crate::replica::handle::Handle;
 use crate::scheduling::places::{Place, Working};
+use crate::thresholds::Thresholds;
 
-/// How often a statement that runs inline may be asked whether it is to end: once in some thousand instructions, so for about a
-/// millisecond.
-pub(super) const INLINE_ALLOWANCE: i64 = 8;
-/// A statement that takes more instructions, or more time, is heavy.
-pub(super) const LIGHT_INSTRUCTIONS: u64 = 16_384;
+/// A statement that takes more time on a network thread is heavy.
 const LIGHT_TIME: Duration = Duration::from_millis(2);
 
 /// New writes wait while more uncommitted bytes than this are in flight.
@@ -66,8 +62,9 @@ pub(crate) struct ClientSession {
     pub(super) transaction: Transaction,
     /// What [`LiveDatabase::snapshots`] was before the present transaction took its snapshot. The engine's thread asks for it.
     began: Arc<AtomicU64>,
-    /// How often the statement that runs may still be asked whether it is to end; below zero, it is to.
-    allowance: Arc<AtomicI64>,
+    /// The running statement has returned more rows than may wait for its commit.
+    holds_too_much: Arc<AtomicBool>,
+    pub(super) thresholds: Thresholds,
     /// The place in which a statement works that takes long.
     pub(super) working: Arc<Working>,
     /// The database as it is open on a node that follows; all that is read there is committed.
@@ -140,16 +137,17 @@ impl ClientSession {
     ) -> Result<Self, Failure> {
         let sql = database.sql.connect()?;
         let began = Arc::new(AtomicU64::new(WRITES));
-        let allowance = Arc::new(AtomicI64::new(i64::MAX));
-        let (snapshots, mine) = (Arc::clone(&database), Arc::clone(&began));
-        let left = Arc::clone(&allowance);
+        let holds_too_much = Arc::new(AtomicBool::new(false));
+        let (live, mine) = (Arc::clone(&database), Arc::clone(&began));
+        let overflows = Arc::clone(&holds_too_much);
         let working = Arc::new(Working::default());
         let at_work = Arc::clone(&working);
         sql.interrupt_when(move || {
             at_work.make_way();
-            left.fetch_sub(1, Ordering::Relaxed) <= 0
+            overflows.load(Ordering::Relaxed)
                 || interrupted()
-                || is_too_old(&snapshots, &mine)
+                || is_too_old(&live, &mine)
+                || live.sql.is_closed()
         });
         Ok(Self {
             shared: Shared::of(&database)?,
@@ -160,7 +158,8 @@ impl ClientSession {
             handle: handle.clone(),
             transaction: Transaction::default(),
             began,
-            allowance,
+            holds_too_much,
+            thresholds: handle.store.thresholds,
             working,
             attached,
             linearizable: true,
@@ -186,7 +185,7 @@ impl ClientSession {
         let cost = known.map_or(Cost::Unknown, |cached| cached.cost);
         let inline = if self.sql.in_transaction() {
             // To commit much takes long, and cannot be interrupted.
-            let much = self.transaction.instructions > LIGHT_INSTRUCTIONS;
+            let much = self.transaction.instructions > self.thresholds.light_instructions;
             let ends = known.is_some_and(|cached| cached.statement.is_transaction_control());
             cost == Cost::Light && !(much && ends)
         } else {
@@ -315,10 +314,9 @@ impl ClientSession {
     ) -> Result<T, Error> {
         let at_work = place.map(|place| self.working.begin(place));
         let writes = cached.statement.needs_write_lock();
-        // To interrupt a query is harmless anywhere.
-        let limited = pace == Pace::Inline && !(self.sql.in_transaction() && writes);
-        let allowance = if limited { INLINE_ALLOWANCE } else { i64::MAX };
-        self.allowance.store(allowance, Ordering::Relaxed);
+        let allowance = self.thresholds.inline_instructions;
+        self.sql
+            .set_allowance((pace == Pace::Inline).then_some(allowance));
         let before = cached.statement.instructions();
         let begun = Instant::now();
         let writes_much = params.is_large() && writes;
@@ -333,10 +331,14 @@ impl ClientSession {
         let reset = cached.statement.reset();
         result = result.and_then(|value| reset.map(|()| value));
         drop(at_work);
-        // One that was interrupted has not said how much it did.
-        let ended = !matches!(&result, Err(Error::Interrupted));
+        // One that was stopped has not shown how much it needs.
+        let ended = !matches!(
+            &result,
+            Err(Error::Interrupted | Error::AllowanceExceeded | Error::Limit(_))
+        );
         let took = cached.statement.instructions().saturating_sub(before);
-        self.weigh(cached, took, ended && is_light(pace, took, begun));
+        let took = took.max(self.sql.last_instructions());
+        self.weigh(cached, took, ended && self.is_light(pace, took, begun));
         if params.is_large() || std::mem::take(&mut cached.had_large_rows) {
             cached.renew(&self.sql);
         }
@@ -353,6 +355,13 @@ impl ClientSession {
             reopen_if_confused(&self.handle, &self.database, error, changes_schema);
         }
         result
+    }
+
+    /// Whether a statement that took this many instructions since `begun` may run on a network thread.
+    fn is_light(&self, pace: Pace, instructions: u64, begun: Instant) -> bool {
+        // On a blocking thread, time may have passed by waiting for the client.
+        instructions <= self.thresholds.light_instructions
+            && (pace == Pace::Blocking || begun.elapsed() <= LIGHT_TIME)
     }
 
     /// Remembers what a statement has cost.
@@ -375,14 +384,13 @@ impl ClientSession {
         control: bool,
         before_snapshot: Option<u64>,
     ) -> Ran<T> {
-        if matches!(&result, Err(Error::Interrupted)) {
-            if pace == Pace::Inline && self.allowance.load(Ordering::Relaxed) < 0 {
-                return Err(Obstacle::TooLong);
-            }
-            if is_too_old(&self.database, &self.began) {
+        match &result {
+            Err(Error::AllowanceExceeded) => return Err(Obstacle::TooLong),
+            Err(Error::Interrupted) if is_too_old(&self.database, &self.began) => {
                 result = Err(Error::SnapshotTooOld);
                 self.sql.lose_snapshot(true);
             }
+            _ => {}
         }
         if matches!(&result, Err(Error::TransactionTooLarge { .. })) && !self.sql.in_transaction() {
             // Part of it may have been spilled already; nothing of it can be kept.
@@ -423,7 +431,7 @@ impl ClientSession {
 /// nothing could be done with it until another node leads.
 pub(super) fn reopen_if_confused(
     handle: &Handle,
-    database: &LiveDatabase,
+    database: &Arc<LiveDatabase>,
     error: &Error,
     changes_schema: bool,
 ) {
@@ -433,16 +441,6 @@ pub(super) fn reopen_if_confused(
         return;
     }
     if half_changed || (error.is_schema() && database.sql.is_confused()) {
-        let reason = format!(
-            "it has lost track of the schema of {}, after a change that failed",
-            database.name
-        );
-        handle.send(Event::EngineFailed(reason));
+        handle.engine_failed(database, "its schema is inconsistent after a failed change");
     }
-}
-
-/// Whether a statement that took this many instructions since `begun` may run on a thread that others need.
-fn is_light(pace: Pace, instructions: u64, begun: Instant) -> bool {
-    // On a blocking thread, time may have passed by waiting for the client.
-    instructions <= LIGHT_INSTRUCTIONS && (pace == Pace::Blocking || begun.elapsed() <= LIGHT_TIME)
 }

@@ -23,7 +23,7 @@
 //! | a write | is |
 //! |---|---|
 //! | whose text is new here | run in a transaction by itself, within an allowance |
-//! | that exceeds it, or was heavy when it was last run | given back: its own session runs it |
+//! | that exceeds its allowance, alone or in a group, or was heavy when it was last run | given back: its own session runs it |
 //! | that fails and ends the transaction, or whose transaction cannot be committed | answered with that error if it was alone; all others of that transaction are given back |
 
 use std::collections::VecDeque;
@@ -41,13 +41,10 @@ use super::release::{Release, release_answer};
 use super::shared_session::{SharedSession, Verdict};
 use super::waiting::{RETRY_PAUSE, wait_for_write_lock};
 use crate::databases::live::LiveDatabase;
-use crate::replica::event::Event;
 use crate::replica::handle::Handle;
 
 /// Transactions that may be on their way to a quorum before writes gather.
 const UNDER_WAY: usize = 2;
-/// Maximum writes per shared transaction.
-const WRITES_AT_ONCE: usize = 128;
 /// The shared session waits for the write lock as long as anybody waits for it; each of those has a limit of its own.
 const PATIENCE: Duration = Duration::from_secs(3600);
 
@@ -210,9 +207,9 @@ fn join(handle: &Handle, database: &Arc<LiveDatabase>, shared: Arc<Shared>, aske
 impl Queue {
     /// Takes those out that are run next: the oldest, or `by_user` the oldest and all others of the same user. Which of two that wait comes
     /// first, neither can tell.
-    fn take(&mut self, by_user: bool) -> Vec<Write> {
+    fn take(&mut self, by_user: bool, limit: usize) -> Vec<Write> {
         if !by_user {
-            let count = self.waiting.len().min(WRITES_AT_ONCE);
+            let count = self.waiting.len().min(limit);
             return self.waiting.drain(..count).collect();
         }
         let user = self
@@ -221,7 +218,7 @@ impl Queue {
             .and_then(|first| first.asked.user.clone());
         let (mut taken, mut left) = (Vec::new(), VecDeque::new());
         for write in self.waiting.drain(..) {
-            if taken.len() < WRITES_AT_ONCE && write.asked.user == user {
+            if taken.len() < limit && write.asked.user == user {
                 taken.push(write);
             } else {
                 left.push_back(write);
@@ -277,8 +274,8 @@ impl Drop for Runner {
         }
         // The engine has panicked, or the runtime ends: nobody would run what waits.
         if std::thread::panicking() {
-            let reason = "a shared transaction panicked".to_owned();
-            self.handle.send(Event::EngineFailed(reason));
+            self.handle
+                .engine_failed(&self.database, "a group commit panicked");
         }
         let mut queue = self.shared.queue();
         queue.running = false;
@@ -344,13 +341,14 @@ impl Runner {
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         };
+        let thresholds = self.handle.store.thresholds;
         // Before anything is taken out of the queue: what fails here is told to all that wait.
         let mut session = match self.session.take() {
             Some(session) => session,
-            None => Box::new(SharedSession::new(&self.database)?),
+            None => Box::new(SharedSession::new(&self.database, thresholds)?),
         };
         let by_user = self.handle.tells_users(&self.database.name);
-        let writes = self.shared.queue().take(by_user);
+        let writes = self.shared.queue().take(by_user, thresholds.group_writes);
         let user = user_of(&writes);
         let occupied = self.handle.occupy();
         let verdicts = session.run(self.shared.schema(), lock, &writes);
@@ -422,6 +420,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
+    const WRITES_AT_ONCE: usize = 8;
+
     fn queue(users: &str) -> Queue {
         let writes = users.chars().zip(0..).map(|(user, number)| {
             let mut write = Write::unanswered("");
@@ -443,7 +443,7 @@ mod tests {
         let mut waiting = queue("ab-aab-b");
         let mut taken = Vec::new();
         while !waiting.waiting.is_empty() {
-            let writes = waiting.take(true);
+            let writes = waiting.take(true, WRITES_AT_ONCE);
             let numbers: Vec<_> = writes.iter().map(|write| write.number).collect();
             taken.push((user_of(&writes).as_deref().map(str::to_owned), numbers));
         }
@@ -455,11 +455,14 @@ mod tests {
         ];
         assert_eq!(taken, expected);
         let many = "a".repeat(WRITES_AT_ONCE + 1);
-        assert_eq!(queue(&many).take(true).len(), WRITES_AT_ONCE);
+        assert_eq!(
+            queue(&many).take(true, WRITES_AT_ONCE).len(),
+            WRITES_AT_ONCE
+        );
 
         // Where nobody is to be told, all go together, and are nobody's.
         for (users, whose) in [("ab", None), ("-a", None), ("aa", Some("a"))] {
-            let writes = queue(users).take(false);
+            let writes = queue(users).take(false, WRITES_AT_ONCE);
             assert_eq!((writes.len(), user_of(&writes).as_deref()), (2, whose));
         }
     }

@@ -2,16 +2,15 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 
 use ferrolite_sql::{Error, Session, Statement, Step, ValueRef, WriteLock};
 
-use super::client_session::{INLINE_ALLOWANCE, INLINE_FRAMES, LIGHT_INSTRUCTIONS};
 use super::failure::Failure;
 use super::shared::{Changed, Write};
 use super::values::value_ref;
 use crate::databases::live::LiveDatabase;
 use crate::replica::handle::Handle;
+use crate::thresholds::Thresholds;
 
 /// How often a statement is given back after it was heavy, before it is tried again.
 const GIVE_BACK: u32 = 64;
@@ -61,16 +60,12 @@ pub(crate) struct SharedSession {
     /// The one that was used last is the last.
     statements: VecDeque<Kept>,
     schema: Schema,
-    /// See [`ClientSession`](super::client_session::ClientSession).
-    allowance: Arc<AtomicI64>,
+    thresholds: Thresholds,
 }
 
 impl SharedSession {
-    pub(super) fn new(database: &LiveDatabase) -> Result<Self, Failure> {
+    pub(super) fn new(database: &LiveDatabase, thresholds: Thresholds) -> Result<Self, Failure> {
         let session = database.sql.connect()?;
-        let allowance = Arc::new(AtomicI64::new(i64::MAX));
-        let left = Arc::clone(&allowance);
-        session.interrupt_when(move || left.fetch_sub(1, Ordering::Relaxed) <= 0);
         let control = |sql| {
             let statement = session.prepare(sql)?;
             statement.ok_or_else(|| Error::Refused(format!("{sql} is no statement")))
@@ -81,7 +76,7 @@ impl SharedSession {
             session,
             statements: VecDeque::new(),
             schema: Schema::default(),
-            allowance,
+            thresholds,
         })
     }
 
@@ -107,7 +102,7 @@ impl SharedSession {
 
     /// Whether the transaction is too large to be settled on a thread that others need.
     pub(super) fn is_large(&self) -> bool {
-        self.session.database().view().staged_frames() > INLINE_FRAMES
+        self.session.database().view().staged_frames() > self.thresholds.inline_frames
     }
 
     /// Puts what was run on its way, and passes the write lock on. Says whether that was anything. The caller drives the replica.
@@ -139,7 +134,7 @@ impl SharedSession {
         let statement = self.session.prepare(select)?;
         let mut statement =
             statement.ok_or_else(|| Error::Refused("the schema cannot be read".to_owned()))?;
-        self.allowance.store(i64::MAX, Ordering::Relaxed);
+        self.session.set_allowance(None);
         while self.session.step(&mut statement)? == Step::Row {
             let Some(ValueRef::Text(sql)) = statement.row().next() else {
                 continue;
@@ -190,6 +185,8 @@ impl SharedSession {
     }
 
     fn change(&mut self, kept: &mut Kept, write: &Write) -> Result<Changed, Error> {
+        self.session
+            .set_allowance(Some(self.thresholds.inline_instructions));
         let before = kept.statement.instructions();
         let total = self.session.total_changes();
         let mut result = kept
@@ -208,8 +205,11 @@ impl SharedSession {
             result = Err(error);
         }
         let took = kept.statement.instructions().saturating_sub(before);
+        let took = took.max(self.session.last_instructions());
         // Not by the time that it took: a thread that is kept from its core for a moment says nothing about a statement.
-        kept.give_back = if took > LIGHT_INSTRUCTIONS {
+        kept.give_back = if took > self.thresholds.light_instructions
+            || result == Err(Error::AllowanceExceeded)
+        {
             GIVE_BACK
         } else {
             0
@@ -236,11 +236,10 @@ impl SharedSession {
             self.put_back(kept);
             return Verdict::GivenBack;
         }
-        self.allowance.store(INLINE_ALLOWANCE, Ordering::Relaxed);
         let changed = self.change(&mut kept, write);
         let verdict = match changed {
             // Either the allowance is used up, or something was in the way: its session waits and tries again.
-            Err(Error::Interrupted | Error::Busy) => {
+            Err(Error::AllowanceExceeded | Error::Busy) => {
                 kept.give_back = GIVE_BACK;
                 Verdict::GivenBack
             }
@@ -268,8 +267,6 @@ impl SharedSession {
     }
 
     fn try_together(&mut self, writes: &[Write]) -> Result<Vec<Verdict>, Error> {
-        // One that was interrupted now would take the others with it.
-        self.allowance.store(i64::MAX, Ordering::Relaxed);
         control(&self.session, &mut self.begin)?;
         let mut verdicts = Vec::with_capacity(writes.len());
         for write in writes {
@@ -277,6 +274,7 @@ impl SharedSession {
             let changed = self.change(&mut kept, write);
             self.put_back(kept);
             match changed {
+                Err(Error::AllowanceExceeded) => verdicts.push(Verdict::GivenBack),
                 Err(error) if !self.session.in_transaction() || !error.is_of_statement() => {
                     return Err(error);
                 }

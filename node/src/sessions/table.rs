@@ -11,9 +11,6 @@ use super::params::LARGE_BYTES;
 use super::statements::CachedStatement;
 use super::streaming::{Form, Sink};
 
-/// So many bytes of rows are handed over at a time.
-const PART_BYTES: usize = 16 << 10;
-
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) enum Table {}
@@ -138,7 +135,7 @@ impl Form for Table {
             for value in cached.statement.row() {
                 cached.had_large_rows |= part.push(value) > LARGE_BYTES;
             }
-            if part.bytes > PART_BYTES {
+            if part.bytes > session.thresholds.batch_bytes {
                 sink.take(std::mem::take(&mut part))?;
             }
             step = session.sql.step(&mut cached.statement)?;

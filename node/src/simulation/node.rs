@@ -478,6 +478,15 @@ impl SimNode {
         Ok(Some(copied.map_err(Failure::from)?))
     }
 
+    /// Treats the engine of a database as if it had panicked. Returns whether the database is open on this node.
+    pub fn fail_engine(&self, database: &str) -> bool {
+        let mut open = self.handle.registry.all().into_iter();
+        let found = open.find(|open| open.name == database);
+        found
+            .map(|found| self.handle.engine_failed(&found, "a simulated panic"))
+            .is_some()
+    }
+
     /// Has all pages looked at for rot from now on.
     pub fn begin_scrub(&self) {
         self.checkpointer.borrow_mut().rounds().0.begin_round();

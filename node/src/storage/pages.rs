@@ -15,6 +15,7 @@ use ferrolite_wal::view::{FramePlace, PageSource, StagedPage, TakenTransaction};
 use crate::error::Error;
 use crate::storage::images::{Images, Logged};
 use crate::storage::store::Store;
+use crate::thresholds::Thresholds;
 
 /// Where the engine's view of the log reads pages back from: the log, and the database file.
 #[derive(Debug)]
@@ -99,9 +100,6 @@ pub(crate) struct SmallTransaction {
     pub(crate) user: Option<Arc<str>>,
 }
 
-/// Maximum pages of a small transaction: the thread that encodes it has other things to do.
-const MOST_SMALL_PAGES: u64 = 32;
-
 /// A [`SmallTransaction`], encoded: its entry, and the images that can be the bases of later differences.
 pub(crate) struct EncodedSmall {
     pub(crate) encoded: Encoded,
@@ -110,9 +108,10 @@ pub(crate) struct EncodedSmall {
 
 impl SmallTransaction {
     /// Whether this transaction is one: it fits into one part, and is soon encoded.
-    pub(crate) fn is_one(transaction: &TakenTransaction) -> bool {
+    pub(crate) fn is_one(transaction: &TakenTransaction, thresholds: &Thresholds) -> bool {
         let most_bytes = transaction.pages * u64::from(transaction.page_size);
-        transaction.pages <= MOST_SMALL_PAGES && most_bytes < PART_BYTES as u64 / 2
+        transaction.pages <= thresholds.small_transaction_pages
+            && most_bytes < PART_BYTES as u64 / 2
     }
 
     /// The transaction as entry `index` of the log, whose differences may reach back to entry `reach`; without that it is
@@ -198,6 +197,12 @@ impl Encoder {
             writer: PartWriter::new(name, page_size, id)?,
             ready: Encoded::default(),
         })
+    }
+
+    /// Cuts parts at this size instead of the standard one.
+    pub(crate) fn with_part_bytes(mut self, bytes: usize) -> Self {
+        self.writer = self.writer.with_part_bytes(bytes);
+        self
     }
 
     /// Adds a page. Once there are `parts_at_once` whole parts, they are handed out.

@@ -20,7 +20,7 @@ use std::time::{Duration, SystemTime};
 use ferrolite_consensus as consensus;
 use ferrolite_consensus::{Entry, EntryKind, HardState};
 use ferrolite_pager::{CheckpointMark, Directory, PageFile, Rot};
-use ferrolite_sql::{Caches, Database};
+use ferrolite_sql::{Caches, Database, Limits};
 use ferrolite_users::schema::DATABASE as USERS;
 use ferrolite_wal::backend::{Backend, BackendFile};
 use ferrolite_wal::frames::TransactionId;
@@ -31,6 +31,7 @@ use tokio::sync::watch;
 
 use crate::counters::Counters;
 use crate::environment::descriptors::limit_for_databases;
+use crate::environment::machine::statement_limits;
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 use crate::options::Options;
@@ -41,13 +42,12 @@ use crate::storage::identity::{self, identify, open_hard_state};
 use crate::storage::images::Images;
 use crate::storage::pages::{LogPages, TransactionIds};
 use crate::storage::times::CommitTimes;
+use crate::thresholds::Thresholds;
 
 /// Where in the data directory the log is.
 pub(crate) const LOG_DIRECTORY: &str = "log";
 const SPILL_DIRECTORY: &str = "spill";
 const IMPORTS_DIRECTORY: &str = "imports";
-/// Memory for pages that are not in the log yet, for each database; what is more is spilled.
-const VIEW_MEMORY_BYTES: u64 = 4 << 20;
 /// SQLite's code for a database that cannot be opened.
 const CANTOPEN: u32 = 14;
 /// How much of the log is read at once when it is scanned.
@@ -104,6 +104,8 @@ pub(crate) struct Store {
     ids: TransactionIds,
     process_id: u64,
     max_transaction_bytes: u64,
+    statement_limits: Limits,
+    pub(crate) thresholds: Thresholds,
     /// The most that the page caches of all sessions take together.
     caches: Arc<Caches>,
     /// Readers whose snapshots keep more log than this are ended.
@@ -183,6 +185,9 @@ impl Store {
             process_id,
             counters: Counters::default(),
             max_transaction_bytes: options.max_transaction_bytes,
+            // A simulated node has an engine environment, and nothing of it may depend on this machine.
+            statement_limits: statement_limits(options, engine.is_none()),
+            thresholds: Thresholds::new(options.tiny_thresholds),
             caches: Arc::new(Caches::new(options.cache_bytes)),
             reader_log_bytes: options.reader_log_bytes,
             root,
@@ -513,7 +518,10 @@ impl Store {
             page_size: self.page_size,
         };
         let view = WalView::new(self.page_size, self.max_transaction_bytes, Box::new(source))
-            .with_spill(self.spill_file().map_err(unable)?, VIEW_MEMORY_BYTES);
+            .with_spill(
+                self.spill_file().map_err(unable)?,
+                self.thresholds.spill_bytes,
+            );
         let path = self
             .databases
             .path()
@@ -526,5 +534,6 @@ impl Store {
             file,
             Arc::new(view),
         )
+        .inspect(|database| database.set_limits(self.statement_limits.clone()))
     }
 }

@@ -138,6 +138,22 @@ pub(crate) struct ServeArgs {
     /// The most pages that one transaction may change, in MiB
     #[arg(long, value_name = "N", default_value_t = 512, value_parser = clap::value_parser!(u64).range(1..=65_536))]
     max_transaction_mib: u64,
+    /// Largest string or blob, in MiB. Default: 1/16 of the node's memory, from 16 MiB to 1 GB
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=954))]
+    max_value_mib: Option<u64>,
+    /// Memory of one statement, in MiB. Default: 1/3 of the node's memory, at least 96
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(8..=1 << 30))]
+    max_statement_mib: Option<u64>,
+    /// Temporary files of all statements together, in MiB. Default: half of the node's memory or four times the database,
+    /// whichever is more
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1 << 30))]
+    max_temporary_mib: Option<u64>,
+    /// Run time of one statement, in milliseconds. 0: unlimited
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    max_statement_ms: u64,
+    /// Set all internal size thresholds very low, for tests
+    #[arg(long, hide = true, env = "FERROLITE_TINY_THRESHOLDS")]
+    tiny_thresholds: bool,
     /// So much log to keep on disk for nodes that were away, in MiB; an eighth of it may gather before it is written into
     /// the database files
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=65_536))]
@@ -208,6 +224,12 @@ impl ServeArgs {
         options.stale_idle = Duration::from_millis(self.stale_idle_ms);
         options.cache_bytes = self.cache_mib << 20;
         options.max_transaction_bytes = self.max_transaction_mib << 20;
+        options.max_value_bytes = self.max_value_mib.map(|mib| mib << 20);
+        options.max_statement_bytes = self.max_statement_mib.map(|mib| mib << 20);
+        options.max_temporary_bytes = self.max_temporary_mib.map(|mib| mib << 20);
+        options.max_statement_time =
+            (self.max_statement_ms > 0).then(|| Duration::from_millis(self.max_statement_ms));
+        options.tiny_thresholds = self.tiny_thresholds;
         options.log_bytes = self.log_mib << 20;
         options.reader_log_bytes = self.reader_log_mib << 20;
         options.checkpoint_bytes = options.log_bytes / 8;

@@ -63,6 +63,7 @@ pub(crate) async fn reign(world: Rc<World>, fault: Fault) {
             Fault::LogRot => rot_log(&world, &mut rng),
             Fault::Stall => stall(&world, &mut rng).await,
             Fault::Bucket => spoil_bucket(&world, &mut rng).await,
+            Fault::Engine => fail_engine(&world),
             Fault::Descriptors => run_out_of_descriptors(&world, &mut rng),
         }
     }
@@ -347,6 +348,23 @@ async fn full_disk(world: &World, rng: &mut Rng) {
         machine.capacity.store(PLENTY, Ordering::Relaxed);
     });
     world.say(Whose::Node(id), "its disk has room again");
+}
+
+/// The engine of the main database fails on each node that has it open.
+fn fail_engine(world: &World) {
+    for id in world.machines() {
+        if world
+            .node(id)
+            .is_some_and(|node| node.fail_engine(DATABASE))
+        {
+            happens(
+                world,
+                Fault::Engine,
+                Whose::Node(id),
+                "its SQL engine fails",
+            );
+        }
+    }
 }
 
 /// Some of the next files that a node opens cannot be opened, at the first try.

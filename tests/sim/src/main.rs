@@ -39,6 +39,9 @@ struct Arguments {
     /// Have reads rest on leases, whatever the seed says.
     #[arg(long)]
     leases: bool,
+    /// Set the nodes' internal size thresholds very low.
+    #[arg(long)]
+    tiny_thresholds: bool,
     /// Restore so many moments from the backup of each simulation that has one, by entries, and as many by times.
     #[arg(long, value_name = "N")]
     moments: Option<usize>,
@@ -199,6 +202,7 @@ fn main() -> ExitCode {
 fn one(arguments: &Arguments, seed: u64) -> Report {
     let mut plan = Plan::draw(seed, arguments.workload);
     plan.lease |= arguments.leases;
+    plan.tiny_thresholds = arguments.tiny_thresholds;
     plan.moments = arguments.moments.unwrap_or(plan.moments);
     plan.faults.extend(&arguments.with);
     plan.faults

@@ -61,6 +61,8 @@ pub enum Fault {
     Roles,
     /// There is a backup, and its bucket is slow, full, refusing or gone for a while.
     Bucket,
+    /// The SQL engine of one database fails on the leader, and is replaced.
+    Engine,
 }
 
 impl Fault {
@@ -78,6 +80,7 @@ impl Fault {
         Self::Descriptors,
         Self::Roles,
         Self::Bucket,
+        Self::Engine,
     ];
 
     const FIRST: &[Self] = &[
@@ -128,6 +131,7 @@ impl fmt::Display for Fault {
             Self::Descriptors => "descriptors",
             Self::Roles => "roles",
             Self::Bucket => "bucket",
+            Self::Engine => "engine",
         })
     }
 }
@@ -223,6 +227,8 @@ pub struct Plan {
     pub snapshot_log_bytes: u64,
     /// How many moments are restored from it at the end by their entries, and as many by their times. The last one always is.
     pub moments: usize,
+    /// Whether the nodes' internal size thresholds are set very low.
+    pub tiny_thresholds: bool,
     /// Statements that are not sent: the client, and the how manieth of its statements.
     pub left_out: BTreeSet<(u64, u64)>,
 }
@@ -269,6 +275,7 @@ impl Plan {
             keep: None,
             snapshot_log_bytes: u64::MAX,
             moments: 2,
+            tiny_thresholds: false,
             left_out: BTreeSet::new(),
         };
         let drawn = match rng.u8(..10) {
@@ -313,13 +320,18 @@ impl fmt::Display for Plan {
         let faults: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
         write!(
             f,
-            "seed {}: {} nodes, {} clients each of {}, {} ms, {}, faults every {} ms: {}{}",
+            "seed {}: {} nodes, {} clients each of {}, {} ms, {}{}, faults every {} ms: {}{}",
             self.seed,
             self.nodes,
             self.clients,
             loads.join(" and "),
             self.time.as_millis(),
             if self.lease { "leases" } else { "no leases" },
+            if self.tiny_thresholds {
+                ", tiny thresholds"
+            } else {
+                ""
+            },
             self.pause.as_millis(),
             if faults.is_empty() {
                 "none".to_owned()

@@ -274,6 +274,7 @@ impl World {
         options.standbys = self.plan.standbys;
         options.latency = Duration::from_millis(self.plan.latency_ms.1.max(1));
         options.busy_timeout = Duration::from_secs(2);
+        options.tiny_thresholds = self.plan.tiny_thresholds;
         options.read_lease = self.plan.lease;
         options.log_bytes = self.plan.log_bytes;
         options.checkpoint_bytes = self.plan.checkpoint_bytes;

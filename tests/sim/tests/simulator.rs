@@ -14,8 +14,14 @@ const SEEDS: u64 = 300;
 fn failed(report: &Report) -> Option<String> {
     let failure = report.failure.as_ref()?;
     Some(format!(
-        "{}\n  {failure}\n  cargo run --release -p ferrolite-sim -- --seed {}",
-        report.plan, report.plan.seed
+        "{}\n  {failure}\n  cargo run --release -p ferrolite-sim -- --seed {}{}",
+        report.plan,
+        report.plan.seed,
+        if report.plan.tiny_thresholds {
+            " --tiny-thresholds"
+        } else {
+            ""
+        }
     ))
 }
 
@@ -142,6 +148,18 @@ fn seeds() {
     };
     let plans: Vec<_> = (1..=seeds).map(|seed| Plan::draw(seed, None)).collect();
     let failures = run_all(&plans);
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// Small statements take the paths of large ones: they are stopped and restarted, spill, and are cut into many log entries. The
+/// checkers and the reference engine must see no difference.
+#[test]
+fn seeds_with_tiny_thresholds() {
+    let plan = |seed| Plan {
+        tiny_thresholds: true,
+        ..Plan::draw(seed, None)
+    };
+    let failures = run_all(&(1..=SEEDS / 5).map(plan).collect::<Vec<_>>());
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 

@@ -90,6 +90,8 @@ pub struct PartWriter {
     leans_at: Option<u64>,
     frames: u32,
     buffer: BytesMut,
+    /// A part is cut once it has this size.
+    part_bytes: usize,
     squeezed: Vec<u8>,
     changed: Vec<u8>,
 }
@@ -115,11 +117,19 @@ impl PartWriter {
             leans_at: None,
             frames: 0,
             buffer: BytesMut::with_capacity(SMALL_PART_BYTES),
+            part_bytes: PART_BYTES,
             squeezed: Vec::new(),
             changed: Vec::new(),
         };
         writer.begin();
         Ok(writer)
+    }
+
+    /// Cuts parts at `bytes`, if that is less than [`PART_BYTES`].
+    #[must_use]
+    pub fn with_part_bytes(mut self, bytes: usize) -> Self {
+        self.part_bytes = bytes.min(PART_BYTES);
+        self
     }
 
     /// Says that the present part will be entry `index` of the log, and is no [anchor](super#anchors): its pages may be
@@ -237,7 +247,7 @@ impl PartWriter {
             encoding,
             depth: base.map_or(0, |(base, _)| base.depth + 1),
         };
-        let full = (self.buffer.len() >= PART_BYTES).then(|| self.cut());
+        let full = (self.buffer.len() >= self.part_bytes).then(|| self.cut());
         Ok((placed, full))
     }
 

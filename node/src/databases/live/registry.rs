@@ -1,7 +1,7 @@
 //! Which databases are open on this node: none, unless it leads.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ferrolite_sql::Database;
@@ -24,6 +24,8 @@ struct Open {
     serving: bool,
     /// Databases whose files are being replaced, or removed.
     blocked: BTreeSet<String>,
+    /// Those of them that are blocked only until their failed engine is replaced.
+    suspended: BTreeSet<String>,
     databases: BTreeMap<String, Arc<LiveDatabase>>,
     /// Since when nobody else has had these.
     idle: BTreeMap<String, Instant>,
@@ -31,10 +33,19 @@ struct Open {
     doubtful: BTreeSet<String>,
 }
 
+impl Open {
+    fn has(&self, database: &Arc<LiveDatabase>) -> bool {
+        let known = self.databases.get(&database.name);
+        known.is_some_and(|known| Arc::ptr_eq(known, database))
+    }
+}
+
 /// The open databases of this node: none, unless it leads.
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
     open: Mutex<Open>,
+    /// Signalled when a database is no longer blocked.
+    released: Condvar,
 }
 
 impl Registry {
@@ -54,6 +65,8 @@ impl Registry {
             let mut open = self.open();
             open.serving = false;
             open.blocked.clear();
+            open.suspended.clear();
+            self.released.notify_all();
             open.idle.clear();
             let databases = std::mem::take(&mut open.databases);
             let unchanged = databases.values().filter(|found| found.observable() == 0);
@@ -94,9 +107,40 @@ impl Registry {
         }
     }
 
+    /// Closes a database whose engine has failed, and keeps it closed until it is [released](Self::release). It counts as open until
+    /// it is [removed](Self::remove_suspended), as with [`condemn`](Self::condemn). Returns false if it is not in use any more.
+    pub(crate) fn suspend(&self, database: &Arc<LiveDatabase>) -> bool {
+        let mut open = self.open();
+        let is_suspended = open.has(database) && open.blocked.insert(database.name.clone());
+        if is_suspended {
+            open.suspended.insert(database.name.clone());
+            drop(open);
+            database.close();
+        }
+        is_suspended
+    }
+
+    /// Removes a [suspended](Self::suspend) database. Returns false if something else has removed it.
+    pub(crate) fn remove_suspended(&self, database: &Arc<LiveDatabase>) -> bool {
+        let mut open = self.open();
+        open.has(database) && open.databases.remove(&database.name).is_some()
+    }
+
+    /// Blocks while the database `name` is [suspended](Self::suspend), at most for `patience`.
+    pub(crate) fn wait_for_reopening(&self, name: &str, patience: Duration) {
+        let is_suspended = |open: &mut Open| open.suspended.contains(name);
+        drop(
+            self.released
+                .wait_timeout_while(self.open(), patience, is_suspended),
+        );
+    }
+
     /// The file of the database is complete again, or gone.
     pub(crate) fn release(&self, name: &str) {
-        self.open().blocked.remove(name);
+        let mut open = self.open();
+        open.blocked.remove(name);
+        open.suspended.remove(name);
+        self.released.notify_all();
     }
 
     /// Whether a database is kept closed.
@@ -141,8 +185,7 @@ impl Registry {
         let is_unused = Arc::strong_count(database) == 2
             && database.needed_from().is_none()
             && database.is_settled();
-        let known = open.databases.get(&database.name);
-        if !is_unused || !known.is_some_and(|known| Arc::ptr_eq(known, database)) {
+        if !is_unused || !open.has(database) {
             return Ok(false);
         }
         open.databases.remove(&database.name);

@@ -5,9 +5,6 @@ use std::sync::Arc;
 use super::super::release::Release;
 use super::{ClientSession, Pace};
 
-/// A transaction that changes more pages is submitted by a thread that may block.
-pub(crate) const INLINE_FRAMES: u64 = 32;
-
 /// How a statement has ended.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Ending {
@@ -81,7 +78,7 @@ impl ClientSession {
 
     /// Ends a statement, and with it its transaction if that is over; `control` is whether it only controls one.
     pub(super) fn ending(&mut self, pace: Pace, control: bool) -> Ending {
-        let is_large = || self.database.sql.view().staged_frames() > INLINE_FRAMES;
+        let is_large = || self.database.sql.view().staged_frames() > self.thresholds.inline_frames;
         let ended = self.sql.has_write_lock() && !self.sql.in_transaction();
         if pace == Pace::Inline && ended && is_large() {
             Ending::Unsettled

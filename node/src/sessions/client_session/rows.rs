@@ -11,8 +11,6 @@ use super::{ClientSession, Effect};
 
 /// Limit of the rows of a RETURNING clause, which wait for the commit in memory.
 const MAX_HELD_BYTES: usize = 64 << 20;
-/// A result that is larger is sent while it is being made, which takes a thread that may block.
-const MAX_INLINE_BYTES: usize = 64 << 10;
 
 impl ClientSession {
     /// Runs a statement to its end.
@@ -30,13 +28,12 @@ impl ClientSession {
     ) -> Result<Vec<F::Part>, Error> {
         let mut parts = Vec::new();
         let mut bytes = 0;
-        let allowance = Arc::clone(&self.allowance);
+        let limit_bytes = self.thresholds.inline_result_bytes;
         let last = F::make(self, cached, &mut |part: F::Part| {
             bytes += F::bytes(&part);
             parts.push(part);
-            if bytes > MAX_INLINE_BYTES {
-                allowance.store(-1, Ordering::Relaxed);
-                return Err(Error::Interrupted);
+            if bytes > limit_bytes {
+                return Err(Error::AllowanceExceeded);
             }
             Ok(())
         })?;
@@ -51,17 +48,21 @@ impl ClientSession {
     ) -> Result<Vec<F::Part>, Error> {
         let mut held = Vec::new();
         let mut held_bytes = 0;
+        let overflows = Arc::clone(&self.holds_too_much);
+        // An error from here would only reset the statement, and the engine commits a write that has begun to return rows. An
+        // interrupt undoes it.
         let last = F::make(self, cached, &mut |part: F::Part| {
             held_bytes += F::bytes(&part);
             held.push(part);
-            if held_bytes > MAX_HELD_BYTES {
-                return Err(Error::Refused(format!(
-                    "RETURNING yields more than {MAX_HELD_BYTES} bytes, which wait in memory for the commit; return less"
-                )));
-            }
+            overflows.store(held_bytes > MAX_HELD_BYTES, Ordering::Relaxed);
             Ok(())
-        })?;
-        held.push(last);
+        });
+        if overflows.swap(false, Ordering::Relaxed) && matches!(last, Err(Error::Interrupted)) {
+            return Err(Error::Refused(format!(
+                "RETURNING yields more than {MAX_HELD_BYTES} bytes, which wait in memory for the commit; return less"
+            )));
+        }
+        held.push(last?);
         Ok(held)
     }
 }

@@ -1,0 +1,242 @@
+//! The memory and temporary space that this process really has, and the statement limits that follow from them.
+//!
+//! The figures come from Linux's `/proc` and cgroup files. Where those are missing, memory is not measured.
+
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
+
+use ferrolite_sql::{Host, Limits, Memory, Resources};
+use rustix::process::{Resource, getrlimit};
+
+use crate::options::Options;
+use crate::thresholds::Thresholds;
+
+const MIN_VALUE_BYTES: u64 = 16 << 20;
+/// Above the 64 MiB that the engine gives to the hash table of a join.
+const MIN_STATEMENT_BYTES: u64 = 96 << 20;
+/// A sort of a whole table, or VACUUM, needs up to twice the size of the database.
+const TEMPORARY_PER_DATABASE_BYTE: u64 = 4;
+
+/// The resources and the total memory of this process. All nodes in the process share them.
+static PROCESS: LazyLock<(Arc<Resources>, Option<u64>)> = LazyLock::new(|| {
+    let machine = Machine::new();
+    let total_bytes = machine.memory().map(|memory| memory.total_bytes);
+    (Resources::new(machine), total_bytes)
+});
+
+/// The limits that `options` set for statements. With `on_this_machine`, those that it leaves open follow the machine.
+pub(crate) fn statement_limits(options: &Options, on_this_machine: bool) -> Limits {
+    let process = on_this_machine.then(|| &*PROCESS);
+    let mut limits = limits_for(options, process.and_then(|(_, total_bytes)| *total_bytes));
+    limits.resources = process.map(|(resources, _)| Arc::clone(resources));
+    limits
+}
+
+fn limits_for(options: &Options, memory_bytes: Option<u64>) -> Limits {
+    let memory_bytes = memory_bytes.unwrap_or(u64::MAX);
+    let mut limits = Limits::default();
+    let value_bytes = (memory_bytes / 16).clamp(MIN_VALUE_BYTES, limits.value_bytes);
+    limits.value_bytes = options.max_value_bytes.unwrap_or(value_bytes);
+    let statement_bytes = (memory_bytes / 3).max(MIN_STATEMENT_BYTES);
+    limits.memory_bytes = options.max_statement_bytes.unwrap_or(statement_bytes);
+    (limits.temporary_bytes, limits.temporary_per_database_byte) = match options.max_temporary_bytes
+    {
+        Some(bytes) => (bytes, 0),
+        None => (memory_bytes / 2, TEMPORARY_PER_DATABASE_BYTE),
+    };
+    limits.time = options.max_statement_time;
+    let thresholds = Thresholds::new(options.tiny_thresholds);
+    limits.tick_instructions = thresholds
+        .tick_instructions
+        .unwrap_or(limits.tick_instructions);
+    limits.cache_pages = thresholds.cache_pages;
+    limits
+}
+
+#[derive(Debug)]
+struct Machine {
+    /// `/proc/self/statm`. It stays open, so that it can be read when no descriptor is left.
+    statm: Option<File>,
+    page_bytes: u64,
+    /// The most that one page fault makes resident.
+    fault_bytes: u64,
+    /// Limits of resident memory, of private mappings, and of the address space.
+    limits: [u64; 3],
+}
+
+impl Machine {
+    fn new() -> Self {
+        let page_bytes = rustix::param::page_size() as u64;
+        let huge = read("/sys/kernel/mm/transparent_hugepage/enabled").contains("[always]");
+        let huge_bytes = read("/sys/kernel/mm/transparent_hugepage/hpage_pmd_size");
+        let huge_bytes = huge_bytes.trim().parse().ok().filter(|_| huge);
+        let cgroups = read("/proc/self/cgroup");
+        let cgroup_bytes = cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup"));
+        let physical_bytes = physical_memory(&read("/proc/meminfo"));
+        let limits = [
+            physical_bytes.into_iter().chain(cgroup_bytes).min(),
+            getrlimit(Resource::Data).current,
+            getrlimit(Resource::As).current,
+        ];
+        Self {
+            statm: File::open("/proc/self/statm").ok(),
+            page_bytes,
+            fault_bytes: huge_bytes.unwrap_or(page_bytes),
+            limits: limits.map(|limit| limit.unwrap_or(u64::MAX)),
+        }
+    }
+}
+
+impl Host for Machine {
+    fn memory(&self) -> Option<Memory> {
+        let mut buffer = [0; 160];
+        let len = self.statm.as_ref()?.read_at(&mut buffer, 0).ok()?;
+        let statm = std::str::from_utf8(buffer.get(..len)?).ok()?;
+        memory(statm, self.page_bytes, self.limits)
+    }
+
+    fn thread_touched_bytes(&self) -> Option<u64> {
+        Some(minor_faults(&read("/proc/thread-self/stat"))? * self.fault_bytes)
+    }
+
+    fn temporary_free_bytes(&self) -> Option<u64> {
+        let directory = tempfile::env::temp_dir();
+        let space = rustix::fs::statvfs(&directory).ok()?;
+        let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
+        // Files in memory count against the same limit as the process.
+        let memory = self.memory().filter(|_| is_in_memory(&directory));
+        Some(free_bytes.min(memory.map_or(u64::MAX, |memory| memory.available_bytes / 4)))
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn is_in_memory(directory: &Path) -> bool {
+    const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
+    rustix::fs::statfs(directory).is_ok_and(|found| found.f_type == TMPFS_MAGIC)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn is_in_memory(_: &Path) -> bool {
+    false
+}
+
+/// The text of a file; empty if it cannot be read.
+fn read(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(path).unwrap_or_default()
+}
+
+fn memory(statm: &str, page_bytes: u64, limits: [u64; 3]) -> Option<Memory> {
+    let field = |nth| Some(statm.split_whitespace().nth(nth)?.parse::<u64>().ok()? * page_bytes);
+    // The kernel can drop resident pages of files.
+    let resident_bytes = field(1)?.saturating_sub(field(2)?);
+    let (size_bytes, mapped_bytes) = (field(0)?, field(5)?);
+    let used = [resident_bytes, mapped_bytes, size_bytes];
+    let left = limits.iter().zip(used);
+    Some(Memory {
+        resident_bytes,
+        mapped_bytes,
+        available_bytes: left.map(|(limit, used)| limit.saturating_sub(used)).min()?,
+        total_bytes: limits.into_iter().min()?,
+    })
+}
+
+fn minor_faults(stat: &str) -> Option<u64> {
+    // The name of the thread, in brackets, may contain anything.
+    let (_, fields) = stat.rsplit_once(')')?;
+    fields.split_whitespace().nth(7)?.parse().ok()
+}
+
+fn physical_memory(meminfo: &str) -> Option<u64> {
+    let line = meminfo
+        .lines()
+        .find_map(|line| line.strip_prefix("MemTotal:"))?;
+    Some(line.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+}
+
+/// The lowest memory limit of the process's cgroups and their ancestors, version 1 or 2, mounted at `root`. In a container the
+/// path may not exist; the container's own cgroup is then the root.
+fn cgroup_limit(cgroups: &str, root: &Path) -> Option<u64> {
+    let mut files: Vec<PathBuf> = Vec::new();
+    for line in cgroups.lines() {
+        let mut fields = line.splitn(3, ':').skip(1);
+        let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else {
+            continue;
+        };
+        let (mount, names) = match controllers {
+            "" => (root.to_owned(), &["memory.max", "memory.high"][..]),
+            _ if controllers.split(',').any(|name| name == "memory") => {
+                (root.join("memory"), &["memory.limit_in_bytes"][..])
+            }
+            _ => continue,
+        };
+        for cgroup in Path::new(path.trim_start_matches('/')).ancestors() {
+            files.extend(names.iter().map(|name| mount.join(cgroup).join(name)));
+        }
+    }
+    let limits = files.iter().map(|file| read(file).trim().parse().ok());
+    limits.flatten().min()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn the_lowest_limit_of_any_ancestor_cgroup_applies() {
+        let root = tempfile::tempdir().unwrap();
+        for (file, limit) in [
+            ("pods/a/memory.max", "max\n"),
+            ("pods/memory.max", "2000\n"),
+            ("pods/b/memory.high", "1500\n"),
+            ("memory/memory.limit_in_bytes", "3000\n"),
+        ] {
+            let path = root.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, limit).unwrap();
+        }
+        let limit = |cgroups| cgroup_limit(cgroups, root.path());
+        assert_eq!(limit("0::/pods/a\n"), Some(2000));
+        assert_eq!(limit("0::/pods/b\n"), Some(1500));
+        assert_eq!(
+            limit("5:cpu:/pods\n4:blkio,memory:/docker/f00\n0::/\n"),
+            Some(3000)
+        );
+        assert_eq!(limit("0::/other\n"), None);
+    }
+
+    #[test]
+    fn the_tightest_limit_decides_what_is_available() {
+        let found = memory("900 300 100 10 0 500 0\n", 10, [7000, 8000, u64::MAX]).unwrap();
+        assert_eq!((found.resident_bytes, found.mapped_bytes), (2000, 5000));
+        assert_eq!((found.available_bytes, found.total_bytes), (3000, 7000));
+        assert_eq!(minor_faults("7 (a) b) S 1 2 3 4 5 6 77 8"), Some(77));
+        assert_eq!(physical_memory("MemTotal:   2048 kB\n"), Some(2 * MIB));
+    }
+
+    #[test]
+    fn defaults_follow_the_memory_and_options_override_them() {
+        let sizes = |options: &Options, memory_bytes| {
+            let limits = limits_for(options, Some(memory_bytes));
+            assert_eq!(limits.time, None);
+            [
+                limits.value_bytes,
+                limits.memory_bytes,
+                limits.temporary_bytes,
+            ]
+            .map(|it| it / MIB)
+        };
+        let mut options = Options::default();
+        assert_eq!(sizes(&options, 128 * MIB), [16, 96, 64]);
+        assert_eq!(sizes(&options, 1024 * MIB), [64, 341, 512]);
+        assert_eq!(sizes(&options, 65_536 * MIB), [953, 21_845, 32_768]);
+        options.max_value_bytes = Some(MIB);
+        options.max_statement_bytes = Some(20 * MIB);
+        options.max_temporary_bytes = Some(30 * MIB);
+        assert_eq!(sizes(&options, 1024 * MIB), [1, 20, 30]);
+    }
+}

@@ -1,0 +1,68 @@
+//! The sizes at which a node changes how it runs a statement or ships a transaction.
+//!
+//! They trade speed against memory and fairness, and must never change a result. Tests check that by running the same SQL with
+//! [`Thresholds::TINY`], under which a few rows take the paths that otherwise need thousands.
+
+use ferrolite_wal::frames::PART_BYTES;
+
+/// See the [module](self).
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Thresholds {
+    /// Instructions that a statement may execute on a network thread, about a millisecond's worth.
+    pub(crate) inline_instructions: u64,
+    /// A statement that needed more is heavy: its next run starts on a blocking thread.
+    pub(crate) light_instructions: u64,
+    /// A larger result is streamed from a blocking thread.
+    pub(crate) inline_result_bytes: usize,
+    /// A transaction that changes more pages is submitted from a blocking thread.
+    pub(crate) inline_frames: u64,
+    /// Writes in one group commit.
+    pub(crate) group_writes: usize,
+    /// Rows are handed to the HTTP APIs in batches of this size.
+    pub(crate) batch_bytes: usize,
+    /// Memory for each database's pages that are not in the log yet. More are spilled to a file.
+    pub(crate) spill_bytes: u64,
+    /// The replica encodes a transaction of at most this many pages itself, as one entry.
+    pub(crate) small_transaction_pages: u64,
+    /// Larger transactions are cut into log entries of this size.
+    pub(crate) part_bytes: usize,
+    /// Overrides the instructions between two checks of a statement's budget.
+    pub(crate) tick_instructions: Option<u64>,
+    /// Overrides the size of each session's page cache and sort buffer.
+    pub(crate) cache_pages: Option<u32>,
+}
+
+impl Thresholds {
+    const STANDARD: Self = Self {
+        inline_instructions: 32_768,
+        light_instructions: 16_384,
+        inline_result_bytes: 64 << 10,
+        inline_frames: 32,
+        group_writes: 128,
+        batch_bytes: 16 << 10,
+        spill_bytes: 4 << 20,
+        small_transaction_pages: 32,
+        part_bytes: PART_BYTES,
+        tick_instructions: None,
+        cache_pages: None,
+    };
+
+    const TINY: Self = Self {
+        inline_instructions: 24,
+        // Above the allowance, so that statements which count as light are stopped too.
+        light_instructions: 64,
+        inline_result_bytes: 16,
+        inline_frames: 1,
+        group_writes: 2,
+        batch_bytes: 1,
+        spill_bytes: 8 << 10,
+        small_transaction_pages: 1,
+        part_bytes: 256,
+        tick_instructions: Some(8),
+        cache_pages: Some(1),
+    };
+
+    pub(crate) const fn new(tiny: bool) -> Self {
+        if tiny { Self::TINY } else { Self::STANDARD }
+    }
+}
