@@ -5,7 +5,7 @@
 //!
 //! | caller | when | checks |
 //! |---|---|---|
-//! | the engine's progress handler, [`tick`] | every 128 instructions | allowance, interrupt, time, memory |
+//! | the engine's progress handler, [`tick`] | every 128 instructions | allowance, stack, interrupt, time, memory |
 //! | SQL functions, [`admit_value`] | before they allocate a result | value size, memory |
 //! | rewrites and long functions, [`check_interrupt`] | in their loops | interrupt, time, memory |
 //! | database files, [`note_page`] | for each page that is read | memory, if the page is part of a large value |
@@ -37,6 +37,8 @@ use crate::error::Error;
 
 /// A query polls the session's interrupt callback once in this many ticks; a write, which does more in a tick, polls in each.
 const TICKS_PER_POLL: u64 = 32;
+/// Each level of a recursive cascade counts its instructions from zero, and only ticks if it executes this many.
+const RECURSION_TICK_INSTRUCTIONS: u64 = 8;
 /// Calls of [`check_interrupt`] that count as one tick.
 const CHECKS_PER_TICK: u32 = 32;
 /// Time between two memory measurements of a statement that handles no large values.
@@ -69,6 +71,8 @@ struct State {
     interrupted: Option<Callback>,
     /// Instructions that each following statement may execute.
     allowance: Option<u64>,
+    /// The interval of the engine's progress handler.
+    tick_instructions: u64,
     run: Run,
 }
 
@@ -81,6 +85,9 @@ struct Run {
     /// The engine compiled something during the run, so the running program may lack a statement journal.
     recompiled: bool,
     ticks: u64,
+    tick_instructions: u64,
+    /// The position of the stack at the start of the run.
+    stack_start: usize,
     /// The time of the first tick, and of the last memory measurement. Short statements never read the clock.
     clock: Option<(Instant, Instant)>,
     meter: Meter,
@@ -146,20 +153,38 @@ impl Budget {
         }
     }
 
-    /// Starts the compilation of a statement.
-    pub(crate) fn begin_compilation(&self) {
-        self.0.lock().run = Run::default();
-    }
-
-    /// Starts an execution of `program`.
-    pub(crate) fn begin_run(&self, program: &Arc<PreparedProgram>, kind: Stoppable) {
+    /// Starts the compilation of a statement, which may take about as long as `allowance` instructions.
+    pub(crate) fn begin_compilation(&self, allowance: Option<u64>) {
         let mut state = self.0.lock();
         state.run = Run {
+            allowance,
+            tick_instructions: state.limits.tick_instructions,
+            ..Run::default()
+        };
+    }
+
+    /// Starts an execution of `program`. Returns the instructions between its ticks, if those of the last run were different.
+    pub(crate) fn begin_run(
+        &self,
+        program: &Arc<PreparedProgram>,
+        kind: Stoppable,
+        may_recurse: bool,
+    ) -> Option<u64> {
+        let mut state = self.0.lock();
+        let tick_instructions = match may_recurse {
+            true => RECURSION_TICK_INSTRUCTIONS,
+            false => state.limits.tick_instructions,
+        };
+        let before = std::mem::replace(&mut state.tick_instructions, tick_instructions);
+        state.run = Run {
             kind,
+            tick_instructions,
+            stack_start: stack_position(),
             program: Some(Arc::clone(program)),
             allowance: state.allowance,
             ..Run::default()
         };
+        (before != tick_instructions).then_some(tick_instructions)
     }
 
     /// Releases the memory that the run has reserved.
@@ -187,7 +212,7 @@ impl Budget {
 
 impl State {
     fn instructions(&self) -> u64 {
-        self.run.ticks * self.limits.tick_instructions
+        self.run.ticks * self.run.tick_instructions
     }
 
     /// Runs `check` unless the statement was stopped already. Records its error as the reason for the stop.
@@ -209,6 +234,9 @@ impl State {
             return Err(Error::AllowanceExceeded);
         }
         let is_writer = self.run.kind != Stoppable::Anywhere;
+        if is_writer && self.run.stack_start.abs_diff(stack_position()) > self.limits.stack_bytes {
+            return Err(Exceeded::Recursion.into());
+        }
         let polls = is_writer || self.run.ticks.is_multiple_of(TICKS_PER_POLL);
         if polls && self.interrupted.as_ref().is_some_and(|ask| ask()) {
             return Err(Error::Interrupted);
@@ -255,6 +283,11 @@ impl State {
         let copies = self.copies();
         self.reserve((bytes as u64).saturating_mul(copies))
     }
+}
+
+fn stack_position() -> usize {
+    let marker = 0u8;
+    std::ptr::from_ref(std::hint::black_box(&marker)).addr()
 }
 
 fn with_current<T>(act: impl FnOnce(&mut State) -> T) -> Option<T> {

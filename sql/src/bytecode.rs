@@ -16,8 +16,10 @@ pub(crate) enum Class {
     Counts,
     /// Fails unless its operand is an integer.
     Converts,
-    /// Closes a loop, or runs a trigger or a foreign key action.
-    Repeats,
+    /// Closes a loop.
+    Loops,
+    /// Runs a trigger or a foreign key action.
+    Calls,
     CopiesRegisters,
     ReadsColumn,
     ReadsColumns,
@@ -81,8 +83,10 @@ fn class(insn: &impl fmt::Debug) -> Class {
                 "Function" | "AggStep" => Class::Computes,
                 "FkCounter" => Class::Counts,
                 "MustBeInt" => Class::Converts,
-                "Next" | "Prev" | "VNext" | "SorterNext" | "Yield" | "RowSetRead" | "HashNext"
-                | "Program" => Class::Repeats,
+                "Next" | "Prev" | "VNext" | "SorterNext" | "Yield" | "RowSetRead" | "HashNext" => {
+                    Class::Loops
+                }
+                "Program" => Class::Calls,
                 "Copy" => Class::CopiesRegisters,
                 "Column" => Class::ReadsColumn,
                 "ColumnRange" => Class::ReadsColumns,

@@ -6,6 +6,7 @@
 //! [`Session::settle`] hands out what it committed, and only then gives the write lock on, so that
 //! transactions reach the log in the order in which the engine committed them.
 
+mod cascades;
 mod dropping;
 mod ending;
 mod limits;
@@ -106,23 +107,35 @@ impl Session {
     /// # Errors
     /// When it does not parse, names what does not exist, or is refused.
     pub fn prepare(&self, sql: &str) -> Result<Option<Statement>, Error> {
+        self.prepare_within(sql, None)
+    }
+
+    /// [`prepare`](Self::prepare) in about the time that `allowance` instructions take.
+    ///
+    /// # Errors
+    /// As there, or [`Error::AllowanceExceeded`].
+    pub fn prepare_within(
+        &self,
+        sql: &str,
+        allowance: Option<u64>,
+    ) -> Result<Option<Statement>, Error> {
         if self.database.is_closed() {
             return Err(Error::Closed);
         }
         let _budget = self.enter_budget();
-        self.budget.begin_compilation();
-        let prepared = self.prepare_first(sql);
+        self.budget.begin_compilation(allowance);
+        let prepared = self.prepare_first(sql, allowance.is_some());
         // A rewrite may have recovered from the stop.
         let stop = self.stop();
         self.budget.end_run();
         stop.map_or(prepared, Err)
     }
 
-    fn prepare_first(&self, sql: &str) -> Result<Option<Statement>, Error> {
+    fn prepare_first(&self, sql: &str, is_urgent: bool) -> Result<Option<Statement>, Error> {
         let Inspected { kind, marks, place } = guard::inspect(sql)?;
         let start = place.start;
         let sql = sql.get(place).unwrap_or_default();
-        self.admit_text(sql)?;
+        self.admit_text(sql, is_urgent)?;
         let quoted = dialect::with_quotes(sql)?;
         let sql = quoted.as_ref().map_or(sql, |quoted| &quoted.text);
         let prepared = if kind == Kind::Pragma {

@@ -315,3 +315,49 @@ fn copies_of_a_large_value_count_as_memory() {
     let long_text = format!("VALUES {}", vec!["(1)"; 100_000].join(","));
     assert_eq!(first_row(&long_text, 0), too_much);
 }
+
+/// Without a limit, a cascade along a linked list overflows the stack and aborts the process.
+#[test]
+fn a_deep_cascade_is_refused() {
+    let list = "SELECT value, nullif(value - 1, 0) FROM generate_series(1, 20000)";
+    let one_table =
+        ["CREATE TABLE a(id INTEGER PRIMARY KEY, up UNIQUE REFERENCES A ON DELETE CASCADE)"];
+    let two_tables = [
+        "CREATE TABLE a(id INTEGER PRIMARY KEY, up UNIQUE REFERENCES b ON DELETE CASCADE)",
+        "CREATE TABLE b(id INTEGER PRIMARY KEY REFERENCES a ON DELETE CASCADE)",
+        "INSERT INTO b SELECT value FROM generate_series(1, 20000)",
+    ];
+    let temporary =
+        ["CREATE TEMP TABLE a(id INTEGER PRIMARY KEY, up UNIQUE REFERENCES a ON DELETE CASCADE)"];
+    for schema in [&one_table[..], &two_tables, &temporary] {
+        let (_directory, _database, mut session) = open();
+        let mut limits = Limits::default();
+        limits.stack_bytes = 512 << 10;
+        session.set_limits(limits);
+        let fill = format!("INSERT INTO a {list}");
+        let script = [
+            &["PRAGMA foreign_keys = OFF"],
+            schema,
+            &[&fill, "PRAGMA foreign_keys = ON"],
+        ];
+        for sql in script.concat() {
+            run(&mut session, sql).unwrap();
+        }
+        for sql in [
+            "DELETE FROM a WHERE id = 1",
+            "REPLACE INTO a VALUES (1, NULL)",
+        ] {
+            let refused = run(&mut session, sql);
+            assert_eq!(
+                refused,
+                Err(Exceeded::Recursion.into()),
+                "{sql} on {schema:?}"
+            );
+        }
+        run(&mut session, "DELETE FROM a WHERE id = 19990").unwrap();
+        assert_eq!(
+            run(&mut session, "SELECT count(*) FROM a").unwrap(),
+            "19989"
+        );
+    }
+}

@@ -212,8 +212,17 @@ impl ClientSession {
         shareable.then(|| (Arc::clone(&cached.sql), text.after(&cached.statement)))
     }
 
+    /// The instructions that a statement may execute at this pace.
+    fn allowance(&self, pace: Pace) -> Option<u64> {
+        (pace == Pace::Inline).then_some(self.thresholds.inline_instructions)
+    }
+
     /// Takes the statement out, and prepares it if it is not known.
-    fn statement(&mut self, text: &Text) -> Result<Result<Box<CachedStatement>, Error>, Failure> {
+    fn statement(
+        &mut self,
+        text: &Text,
+        pace: Pace,
+    ) -> Result<Result<Box<CachedStatement>, Error>, Failure> {
         if let Some(cached) = self.statements.take(text)? {
             return Ok(Ok(cached));
         }
@@ -221,7 +230,7 @@ impl ClientSession {
             return Err(Failure::new(ErrorCode::INTERNAL, "no such statement"));
         };
         let sql = sql.get(*at..).unwrap_or_default();
-        match self.sql.prepare(sql) {
+        match self.sql.prepare_within(sql, self.allowance(pace)) {
             Ok(Some(statement)) => Ok(Ok(CachedStatement::new(statement, sql))),
             Ok(None) => Err(Failure::new(ErrorCode::ERROR, "empty statement")),
             Err(error) => Ok(Err(error)),
@@ -230,7 +239,7 @@ impl ClientSession {
 
     /// Prepares a text that is to be one statement, and keeps it.
     pub(super) fn prepare_alone(&mut self, text: &Text) -> Result<(), Failure> {
-        let cached = self.statement(text)??;
+        let cached = self.statement(text, Pace::Blocking)??;
         if let Text::Sql { sql, .. } = text
             && has_tail(sql, text.after(&cached.statement))
         {
@@ -242,7 +251,7 @@ impl ClientSession {
 
     /// What a statement is, without running it, and where the text goes on after it.
     pub(super) fn describe(&mut self, text: &Text) -> Result<(Head, usize), Failure> {
-        let mut cached = self.statement(text)??;
+        let mut cached = self.statement(text, Pace::Blocking)??;
         let described = (
             Head::of(&mut cached.statement),
             text.after(&cached.statement),
@@ -261,8 +270,9 @@ impl ClientSession {
         work: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
     ) -> Ran<T> {
         self.begin();
-        let mut cached = match self.statement(text)? {
+        let mut cached = match self.statement(text, pace)? {
             Ok(cached) => cached,
+            Err(Error::AllowanceExceeded) => return Err(Obstacle::TooLong),
             Err(error) => return Ok(self.ended(Err(error), text.start(), pace, true)),
         };
         let offset = text.after(&cached.statement);
@@ -314,9 +324,7 @@ impl ClientSession {
     ) -> Result<T, Error> {
         let at_work = place.map(|place| self.working.begin(place));
         let writes = cached.statement.needs_write_lock();
-        let allowance = self.thresholds.inline_instructions;
-        self.sql
-            .set_allowance((pace == Pace::Inline).then_some(allowance));
+        self.sql.set_allowance(self.allowance(pace));
         let before = cached.statement.instructions();
         let begun = Instant::now();
         let writes_much = params.is_large() && writes;

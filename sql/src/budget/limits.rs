@@ -24,6 +24,8 @@ pub struct Limits {
     pub temporary_per_database_byte: u64,
     /// Time from the start of a statement to its last row.
     pub time: Option<Duration>,
+    /// Stack for foreign key actions that set off each other, in bytes. Undoing them needs about as much again.
+    pub stack_bytes: usize,
     /// The machine on which the statements run.
     pub resources: Option<Arc<Resources>>,
     /// Instructions between two checks of the budget. Tests lower it, to at least 8, so that statements stop in more places.
@@ -42,6 +44,7 @@ impl Default for Limits {
             temporary_bytes: u64::MAX,
             temporary_per_database_byte: 0,
             time: None,
+            stack_bytes: usize::MAX,
             resources: None,
             tick_instructions: 128,
             cache_pages: None,
@@ -145,6 +148,9 @@ pub enum Exceeded {
          sort or group fewer rows, or set TMPDIR to a larger file system"
     )]
     TemporaryDisk,
+    /// [`Limits::stack_bytes`].
+    #[error("too many levels of trigger recursion")]
+    Recursion,
     /// [`Limits::time`].
     #[error(
         "interrupted: the statement ran for more than {} ms; simplify it, or raise --max-statement-ms",
@@ -162,6 +168,7 @@ impl Exceeded {
         match self {
             Self::Memory { .. } | Self::NodeMemory { .. } => code::NOMEM,
             Self::Temporary { .. } | Self::TemporaryDisk => code::FULL,
+            Self::Recursion => code::ERROR,
             Self::Time { .. } => code::INTERRUPT,
         }
     }

@@ -33,7 +33,6 @@ struct Account {
     announced_bytes: u64,
     /// The statement's share of [`Resources::promised_bytes`].
     promised_bytes: u64,
-    has_large_values: bool,
 }
 
 impl Meter {
@@ -66,8 +65,7 @@ impl Meter {
             _ => reserve_bytes,
         };
         if left_bytes < kept_bytes {
-            account.has_large_values = false;
-            account.promise(0);
+            self.0 = None;
             return Err(Exceeded::NodeMemory {
                 total_bytes: now.total_bytes,
             });
@@ -86,7 +84,6 @@ impl Account {
             used_bytes: 0,
             announced_bytes: 0,
             promised_bytes: 0,
-            has_large_values: false,
         }
     }
 
@@ -114,14 +111,8 @@ impl Account {
     /// Replaces the statement's promise, and returns the sum for all statements.
     fn promise(&mut self, bytes: u64) -> u64 {
         self.announced_bytes = bytes;
-        self.has_large_values |= bytes > 0;
-        // One instruction can copy all values of a statement into a record.
-        let doubled_bytes = if self.has_large_values {
-            self.used_bytes
-        } else {
-            0
-        };
-        let before = std::mem::replace(&mut self.promised_bytes, bytes.max(doubled_bytes));
+        // One instruction can double what a statement holds: it copies all values into a record, or grows a buffer.
+        let before = std::mem::replace(&mut self.promised_bytes, bytes.max(self.used_bytes));
         let change = self.promised_bytes.wrapping_sub(before);
         let all = &self.resources.promised_bytes;
         all.fetch_add(change, Ordering::Relaxed)

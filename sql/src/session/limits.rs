@@ -23,8 +23,6 @@ impl Session {
     pub fn set_limits(&self, limits: Limits) {
         self.max_value_bytes
             .store(limits.max_value_bytes(), Ordering::Relaxed);
-        self.connection
-            .set_progress_handler(limits.tick_instructions, Some(Box::new(budget::tick)));
         if let Some(pages) = limits.cache_pages
             && let Err(error) = self
                 .connection
@@ -61,10 +59,13 @@ impl Session {
             .enter(self.max_value_bytes.load(Ordering::Relaxed))
     }
 
-    /// Checks that there is memory to compile the statement `sql`.
-    pub(super) fn admit_text(&self, sql: &str) -> Result<(), Error> {
+    /// Checks that there is time and memory to compile the statement `sql`.
+    pub(super) fn admit_text(&self, sql: &str, is_urgent: bool) -> Result<(), Error> {
         if sql.len() < LARGE_TEXT_BYTES {
             return Ok(());
+        }
+        if is_urgent {
+            return Err(Error::AllowanceExceeded);
         }
         let bytes = crate::dialect::text::tokens(sql).count() as u64 * BYTES_PER_TOKEN;
         budget::admit_memory(bytes).map_err(|error| self.explain_write(error))
@@ -98,8 +99,12 @@ impl Session {
             };
             self.bound_temporary_tables(statement)?;
         }
+        let may_recurse = writes && statement.may_recurse();
         let program = statement.inner.get_program().prepared();
-        self.budget.begin_run(program, kind);
+        if let Some(instructions) = self.budget.begin_run(program, kind, may_recurse) {
+            self.connection
+                .set_progress_handler(instructions, Some(Box::new(budget::tick)));
+        }
         // The last rowid cannot be restored, and the deletion from a tree is compiled again without a statement journal.
         let cannot_restart = statement.marks.observes
             || statement.findings.tree.is_some()

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use limbo_core::{MAIN_DB_ID, PreparedProgram, StatementStatusCounter, TEMP_DB_ID};
 
+use super::cascades;
 use super::limits::Counters;
 use super::settings::Pragma;
 use crate::bytecode::{Class, classes};
@@ -36,6 +37,8 @@ pub(super) struct Shape {
     program: Arc<PreparedProgram>,
     /// It has a loop, a trigger or a foreign key action, so its duration depends on the data.
     repeats: bool,
+    /// It may set off a foreign key action that sets off itself.
+    may_recurse: bool,
     needs_journal: bool,
 }
 
@@ -64,7 +67,12 @@ impl Statement {
         self.shape
             .take_if(|known| !Arc::ptr_eq(&known.program, program));
         self.shape.get_or_insert_with(|| Shape {
-            repeats: classes(program).any(|class| class == Class::Repeats),
+            repeats: classes(program).any(|class| matches!(class, Class::Loops | Class::Calls)),
+            // DROP TABLE deletes the rows first. The schema of temporary tables is not visible here.
+            may_recurse: (classes(program).any(|class| class == Class::Calls)
+                || self.kind == Kind::Other && guard::frees_room(&program.sql))
+                && (program.write_databases.get(TEMP_DB_ID)
+                    || cascades::has_cycle(&self.inner.get_program().connection.current_schema())),
             // A client that does not accept all rows of RETURNING stops the statement after its changes.
             needs_journal: self.marks.returning || transaction::needs_journal(program),
             program: Arc::clone(program),
@@ -74,6 +82,10 @@ impl Statement {
     /// Whether the number of instructions depends on the data.
     pub(super) fn repeats(&mut self) -> bool {
         self.shape().repeats
+    }
+
+    pub(super) fn may_recurse(&mut self) -> bool {
+        self.shape().may_recurse
     }
 
     /// Gives the next run a statement journal if it can fail half-way, or `may_be_stopped`.
