@@ -115,6 +115,7 @@ pub mod simulation;
 pub use changes::posts::Posts;
 pub use counters::warnings::RemembersWarnings;
 pub use environment::descriptors::raise_descriptor_limit;
+pub use environment::machine::memory_limit;
 pub use error::Error;
 pub use ferrolite_tls::Files as Certificates;
 pub use node::{Listener, Node, NodeBuilder};

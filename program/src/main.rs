@@ -64,6 +64,8 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    commands::allocator::tune();
     let program: Program = commands::config::parse();
     // Clients, databases and long logs need more than the 1024 that shells and systemd begin with.
     if let Err(error) = ferrolite_node::raise_descriptor_limit() {

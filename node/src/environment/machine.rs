@@ -3,6 +3,7 @@
 //! The figures come from Linux's `/proc` and cgroup files. Where those are missing, memory is not measured.
 
 use std::fs::{self, File};
+use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
@@ -19,6 +20,9 @@ const MIN_STATEMENT_BYTES: u64 = 96 << 20;
 /// A sort of a whole table, or VACUUM, needs up to twice the size of the database.
 const TEMPORARY_PER_DATABASE_BYTE: u64 = 4;
 
+/// The engine recurses for each level of a statement, which needs up to 5 MiB, and for each level of a cascade.
+const STACK_BYTES: RangeInclusive<u64> = 16 << 20..=64 << 20;
+
 /// The resources and the total memory of this process. All nodes in the process share them.
 static PROCESS: LazyLock<(Arc<Resources>, Option<u64>)> = LazyLock::new(|| {
     let machine = Machine::new();
@@ -26,11 +30,28 @@ static PROCESS: LazyLock<(Arc<Resources>, Option<u64>)> = LazyLock::new(|| {
     (Resources::new(machine), total_bytes)
 });
 
+/// The memory that this process may use, in bytes: the lowest of the machine's memory, the limit of its cgroup, and its own limits
+/// for data and address space. `None` where that cannot be measured.
+#[must_use]
+pub fn memory_limit() -> Option<u64> {
+    PROCESS.1
+}
+
+/// The stack of a thread that runs SQL. Only the used part takes memory, but `ulimit -d` and `-v` count all of it.
+pub(crate) fn sql_stack_bytes() -> usize {
+    let limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
+    let share = limits.into_iter().flatten().min().unwrap_or(u64::MAX) / 128;
+    usize::try_from(share.clamp(*STACK_BYTES.start(), *STACK_BYTES.end())).unwrap_or(usize::MAX)
+}
+
 /// The limits that `options` set for statements. With `on_this_machine`, those that it leaves open follow the machine.
 pub(crate) fn statement_limits(options: &Options, on_this_machine: bool) -> Limits {
     let process = on_this_machine.then(|| &*PROCESS);
     let mut limits = limits_for(options, process.and_then(|(_, total_bytes)| *total_bytes));
-    limits.resources = process.map(|(resources, _)| Arc::clone(resources));
+    if let Some((resources, _)) = process {
+        limits.resources = Some(Arc::clone(resources));
+        limits.stack_bytes = sql_stack_bytes() / 3;
+    }
     limits
 }
 

@@ -51,8 +51,6 @@ const CALL_PATIENCE: Duration = Duration::from_secs(5);
 const BACKUP_PATIENCE: Duration = Duration::from_secs(5);
 /// The same for statements, which end when their databases are closed.
 const WORK_PATIENCE: Duration = Duration::from_secs(10);
-/// Stack of the threads that run SQL. Only what is used of it takes memory.
-const SQL_STACK_BYTES: usize = 64 << 20;
 
 /// A running node. It stops when [`shutdown`](Node::shutdown) or [`close`](Node::close) is called, or, less gently, when it is
 /// dropped.
@@ -93,8 +91,7 @@ impl Network {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(threads.max(1))
             .thread_name("ferrolite-net")
-            // SQL runs on these threads, and the engine calls itself for every level that SQL is nested.
-            .thread_stack_size(SQL_STACK_BYTES)
+            .thread_stack_size(crate::environment::machine::sql_stack_bytes())
             .enable_all()
             .build()
             .map_err(|error| Error::io("starting the network threads", error))?;

@@ -1,0 +1,53 @@
+//! Makes glibc's allocator return freed memory on a node that has little.
+//!
+//! By default glibc keeps up to 64 MiB of freed memory in each of up to eight arenas per processor. After a burst of large
+//! statements that can be most of a small node's memory, and the node then refuses statements that would fit. The settings are read
+//! when a process starts, so `serve` replaces itself once with a copy that has them.
+
+use std::env;
+use std::ffi::{CString, OsString};
+use std::os::unix::ffi::OsStringExt;
+
+const VARIABLE: &str = "GLIBC_TUNABLES";
+/// A node with more memory keeps the defaults.
+const SMALL_NODE_BYTES: u64 = 4 << 30;
+/// Above the buffers for log entries, which are allocated all the time.
+const THRESHOLD_BYTES: u64 = 4 << 20;
+
+/// Restarts the program with the settings, if it is `serve` on a small node and its operator has chosen none. Returns otherwise, or
+/// if the restart fails.
+pub(crate) fn tune() {
+    let is_serve = env::args_os()
+        .nth(1)
+        .is_some_and(|command| command == "serve");
+    let is_chosen = |(name, _): (OsString, _)| {
+        name == VARIABLE || name.as_encoded_bytes().starts_with(b"MALLOC_")
+    };
+    if !is_serve || env::vars_os().any(is_chosen) {
+        return;
+    }
+    if let Some(bytes) = ferrolite_node::memory_limit().filter(|bytes| *bytes <= SMALL_NODE_BYTES) {
+        restart_with(&tunables(bytes));
+    }
+}
+
+fn tunables(memory_bytes: u64) -> String {
+    let arenas = (memory_bytes >> 29).max(2);
+    format!(
+        "{VARIABLE}=glibc.malloc.arena_max={arenas}:glibc.malloc.mmap_threshold={THRESHOLD_BYTES}:glibc.malloc.trim_threshold={THRESHOLD_BYTES}"
+    )
+}
+
+fn restart_with(setting: &str) -> Option<()> {
+    let c_string = |text: OsString| CString::new(text.into_vec()).ok();
+    let assignment = |(mut name, value): (OsString, OsString)| {
+        name.extend(["=".into(), value]);
+        name
+    };
+    let program = c_string(env::current_exe().ok()?.into())?;
+    let arguments: Vec<_> = env::args_os().map(c_string).collect::<Option<_>>()?;
+    let variables = env::vars_os().map(assignment).chain([setting.into()]);
+    let variables: Vec<_> = variables.map(c_string).collect::<Option<_>>()?;
+    // Unlike the standard library's `exec`, this does not hand the file to a shell if the kernel cannot run it, as under an emulator.
+    match nix::unistd::execve(&program, &arguments, &variables).ok()? {}
+}
