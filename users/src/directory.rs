@@ -1,8 +1,8 @@
 //! The users of a cluster, as a node has them in memory.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
-use crate::jwt::{self, Bearer, Key, Unproven};
+use crate::jwt::{self, Bearer, Key, TokenError, Unproven};
 use crate::rights::{Grants, Level, Rights};
 use crate::schema::EVERY;
 use crate::token::TokenHash;
@@ -21,7 +21,7 @@ pub enum Person {
     Holder {
         /// Whose it is.
         name: Option<String>,
-        /// It is one with which a node joins, and gets all that the cluster has.
+        /// Its key usages and names are those of a node. It gets all rights unless it has a [user's name](Directory::is_user_name).
         is_node: bool,
     },
     /// Who knows a user's password, for as long as it is the one with this hash.
@@ -57,6 +57,10 @@ pub struct Directory {
     everybody: Grants,
     tokens: HashMap<[u8; 32], Issued>,
     keys: Vec<Key>,
+    /// Accepted values of a signed token's `aud` claim.
+    audiences: Vec<String>,
+    /// The names of removed users.
+    removed: HashSet<String>,
     is_damaged: bool,
 }
 
@@ -67,11 +71,15 @@ impl Directory {
     }
 
     /// Allows a user something, if there is one of that name [already](Self::add_user); or [everybody](EVERY).
+    /// Any other name is recorded as that of a removed user.
     pub fn allow(&mut self, user: &str, database: String, level: Level) {
         let grants = match self.users.get_mut(user) {
             Some(user) => &mut user.grants,
             None if user == EVERY => &mut self.everybody,
-            None => return,
+            None => {
+                self.removed.insert(user.to_owned());
+                return;
+            }
         };
         grants.allow(database, level);
     }
@@ -84,6 +92,21 @@ impl Directory {
     /// Adds a key with which tokens are signed.
     pub fn add_key(&mut self, key: Key) {
         self.keys.push(key);
+    }
+
+    /// Sets the audiences that signed tokens may name. By default a token that names one is rejected.
+    pub fn accept_audiences(&mut self, audiences: Vec<String>) {
+        self.audiences = audiences;
+    }
+
+    /// Whether this is the name of a user or of a removed user. Removing a user must not turn the user's certificate into a node's.
+    #[must_use]
+    pub fn is_user_name(&self, name: &str) -> bool {
+        self.users.contains_key(name) || !self.is_empty() && self.removed.contains(name)
+    }
+
+    fn is_node(&self, name: Option<&str>) -> bool {
+        name.is_none_or(|name| !self.is_user_name(name))
     }
 
     /// A user or a key cannot be read. There is somebody to be told from others all the same.
@@ -108,11 +131,22 @@ impl Directory {
     /// # Errors
     /// What is wrong with it.
     pub fn bearer(&self, token: &str, now: u64) -> Result<Person, Unproven> {
+        self.check_token(token, now).map_err(|error| match error {
+            TokenError::Unproven(why) => why,
+            TokenError::Audience => Unproven::Unknown,
+        })
+    }
+
+    /// Like [`bearer`](Self::bearer), with a more precise error.
+    ///
+    /// # Errors
+    /// Why the token is rejected.
+    pub fn check_token(&self, token: &str, now: u64) -> Result<Person, TokenError> {
         let hash = *TokenHash::of(token).as_bytes();
         match self.tokens.get(&hash) {
             Some(issued) if issued.holds(now) => Ok(Person::Token(hash)),
-            Some(_) => Err(Unproven::Expired),
-            None => jwt::check(token, &self.keys, now).map(Person::Bearer),
+            Some(_) => Err(Unproven::Expired.into()),
+            None => jwt::check(token, &self.keys, &self.audiences, now).map(Person::Bearer),
         }
     }
 
@@ -120,7 +154,11 @@ impl Directory {
     #[must_use]
     pub fn rights(&self, person: &Person, database: &str, now: u64) -> Rights {
         match person {
-            Person::Local | Person::Holder { is_node: true, .. } => Rights::ALL,
+            Person::Local => Rights::ALL,
+            Person::Holder {
+                name,
+                is_node: true,
+            } if self.is_node(name.as_deref()) => Rights::ALL,
             Person::Stranger => self.of_everybody(database),
             Person::Holder { .. } if self.is_empty() => Rights::ALL,
             Person::Holder { name, .. } => {
@@ -150,8 +188,8 @@ impl Directory {
             Person::User { name, password } if self.password(name) == Some(password) => Some(name),
             Person::Holder {
                 name: Some(name),
-                is_node: false,
-            } => Some(name),
+                is_node,
+            } if !is_node || self.is_user_name(name) => Some(name),
             Person::Token(hash) => {
                 let issued = self.tokens.get(hash).filter(|issued| issued.holds(now))?;
                 self.users
@@ -278,6 +316,13 @@ mod tests {
             Rights::default()
         );
         assert_eq!(some.rights(&holder("x", true), "shop", 0), Rights::ALL);
+        // Key usages add nothing to a user's rights, or to those of a removed user.
+        for name in ["bob", "eve"] {
+            let rights = |is_node| some.rights(&holder(name, is_node), "shop", 0);
+            assert_eq!(rights(true), rights(false), "{name}");
+            assert!(!rights(true).cluster, "{name}");
+        }
+        assert_eq!(some.name_of(&holder("bob", true), 0), Some("bob"));
     }
 
     /// Protects: a token stands for its user until it ends or is taken back, also for who has shown it before.

@@ -6,16 +6,22 @@
 //! | claim | |
 //! |---|---|
 //! | `exp`, `nbf` | when it ends and begins to hold, in seconds since 1970 |
-//! | `a` | `ro` or `rw`: what may be done, if `p` does not say more; `rw` without it |
+//! | `aud` | the audience, or a list of them: one has to be among those that the node accepts |
+//! | `a` | `ro`, `roa` or `rw`: what may be done, if `p` does not say more; `rw` without it |
 //! | `id` | the one database that it is for |
 //! | `p` | `{"ro": {"ns": ["a"]}, "rw": {"ns": ["b"]}}`: which databases may be read, and which changed |
+//!
+//! libSQL's `roa` and `rwa` grant what `ro` and `rw` do, and the right to ATTACH, which has no use here.
 //!
 //! All are optional. Without any, everything may be read and changed. No such token administers anything.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use ed25519_dalek::VerifyingKey;
 use ed25519_dalek::pkcs8::DecodePublicKey;
-use ed25519_dalek::{Signature, VerifyingKey};
+use jsonwebtoken::crypto::{CryptoProvider, rust_crypto};
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use serde::Deserialize;
 
 use crate::rights::{Grants, Level};
@@ -120,9 +126,16 @@ pub enum Unproven {
     Early,
 }
 
-#[derive(Deserialize)]
-struct Header {
-    alg: String,
+/// Why a token is rejected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TokenError {
+    /// It is not valid.
+    #[error(transparent)]
+    Unproven(#[from] Unproven),
+    /// It is valid, but meant for another service.
+    #[error("its audience (aud) is not one that --jwt-audience accepts")]
+    Audience,
 }
 
 #[derive(Deserialize)]
@@ -138,6 +151,8 @@ struct Claims {
 struct Permissions {
     ro: Option<Names>,
     rw: Option<Names>,
+    roa: Option<Names>,
+    rwa: Option<Names>,
 }
 
 #[derive(Deserialize)]
@@ -149,45 +164,59 @@ struct Names {
 ///
 /// # Errors
 /// What is wrong with it.
-pub(crate) fn check(token: &str, keys: &[Key], now: u64) -> Result<Bearer, Unproven> {
+pub(crate) fn check(
+    token: &str,
+    keys: &[Key],
+    audiences: &[String],
+    now: u64,
+) -> Result<Bearer, TokenError> {
     if token.len() > MOST_BYTES {
-        return Err(Unproven::Unknown);
+        return Err(Unproven::Unknown.into());
     }
-    let (signed, signature) = token.rsplit_once('.').ok_or(Unproven::Unknown)?;
-    let (header, claims) = signed.split_once('.').ok_or(Unproven::Unknown)?;
-    let header: Header = part(header)?;
-    if header.alg != "EdDSA" {
-        return Err(Unproven::Unknown);
-    }
-    let signature = URL_SAFE_NO_PAD.decode(signature).ok();
-    let signature = signature.and_then(|bytes| Signature::from_slice(&bytes).ok());
-    let signature = signature.ok_or(Unproven::Unknown)?;
-    let key = keys.iter().find(|key| {
-        let verified = key.0.verify_strict(signed.as_bytes(), &signature);
-        verified.is_ok()
-    });
-    let key = key.ok_or(Unproven::Unsigned)?.clone();
-    let claims: Claims = part(claims)?;
+    let (key, claims) = decode(token, keys, audiences)?;
     let bearer = Bearer {
-        key,
+        key: key.clone(),
         until: claims.exp.map(seconds),
         grants: grants(&claims),
     };
     if !bearer.holds(now) {
-        return Err(Unproven::Expired);
+        return Err(Unproven::Expired.into());
     }
-    let from = claims.nbf.map_or(0, seconds);
-    if from > now.saturating_add(LEEWAY) {
-        return Err(Unproven::Early);
+    if claims.nbf.map_or(0, seconds) > now.saturating_add(LEEWAY) {
+        return Err(Unproven::Early.into());
     }
     Ok(bearer)
 }
 
-fn part<T: for<'de> Deserialize<'de>>(encoded: &str) -> Result<T, Unproven> {
-    let bytes = URL_SAFE_NO_PAD
-        .decode(encoded)
-        .map_err(|_| Unproven::Unknown)?;
-    serde_json::from_slice(&bytes).map_err(|_| Unproven::Unknown)
+/// Checks the header (`alg`, `crit`), the signature and the audience. Returns the key that has signed the token, and its claims.
+fn decode<'k>(
+    token: &str,
+    keys: &'k [Key],
+    audiences: &[String],
+) -> Result<(&'k Key, Claims), TokenError> {
+    // If an embedding application enables a second backend and selects none, the library panics instead of choosing.
+    if CryptoProvider::try_get_default().is_none() {
+        // An error means that another thread has just selected one.
+        let _ = rust_crypto::DEFAULT_PROVIDER.install_default();
+    }
+    let mut validation = Validation::new(Algorithm::EdDSA);
+    validation.required_spec_claims.clear();
+    // The library would read the system's clock. `exp` and `nbf` are checked against the caller's time instead.
+    validation.validate_exp = false;
+    validation.set_audience(audiences);
+    jsonwebtoken::decode_header(token).map_err(|_| Unproven::Unknown)?;
+    for key in keys {
+        let decoding_key = DecodingKey::from_ed_der(key.as_bytes());
+        match jsonwebtoken::decode(token, &decoding_key, &validation) {
+            Ok(decoded) => return Ok((key, decoded.claims)),
+            Err(error) => match error.kind() {
+                ErrorKind::InvalidSignature => {}
+                ErrorKind::InvalidAudience => return Err(TokenError::Audience),
+                _ => return Err(Unproven::Unknown.into()),
+            },
+        }
+    }
+    Err(Unproven::Unsigned.into())
 }
 
 /// Programs write times with fractions, too.
@@ -205,7 +234,9 @@ fn grants(claims: &Claims) -> Grants {
     if let Some(permissions) = &claims.p {
         let said = [
             (&permissions.ro, Level::Read),
+            (&permissions.roa, Level::Read),
             (&permissions.rw, Level::Write),
+            (&permissions.rwa, Level::Write),
         ];
         for (names, level) in said {
             let names = names.as_ref().and_then(|names| names.ns.as_ref());
@@ -217,7 +248,7 @@ fn grants(claims: &Claims) -> Grants {
     }
     let level = match claims.a.as_deref() {
         None | Some("rw") => Level::Write,
-        Some("ro") => Level::Read,
+        Some("ro" | "roa") => Level::Read,
         Some(_) => Level::None,
     };
     match claims.id.as_deref() {
@@ -230,6 +261,8 @@ fn grants(claims: &Claims) -> Grants {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use ed25519_dalek::{Signer, SigningKey};
+
     use super::*;
 
     // Made by PyJWT 2, with the private key of the bytes 0 to 31.
@@ -248,7 +281,7 @@ mod tests {
 
     fn level(token: &str, database: &str) -> Level {
         let keys = [Key::read(RAW).unwrap()];
-        check(token, &keys, NOW).unwrap().grants.on(database)
+        check(token, &keys, &[], NOW).unwrap().grants.on(database)
     }
 
     /// Both ways to write a key are the same key, and a private one is told from it.
@@ -280,10 +313,13 @@ mod tests {
     #[test]
     fn refused() {
         let keys = [Key::read(RAW).unwrap()];
-        let refused = |token: &str, now| check(token, &keys, now).unwrap_err();
+        let refused = |token: &str, now| match check(token, &keys, &[], now) {
+            Err(TokenError::Unproven(why)) => why,
+            other => panic!("{other:?}"),
+        };
         assert_eq!(refused(ONE, 2_000_000_061), Unproven::Expired);
-        assert!(check(ONE, &keys, 2_000_000_060).is_ok());
-        assert_eq!(check(ALL, &[], NOW).unwrap_err(), Unproven::Unsigned);
+        assert!(check(ONE, &keys, &[], 2_000_000_060).is_ok());
+        assert_eq!(check(ALL, &[], &[], NOW), Err(Unproven::Unsigned.into()));
         assert_eq!(refused(OTHER_ALGORITHM, NOW), Unproven::Unknown);
         let (header, rest) = SEVERAL.split_once('.').unwrap();
         let signature = rest.split_once('.').unwrap().1;
@@ -294,5 +330,80 @@ mod tests {
         for wrong in ["", "a.b", "..", &ALL[..80], &"x.".repeat(MOST_BYTES)] {
             assert_eq!(refused(wrong, NOW), Unproven::Unknown, "{wrong}");
         }
+    }
+
+    fn signed(header: &str, claims: &str) -> String {
+        let key = SigningKey::from_bytes(&std::array::from_fn(|at| u8::try_from(at).unwrap()));
+        let message = [header, claims]
+            .map(|part| URL_SAFE_NO_PAD.encode(part))
+            .join(".");
+        let signature = URL_SAFE_NO_PAD.encode(key.sign(message.as_bytes()).to_bytes());
+        format!("{message}.{signature}")
+    }
+
+    const HEADER: &str = r#"{"alg":"EdDSA"}"#;
+
+    /// The signing key is not the first one, so that every check also runs after a failed signature.
+    fn outcome(header: &str, claims: &str, audiences: &[&str]) -> Result<(), TokenError> {
+        let other = Key(SigningKey::from_bytes(&[7; 32]).verifying_key());
+        let audiences: Vec<_> = audiences.iter().map(|it| (*it).to_owned()).collect();
+        let keys = [other, Key::read(RAW).unwrap()];
+        check(&signed(header, claims), &keys, &audiences, NOW).map(drop)
+    }
+
+    #[test]
+    fn an_audience_has_to_be_accepted() {
+        let foreign = Err(TokenError::Audience);
+        for (claims, audiences, expected) in [
+            (r#"{"aud":"mail"}"#, &[][..], foreign),
+            (r#"{"aud":"mail"}"#, &["db"], foreign),
+            (r#"{"aud":["mail","DB"]}"#, &["db"], foreign),
+            (r#"{"aud":[]}"#, &["db"], foreign),
+            (r#"{"aud":7}"#, &["7"], Err(Unproven::Unknown.into())),
+            (r#"{"aud":"db"}"#, &["other", "db"], Ok(())),
+            (r#"{"aud":["mail","db"]}"#, &["db"], Ok(())),
+            ("{}", &["db"], Ok(())),
+        ] {
+            assert_eq!(outcome(HEADER, claims, audiences), expected, "{claims}");
+        }
+    }
+
+    #[test]
+    fn start_times_and_critical_headers_are_checked() {
+        assert_eq!(outcome(HEADER, r#"{"nbf":1800000060.5}"#, &[]), Ok(()));
+        let early = outcome(HEADER, r#"{"nbf":1800000061}"#, &[]);
+        assert_eq!(early, Err(Unproven::Early.into()));
+        for header in [
+            r#"{"alg":"EdDSA","crit":["x"],"x":1}"#,
+            r#"{"alg":"EdDSA","crit":[]}"#,
+            r#"{"alg":"EdDSA","crit":"x"}"#,
+            r#"{"alg":"none"}"#,
+        ] {
+            let refused = outcome(header, "{}", &[]);
+            assert_eq!(refused, Err(Unproven::Unknown.into()), "{header}");
+        }
+    }
+
+    /// Issuers add headers and claims of their own, not always of the registered types.
+    #[test]
+    fn other_headers_and_claims_are_ignored() {
+        let header = r#"{"alg":"EdDSA","typ":"at+jwt","kid":"1","x":{"y":[1]}}"#;
+        for claims in [
+            r#"{"sub":17,"iss":"me","iat":"today","jti":1}"#,
+            r#"{"exp":1.9e9,"nbf":-1,"aud":null,"sub":null,"iss":5}"#,
+            r#"{"exp":null,"p":null,"roles":[{"a":1}]}"#,
+        ] {
+            assert_eq!(outcome(header, claims, &[]), Ok(()), "{claims}");
+        }
+    }
+
+    #[test]
+    fn attach_permissions_include_the_plain_ones() {
+        let token = signed(HEADER, r#"{"p":{"roa":{"ns":["a"]},"rwa":{"ns":["b"]}}}"#);
+        let levels = ["a", "b", "c"].map(|database| level(&token, database));
+        assert_eq!(levels, [Level::Read, Level::Write, Level::None]);
+        let token = signed(HEADER, r#"{"id":"a","a":"roa"}"#);
+        let levels = ["a", "b"].map(|database| level(&token, database));
+        assert_eq!(levels, [Level::Read, Level::None]);
     }
 }

@@ -29,7 +29,7 @@ mod token;
 pub use claim::Claim;
 pub use directory::{Directory, Person};
 pub use guesses::{Guesses, TooMany};
-pub use jwt::{Bearer, Key, KeyError, Unproven};
+pub use jwt::{Bearer, Key, KeyError, TokenError, Unproven};
 pub use remembered::Remembered;
 pub use rights::{Grants, Level, Rights};
 pub use token::{Token, TokenHash};

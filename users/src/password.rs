@@ -2,9 +2,11 @@
 //!
 //! To hash a password takes tens of milliseconds and 19 MiB, so it belongs on a thread that may block, and not on many at once.
 
+use std::ops::RangeInclusive;
+
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
-use argon2::{Argon2, Params};
+use argon2::{Algorithm, Argon2, Params};
 
 /// Longer ones are wrong without a look at them.
 pub const MOST_BYTES: usize = 4096;
@@ -13,6 +15,10 @@ const NOBODY: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAA
 /// A hash that takes more than this to check is not taken: memory in KiB, and how often all of it is gone through.
 const MOST_MEMORY_KIB: u32 = 256 << 10;
 const MOST_PASSES: u32 = 16;
+/// The memory of a new hash, in KiB: from the least that OWASP recommends to more than the usual defaults of libraries.
+const NEW_MEMORY_KIB: RangeInclusive<u32> = 7 << 10..=128 << 10;
+/// Memory in KiB times passes of a new hash: from the least that OWASP recommends to about a second of work.
+const NEW_WORK_KIB: RangeInclusive<u64> = 35 << 10..=1024 << 10;
 
 /// Why a password has no hash.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -52,12 +58,62 @@ pub fn is_hash(text: &str) -> bool {
     read(text).is_some()
 }
 
-fn read(text: &str) -> Option<PasswordHash> {
+/// Why a hash cannot be set as a password.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum HashError {
+    /// It is not an Argon2 hash.
+    #[error(
+        "the password hash is not an Argon2 hash of the form $argon2id$v=19$m=…,t=…,p=…$salt$hash"
+    )]
+    Malformed,
+    /// It is too easy to crack.
+    #[error(
+        "the password hash is too weak: m must be at least 7168 and m times t at least 35840, such as m=19456,t=2"
+    )]
+    Weak,
+    /// It takes too much memory or time to check.
+    #[error(
+        "the password hash is too expensive: m must be at most 131072, t at most 16 and m times t at most 1048576"
+    )]
+    Expensive,
+}
+
+/// Checks a hash that a user supplies. The bounds are tighter than those of [`is_hash`], which stored hashes have to meet.
+///
+/// # Errors
+/// If it is malformed, or its cost is out of bounds.
+pub fn check_new_hash(text: &str) -> Result<(), HashError> {
+    let (_, params) = parse(text).ok_or(HashError::Malformed)?;
+    let (memory, passes) = (params.m_cost(), params.t_cost());
+    let work = u64::from(memory) * u64::from(passes);
+    if memory > *NEW_MEMORY_KIB.end() || passes > MOST_PASSES || work > *NEW_WORK_KIB.end() {
+        return Err(HashError::Expensive);
+    }
+    if memory < *NEW_MEMORY_KIB.start() || work < *NEW_WORK_KIB.start() {
+        return Err(HashError::Weak);
+    }
+    Ok(())
+}
+
+/// The memory that [`matches()`] needs for this hash.
+#[must_use]
+pub fn memory_bytes(hash: Option<&str>) -> u64 {
+    let params = hash.filter(|hash| is_hash(hash)).and_then(parse);
+    u64::from(params.map_or(Params::DEFAULT_M_COST, |(_, params)| params.m_cost())) << 10
+}
+
+fn parse(text: &str) -> Option<(PasswordHash, Params)> {
     let hash = PasswordHash::new(text).ok()?;
     let params = Params::try_from(&hash).ok()?;
-    let is_known = hash.algorithm.as_str().starts_with("argon2") && hash.hash.is_some();
+    let is_known = Algorithm::new(hash.algorithm.as_str()).is_ok() && hash.hash.is_some();
+    is_known.then_some((hash, params))
+}
+
+fn read(text: &str) -> Option<PasswordHash> {
+    let (hash, params) = parse(text)?;
     let is_cheap = params.m_cost() <= MOST_MEMORY_KIB && params.t_cost() <= MOST_PASSES;
-    (is_known && is_cheap).then_some(hash)
+    is_cheap.then_some(hash)
 }
 
 /// Whether the password is the one that was hashed. Without a hash it takes as long, and is not.
@@ -119,5 +175,27 @@ mod tests {
             assert!(!matches(Some(wrong), wrong), "{wrong}");
         }
         assert!(hash("").is_err() && hash(&"x".repeat(MOST_BYTES + 1)).is_err());
+    }
+
+    /// The usual parameters are accepted. Hashes outside the bounds for new ones remain valid where they are stored.
+    #[test]
+    fn new_hashes_have_a_bounded_cost() {
+        for (params, expected) in [
+            ("m=7168,t=5,p=1", Ok(())),
+            ("m=47104,t=1,p=1", Ok(())),
+            ("m=65536,t=3,p=4", Ok(())),
+            ("m=131072,t=8,p=8", Ok(())),
+            ("m=8,t=1,p=1", Err(HashError::Weak)),
+            ("m=4096,t=16,p=1", Err(HashError::Weak)),
+            ("m=19456,t=1,p=1", Err(HashError::Weak)),
+            ("m=131072,t=9,p=1", Err(HashError::Expensive)),
+            ("m=262144,t=1,p=1", Err(HashError::Expensive)),
+        ] {
+            let hash = NOBODY.replace("m=19456,t=2,p=1", params);
+            assert_eq!(check_new_hash(&hash), expected, "{params}");
+            assert!(is_hash(&hash), "{params}");
+        }
+        assert_eq!(check_new_hash(&hash("geheim").unwrap()), Ok(()));
+        assert_eq!(check_new_hash("geheim"), Err(HashError::Malformed));
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::schema::{DATABASE, EVERY};
+use crate::schema::{EVERY, is_internal};
 
 /// What somebody may do with a database. Each level holds those before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -75,9 +75,8 @@ impl Grants {
     pub fn rights(&self, database: &str) -> Rights {
         let administers = self.on(EVERY) == Level::Admin;
         Rights {
-            // The users are no database like others: who may read it learns what others were given, and who may write it is whoever
-            // they like. Some file systems ignore case.
-            database: if database.eq_ignore_ascii_case(DATABASE) && !administers {
+            // The cluster's own databases hold password hashes and the names of other databases, and they control who may do what.
+            database: if is_internal(database) && !administers {
                 Level::None
             } else {
                 self.on(database)
@@ -111,6 +110,7 @@ impl Rights {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::schema::{CHANGES_DATABASE, DATABASE};
 
     /// Names are what scripts write and rows hold.
     #[test]
@@ -122,17 +122,23 @@ mod tests {
         assert!(Level::None < Level::Read && Level::Write < Level::Admin);
     }
 
-    /// Protects: nobody but who administers the cluster reaches the users, whatever they were given on databases.
+    /// Protects: nobody but who administers the cluster reaches its own databases, whatever they were given on databases.
     #[test]
-    fn the_users_belong_to_administrators() {
+    fn internal_databases_belong_to_administrators() {
         let mut grants = Grants::default();
         grants.allow(EVERY, Level::Write);
         grants.allow(DATABASE, Level::Admin);
         grants.allow("shop", Level::Read);
-        for name in [DATABASE, "Ferrolite.Users"] {
+        for name in [
+            DATABASE,
+            "Ferrolite.Users",
+            CHANGES_DATABASE,
+            "FERROLITE.CHANGES",
+        ] {
             assert_eq!(grants.rights(name).database, Level::None);
         }
         assert_eq!(grants.rights("shop").database, Level::Write);
+        assert_eq!(grants.rights("ferrolite.db").database, Level::Write);
         assert!(!grants.rights("shop").cluster);
         grants.allow(EVERY, Level::Admin);
         assert_eq!(grants.rights(DATABASE), Rights::ALL);

@@ -6,6 +6,16 @@
 /// The database's name.
 pub const DATABASE: &str = "ferrolite.users";
 
+/// The database that lists whose changes are captured, and how far they were delivered.
+pub const CHANGES_DATABASE: &str = "ferrolite.changes";
+
+/// Whether a database is one of the cluster's own. Case is ignored, as some file systems ignore it.
+#[must_use]
+pub fn is_internal(database: &str) -> bool {
+    let mut internal = [DATABASE, CHANGES_DATABASE].into_iter();
+    internal.any(|name| name.eq_ignore_ascii_case(database))
+}
+
 /// In place of a database's name: every one. In place of a user's: everybody, whether or not they say who they are.
 pub const EVERY: &str = "*";
 

@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use ferrolite_client::{Client, Transaction, Value, params};
+use ferrolite_users::password::HashError;
 use ferrolite_users::schema::{CHANGE_PASSWORD, EVERY, TABLES};
 use ferrolite_users::{Level, Token, TokenHash, password, rqlite};
 
@@ -121,7 +122,8 @@ impl Changing {
         }
         let add = "INSERT INTO user (name, password) VALUES (?, ?)";
         self.run(add, vec![name.into(), hash.into()]).await?;
-        Ok(())
+        // Removes the record of a removed user with this name.
+        self.allow(name, EVERY, Level::None).await
     }
 
     async fn allow(&mut self, name: &str, database: &str, level: Level) -> Result<()> {
@@ -184,6 +186,8 @@ impl Changing {
                     "DELETE FROM user WHERE name = ?",
                     "DELETE FROM allowed WHERE user = ?",
                     "DELETE FROM token WHERE user = ?",
+                    // The name stays known, so that a server certificate with this name does not become a node's.
+                    "INSERT INTO allowed (user, database, level) VALUES (?, '*', 'none')",
                 ] {
                     self.run(forget, vec![name.as_str().into()]).await?;
                 }
@@ -261,8 +265,13 @@ impl Changing {
         for user in taken {
             if user.name != EVERY {
                 let hash = match user.password {
-                    Some(given) if password::is_hash(&given) => Some(given),
-                    Some(given) => Some(typing::hash(given).await?),
+                    Some(given) => match password::check_new_hash(&given) {
+                        Ok(()) => Some(given),
+                        Err(HashError::Malformed) => Some(typing::hash(given).await?),
+                        Err(error) => {
+                            return Err(Error::input(format!("user {}: {error}", user.name)));
+                        }
+                    },
                     None => None,
                 };
                 self.add(&user.name, hash).await?;

@@ -40,7 +40,7 @@ use crate::storage::store::{Store, Witness};
 use crate::storage::times::CommitTimes;
 
 /// The database that says whose changes are kept.
-pub(crate) const SWITCH: &str = "ferrolite.changes";
+pub(crate) const SWITCH: &str = ferrolite_users::schema::CHANGES_DATABASE;
 /// Its table, with a row for each of them.
 pub(crate) const FOLLOWED: &str =
     "CREATE TABLE IF NOT EXISTS followed (database TEXT NOT NULL PRIMARY KEY)";
