@@ -21,8 +21,8 @@ pub(crate) enum Encryption {
     None,
     /// Servers are believed by this file.
     Trusted(PathBuf),
-    /// The same, and the client shows a certificate.
-    Own(Files),
+    /// The same, and the client shows a certificate. The second file lists revoked certificates.
+    Own(Files, Option<PathBuf>),
 }
 
 /// A user and the password, or no user and a token.
@@ -38,7 +38,9 @@ impl Encryption {
         let credentials = match self {
             Self::None => return Ok(None),
             Self::Trusted(file) => ClientCredentials::without_certificate(file.clone()),
-            Self::Own(files) => ClientCredentials::read(files.clone()),
+            Self::Own(files, revoked) => {
+                ClientCredentials::read_with_revocations(files.clone(), revoked.clone())
+            }
         };
         Ok(Some(Arc::new(credentials.map_err(Error::Certificates)?)))
     }

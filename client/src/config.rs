@@ -81,7 +81,18 @@ impl Builder {
 
     /// Speaks TLS, and shows a certificate of the client's own. The files are read again when they change.
     pub fn certificates(mut self, files: Files) -> Self {
-        self.access.encryption = Encryption::Own(files);
+        self.access.encryption = Encryption::Own(files, None);
+        self
+    }
+
+    /// Like [`certificates`](Self::certificates), and rejects servers whose certificates are listed in the file `revoked`, which holds
+    /// certificates or certificate revocation lists.
+    pub fn certificates_with_revocations(
+        mut self,
+        files: Files,
+        revoked: impl Into<PathBuf>,
+    ) -> Self {
+        self.access.encryption = Encryption::Own(files, Some(revoked.into()));
         self
     }
 

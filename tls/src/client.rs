@@ -9,6 +9,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, version};
 
 use crate::files::{configure_client, read, trusted_in};
+use crate::revoked::Revoked;
 use crate::{Credentials, Error, Files, provider};
 
 /// How often the files are looked at, when there are new connections.
@@ -40,7 +41,16 @@ impl ClientCredentials {
     /// # Errors
     /// As [`Credentials::read`].
     pub fn read(files: Files) -> Result<Self, Error> {
-        Ok(Self::new(Source::Own(Credentials::read(files)?)))
+        Self::read_with_revocations(files, None)
+    }
+
+    /// For a client with a certificate that rejects revoked servers.
+    ///
+    /// # Errors
+    /// As [`Credentials::read_with_revocations`].
+    pub fn read_with_revocations(files: Files, revoked: Option<PathBuf>) -> Result<Self, Error> {
+        let credentials = Credentials::read_with_revocations(files, revoked)?;
+        Ok(Self::new(Source::Own(credentials)))
     }
 
     /// For a client that only knows whom to believe.
@@ -128,7 +138,7 @@ impl ClientCredentials {
 }
 
 fn anonymous(trusted: &Path, text: &[u8]) -> Result<Arc<ClientConfig>, Error> {
-    configure_client(None, trusted_in(trusted, text)?)
+    configure_client(None, trusted_in(trusted, text, Revoked::default())?)
 }
 
 /// Nothing that is locked here is left half changed by a panic.

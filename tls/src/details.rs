@@ -1,5 +1,6 @@
 //! What a certificate says about its holder.
 
+use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::CertificateDer;
@@ -86,11 +87,32 @@ impl Details {
     }
 }
 
+/// The DNS names and IP addresses among a certificate's subject alternative names.
+///
+/// # Errors
+/// If the certificate cannot be parsed.
+pub fn alternative_names(certificate: &CertificateDer<'_>) -> Result<Vec<String>, Error> {
+    let names = general_names(&Certificate::from_der(certificate)?)?;
+    let names = names.into_iter().filter_map(|name| match name {
+        GeneralName::DnsName(name) => Some(name.as_str().to_owned()),
+        GeneralName::IpAddress(address) => {
+            let v4 = <[u8; 4]>::try_from(address.as_bytes()).map(IpAddr::from);
+            let v6 = <[u8; 16]>::try_from(address.as_bytes()).map(IpAddr::from);
+            Some(v4.or(v6).ok()?.to_string())
+        }
+        _ => None,
+    });
+    Ok(names.collect())
+}
+
+fn general_names(certificate: &Certificate) -> Result<Vec<GeneralName>, Error> {
+    let body = certificate.tbs_certificate();
+    let names = body.get_extension::<SubjectAltName>()?;
+    Ok(names.map(|(_, names)| names.0).unwrap_or_default())
+}
+
 fn first_dns_name(certificate: &Certificate) -> Result<Option<String>, Error> {
-    let names = certificate
-        .tbs_certificate()
-        .get_extension::<SubjectAltName>()?;
-    let names = names.map(|(_, names)| names.0).unwrap_or_default();
+    let names = general_names(certificate)?;
     Ok(names.into_iter().find_map(|name| match name {
         GeneralName::DnsName(name) => Some(name.as_str().to_owned()),
         _ => None,

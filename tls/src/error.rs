@@ -60,6 +60,7 @@ pub fn explain(error: &io::Error) -> Option<String> {
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
                 "its certificate has expired"
             }
+            CertificateError::Revoked => "its certificate is revoked",
             // Authorities of several clusters may have the same name.
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                 "its certificate is not among those that are trusted here, nor signed by one of them"
@@ -69,10 +70,10 @@ pub fn explain(error: &io::Error) -> Option<String> {
         rustls::Error::AlertReceived(alert) => match alert {
             Alert::CertificateRequired => "it wants to see a certificate",
             Alert::CertificateExpired => "it says that this side's certificate has expired",
+            Alert::CertificateRevoked => "it reports that this side's certificate is revoked",
             Alert::UnknownCA
             | Alert::BadCertificate
             | Alert::UnsupportedCertificate
-            | Alert::CertificateRevoked
             | Alert::CertificateUnknown
             | Alert::AccessDenied
             | Alert::DecryptError => "it does not trust this side's certificate",

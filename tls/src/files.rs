@@ -15,6 +15,7 @@ use rustls::{ClientConfig, ClientConnection, InconsistentKeys, ServerConfig, ver
 use sha2::{Digest, Sha256};
 
 use crate::provider::has_aes;
+use crate::revoked::Revoked;
 use crate::trust::{Clients, Servers, Trusted};
 use crate::{Details, Error, provider, server_name};
 
@@ -36,6 +37,7 @@ pub struct Files {
 #[derive(Debug)]
 pub struct Credentials {
     files: Files,
+    revoked: Option<PathBuf>,
     current: RwLock<Arc<Current>>,
 }
 
@@ -57,10 +59,20 @@ impl Credentials {
     /// # Errors
     /// If a file cannot be read or does not hold what it should, if the key is not the certificate's, or the certificate has expired.
     pub fn read(files: Files) -> Result<Self, Error> {
-        let texts = Texts::read(&files)?;
+        Self::read_with_revocations(files, None)
+    }
+
+    /// Like [`read`](Self::read), and rejects the certificates that the file `revoked` lists, whether a client or a server presents them.
+    /// The file holds PEM certificates and certificate revocation lists, or one of either as DER. [`refresh`](Self::refresh) reloads it.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read), or if that file is unreadable or holds something else.
+    pub fn read_with_revocations(files: Files, revoked: Option<PathBuf>) -> Result<Self, Error> {
+        let texts = Texts::read(&files, revoked.as_deref())?;
         let current = texts.load(&files, SystemTime::now())?;
         Ok(Self {
             files,
+            revoked,
             current: RwLock::new(Arc::new(current)),
         })
     }
@@ -107,6 +119,16 @@ impl Credentials {
         })
     }
 
+    /// Whether this is the own certificate, which the nodes and clients of a cluster may share.
+    #[must_use]
+    pub fn is_own(&self, certificate: &CertificateDer<'_>) -> bool {
+        let current = self.current();
+        current
+            .own
+            .first()
+            .is_some_and(|own| **own == **certificate)
+    }
+
     /// What the own certificate says, and so how many days are left.
     #[must_use]
     pub fn details(&self) -> Details {
@@ -126,12 +148,12 @@ impl Credentials {
         Ok(())
     }
 
-    /// Reads the files again. Says whether they have changed.
+    /// Reads the files again. Says whether they have changed. TLS sessions from before a change cannot be resumed.
     ///
     /// # Errors
     /// As [`read`](Self::read). What was good before stays in use, so a pair that is just being replaced does no harm.
     pub fn refresh(&self) -> Result<bool, Error> {
-        let texts = Texts::read(&self.files)?;
+        let texts = Texts::read(&self.files, self.revoked.as_deref())?;
         if texts.hash() == self.current().hash {
             return Ok(false);
         }
@@ -150,11 +172,14 @@ struct Texts {
     certificate: Vec<u8>,
     key: Vec<u8>,
     trusted: Vec<u8>,
+    revoked: Option<(PathBuf, Vec<u8>)>,
 }
 
 impl Texts {
-    fn read(files: &Files) -> Result<Self, Error> {
+    fn read(files: &Files, revoked: Option<&Path>) -> Result<Self, Error> {
+        let revoked = revoked.map(|path| read(path).map(|text| (path.to_owned(), text)));
         Ok(Self {
+            revoked: revoked.transpose()?,
             certificate: read(&files.certificate)?,
             key: read(&files.key)?,
             trusted: read(&files.trusted)?,
@@ -164,7 +189,10 @@ impl Texts {
     fn hash(&self) -> [u8; 32] {
         let texts = [&self.certificate, &self.key, &self.trusted];
         let mut all = Sha256::new();
-        for text in texts {
+        for text in texts
+            .into_iter()
+            .chain(self.revoked.iter().map(|(_, text)| text))
+        {
             all.update(Sha256::digest(text));
         }
         all.finalize().into()
@@ -183,7 +211,14 @@ impl Texts {
             return Err(content("the certificate has expired".to_owned()));
         }
         let own = Arc::new(certified(files, chain, &self.key)?);
-        let trusted = trusted_in(&files.trusted, &self.trusted)?;
+        let revoked = match &self.revoked {
+            Some((path, text)) => Revoked::parse(text).map_err(|why| Error::Content {
+                path: path.clone(),
+                why,
+            })?,
+            None => Revoked::default(),
+        };
+        let trusted = trusted_in(&files.trusted, &self.trusted, revoked)?;
         let clients = Arc::new(Clients::new(trusted.clone())?);
         Ok(Current {
             hash: self.hash(),
@@ -248,8 +283,8 @@ fn certificates(path: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>
     Ok(found)
 }
 
-pub(crate) fn trusted_in(path: &Path, text: &[u8]) -> Result<Trusted, Error> {
-    Trusted::new(certificates(path, text)?).map_err(|error| Error::Content {
+pub(crate) fn trusted_in(path: &Path, text: &[u8], revoked: Revoked) -> Result<Trusted, Error> {
+    Trusted::new(certificates(path, text)?, revoked).map_err(|error| Error::Content {
         path: path.to_owned(),
         why: error.to_string(),
     })
@@ -301,6 +336,7 @@ mod tests {
             certificate: issued.certificate.clone().into_bytes(),
             key: issued.key.as_bytes().to_vec(),
             trusted: issued.certificate.into_bytes(),
+            revoked: None,
         };
         let files = Files {
             certificate: PathBuf::from("node.pem"),

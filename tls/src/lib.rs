@@ -14,10 +14,11 @@ mod files;
 mod issue;
 mod opening;
 mod provider;
+mod revoked;
 mod trust;
 
 pub use client::{ClientCredentials, server_name};
-pub use details::Details;
+pub use details::{Details, alternative_names};
 pub use error::{Error, explain, speaks_tls};
 pub use files::{Credentials, Files};
 pub use issue::{Authority, Issued, Purpose, shared};

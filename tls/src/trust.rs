@@ -17,6 +17,7 @@ use rustls::{
     PeerIncompatible, RootCertStore, SignatureScheme,
 };
 
+use crate::revoked::Revoked;
 use crate::{Details, Error, provider};
 
 /// The certificates of a trusted file.
@@ -24,15 +25,19 @@ use crate::{Details, Error, provider};
 pub(crate) struct Trusted {
     known: Arc<[(CertificateDer<'static>, Details)]>,
     authorities: Arc<RootCertStore>,
+    revoked: Arc<Revoked>,
 }
 
 impl Trusted {
-    pub(crate) fn new(certificates: Vec<CertificateDer<'static>>) -> Result<Self, Error> {
+    pub(crate) fn new(
+        certificates: Vec<CertificateDer<'static>>,
+        revoked: Revoked,
+    ) -> Result<Self, Error> {
         let mut authorities = RootCertStore::empty();
         let mut known = Vec::new();
         for certificate in certificates {
             let details = Details::of(&certificate)?;
-            if details.is_authority {
+            if details.is_authority && !revoked.contains(&certificate) {
                 authorities.add(certificate.clone())?;
             }
             known.push((certificate, details));
@@ -40,7 +45,21 @@ impl Trusted {
         Ok(Self {
             known: known.into(),
             authorities: Arc::new(authorities),
+            revoked: Arc::new(revoked),
         })
+    }
+
+    /// Fails if a certificate or one of its intermediates is revoked.
+    fn check_revocation(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+    ) -> Result<(), TlsError> {
+        let is_revoked = |certificate: &CertificateDer<'_>| self.revoked.contains(certificate);
+        if is_revoked(certificate) || intermediates.iter().any(is_revoked) {
+            return Err(CertificateError::Revoked.into());
+        }
+        Ok(())
     }
 
     /// Whether this very certificate is in the file; an error if it is, and is not valid now.
@@ -121,6 +140,7 @@ impl ServerCertVerifier for Servers {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, TlsError> {
+        self.trusted.check_revocation(certificate, intermediates)?;
         if self.trusted.knows(certificate, now)? {
             return Ok(ServerCertVerified::assertion());
         }
@@ -170,6 +190,7 @@ impl ClientCertVerifier for Clients {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, TlsError> {
+        self.trusted.check_revocation(certificate, intermediates)?;
         if self.trusted.knows(certificate, now)? {
             return Ok(ClientCertVerified::assertion());
         }
@@ -196,7 +217,7 @@ mod tests {
         let day = Duration::from_secs(24 * 60 * 60);
         let issued = shared(&["localhost".to_owned()], day).unwrap();
         let certificate = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
-        let trusted = Trusted::new(vec![certificate.clone()]).unwrap();
+        let trusted = Trusted::new(vec![certificate.clone()], Revoked::default()).unwrap();
         let clients = Clients::new(trusted).unwrap();
         let at = |days: u64| {
             let now = UnixTime::now().as_secs() + days * day.as_secs();

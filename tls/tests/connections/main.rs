@@ -6,4 +6,5 @@ mod files;
 mod go;
 mod memory;
 mod openssl;
+mod revocation;
 mod sockets;

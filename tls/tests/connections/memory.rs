@@ -10,7 +10,7 @@ use ferrolite_tls::{ClientCredentials, Credentials, Details, Files, Purpose, exp
 
 use crate::certificates::{Cluster, shared_files};
 
-const ADDRESS: &str = "127.0.0.1:9001";
+pub const ADDRESS: &str = "127.0.0.1:9001";
 
 /// Carries what one side has to say to the other. Says whether that was anything.
 fn carry(from: &mut Connection, to: &mut Connection) -> Result<bool, Error> {
@@ -28,7 +28,7 @@ fn carry(from: &mut Connection, to: &mut Connection) -> Result<bool, Error> {
 }
 
 /// Lets the two speak until neither has anything to say. An error is that of the side that refuses.
-fn connect(
+pub fn connect(
     client: impl Into<Connection>,
     server: Arc<ServerConfig>,
 ) -> Result<(Connection, Connection), Error> {
