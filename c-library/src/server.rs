@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::io::ErrorKind;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -153,8 +155,11 @@ impl Server {
     fn note(&self, node: &Embedded) -> Result<(), Error> {
         let (id, address) = node.name()?;
         let (new, path) = (self.directory.join(INFO_NEW), self.directory.join(INFO));
-        let written = fs::write(&new, format!("{FORMAT}\n{address}\n{id}\n"));
-        written
+        let mut options = fs::File::options();
+        let options = options.write(true).create(true).truncate(true).mode(0o600);
+        options
+            .open(&new)
+            .and_then(|mut file| write!(file, "{FORMAT}\n{address}\n{id}\n"))
             .and_then(|()| fs::rename(new, &path))
             .map_err(|error| Error::failed(format!("writing {}: {error}", path.display())))
     }

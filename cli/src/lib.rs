@@ -43,6 +43,7 @@ pub mod deletion;
 pub mod error;
 pub mod help;
 pub mod interrupt;
+pub mod private;
 pub mod progress;
 pub mod render;
 pub mod report;

@@ -129,7 +129,11 @@ impl Databases {
                 self.files += 1;
                 // The name may be anything.
                 let path: Arc<Path> = into.join(format!("{}.sqlite", self.files)).into();
-                File::create_new(&path).map_err(Error::io("write", &path))?;
+                let mut options = OpenOptions::new();
+                #[cfg(unix)]
+                std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+                let created = options.write(true).create_new(true).open(&path);
+                created.map_err(Error::io("write", &path))?;
                 Some(path)
             }
             None => None,

@@ -5,9 +5,9 @@
 //! [`Directory`], over the same [`Backend`] trait as the log, and a test can put a simulated disk below it and cut the
 //! power anywhere.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -226,7 +226,7 @@ impl Directory {
         if !self.is_real {
             return Ok(());
         }
-        match fs::create_dir(&self.path) {
+        match DirBuilder::new().mode(0o700).create(&self.path) {
             Ok(()) => sync_parent(&self.path),
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => Ok(()),
             Err(e) => Err(Error::io("make directory", &self.path, e)),
@@ -303,6 +303,7 @@ impl Backend for RealDirectory {
             .write(!self.is_read_only)
             .create(create)
             .truncate(false)
+            .mode(0o600)
             .open(self.path.join(name))?;
         Ok(Arc::new(RealFile(file)))
     }

@@ -25,6 +25,7 @@ mod users;
 
 use std::fs::File;
 use std::io::BufWriter;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -189,5 +190,6 @@ fn create(path: &Path) -> std::io::Result<File> {
         .write(true)
         .create(true)
         .truncate(true)
+        .mode(0o600)
         .open(path)
 }

@@ -33,6 +33,7 @@ mod imports;
 mod listening;
 mod membership;
 mod memory;
+mod permissions;
 mod program;
 mod protocol;
 mod reads;

@@ -244,10 +244,10 @@ fn begin(path: &Path) -> io::Result<(PathBuf, File)> {
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let own = format!(".{name}.{}-{number}{UNFINISHED}", std::process::id());
         let unfinished = path.with_file_name(own);
-        let created = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .open(&unfinished);
+        let mut options = OpenOptions::new();
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        let created = options.write(true).create_new(true).open(&unfinished);
         match created {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             created => return Ok((unfinished, created?)),
@@ -266,7 +266,10 @@ fn make(folder: &Path) -> io::Result<()> {
     if let Some(parent) = parent {
         make(parent)?;
     }
-    match fs::create_dir(folder) {
+    let mut builder = fs::DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    match builder.create(folder) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
         Err(error) => Err(error),
         Ok(()) => sync(parent.unwrap_or(Path::new("."))),

@@ -24,20 +24,13 @@ pub fn path() -> Option<PathBuf> {
 /// # Errors
 /// What the file system reports.
 pub fn prepare(path: &Path) -> io::Result<()> {
-    let mut directory = std::fs::DirBuilder::new();
-    directory.recursive(true);
-    let mut file = std::fs::OpenOptions::new();
-    file.create(true).append(true);
-    #[cfg(unix)]
-    {
-        use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-        directory.mode(0o700);
-        file.mode(0o600);
-    }
     if let Some(parent) = path.parent() {
-        directory.create(parent)?;
+        crate::private::create_dir_all(parent)?;
     }
-    let opened = file.open(path)?;
+    let opened = crate::private::file()
+        .create(true)
+        .append(true)
+        .open(path)?;
     #[cfg(unix)]
     {
         use std::os::unix::fs::PermissionsExt;

@@ -5,6 +5,7 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::PathBuf;
 
 use crate::error::{Error, Result};
+use crate::private;
 use crate::render::cell;
 
 /// The place that results are written to.
@@ -47,7 +48,12 @@ impl Output {
     /// When it cannot be created.
     pub fn file(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
-        let file = File::create(&path).map_err(Error::file("cannot create", &path))?;
+        let file = private::file()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(&path);
+        let file = file.map_err(Error::file("cannot create", &path))?;
         Ok(Self {
             sink: Sink::File {
                 out: BufWriter::new(file),

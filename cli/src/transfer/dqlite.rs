@@ -94,9 +94,7 @@ async fn write(directory: Directory, place: &TempDir, names: &[String]) -> Resul
 
 /// A directory that goes with the value, also when Ctrl-C drops the work it belongs to.
 fn temporary(parent: &Path) -> Result<TempDir> {
-    let made = tempfile::Builder::new()
-        .prefix(".ferrolite")
-        .tempdir_in(parent);
+    let made = crate::private::temporary_directory(".ferrolite").tempdir_in(parent);
     made.map_err(Error::file("cannot write to", parent))
 }
 

@@ -184,7 +184,12 @@ impl Unfinished {
         unfinished.push(name);
         unfinished.push(format!(".{}.unfinished", std::process::id()));
         let path = target.with_file_name(unfinished);
-        let file = File::create_new(&path).map_err(|source| match source.kind() {
+        let file = crate::private::file()
+            .read(true)
+            .write(true)
+            .create_new(true)
+            .open(&path);
+        let file = file.map_err(|source| match source.kind() {
             ErrorKind::NotFound => missing_directory(target),
             _ => Error::file("cannot create", target)(source),
         })?;

@@ -8,6 +8,7 @@ pub(crate) mod descriptors;
 
 use std::fmt;
 use std::future::pending;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -182,7 +183,9 @@ struct SystemDisk {
 
 impl SystemDisk {
     fn open(path: &Path) -> Result<Self, Error> {
-        std::fs::create_dir_all(path).map_err(|error| {
+        let mut directory = std::fs::DirBuilder::new();
+        let created = directory.recursive(true).mode(0o700).create(path);
+        created.map_err(|error| {
             ferrolite_wal::Error::at("create", &path.display().to_string(), error)
         })?;
         Ok(Self {

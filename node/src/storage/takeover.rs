@@ -13,6 +13,7 @@
 
 use std::fs::File;
 use std::io::{BufReader, Read};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use ferrolite_consensus::{EntryKind, Index, Role, bootstrap};
@@ -159,7 +160,8 @@ fn make(
     store.found_cluster(id, address, bootstrap)?;
     let files = place.join("dqlite");
     let unable = |error| Error::io(format!("making {}", files.display()), error);
-    std::fs::create_dir(&files).map_err(unable)?;
+    let created = std::fs::DirBuilder::new().mode(0o700).create(&files);
+    created.map_err(unable)?;
     let mut last = 1;
     let mut names = Vec::new();
     for database in old.write_databases(&files)? {

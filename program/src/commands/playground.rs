@@ -75,6 +75,7 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
         let what = what.to_owned();
         move |source| Error::Io { what, source }
     };
+    super::temporary::make_private();
     let ends = || -> io::Result<_> {
         let (terminate, hangup) = (SignalKind::terminate(), SignalKind::hangup());
         Ok((signal(terminate)?, signal(hangup)?))

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fs::File;
 use std::io::{Seek, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -68,7 +69,7 @@ impl<'a> Filling<'a> {
         let file = || -> std::io::Result<_> {
             let mut options = File::options();
             let options = options.read(true).write(true).create_new(true);
-            let file = options.open(spill)?;
+            let file = options.mode(0o600).open(spill)?;
             std::fs::remove_file(spill)?;
             Ok(Arc::new(file))
         };

@@ -1,8 +1,8 @@
 //! Real files in a real directory, held by one process at a time.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -55,6 +55,7 @@ impl DirBackend {
             .write(true)
             .create(true)
             .truncate(false)
+            .mode(0o600)
             .open(&lock_path)
             .map_err(|e| failed("open lock file of", e))?;
         match lock.try_lock() {
@@ -161,7 +162,7 @@ fn make_directory(path: &Path) -> io::Result<()> {
         }
         _ => Path::new("."),
     };
-    match fs::create_dir(path) {
+    match DirBuilder::new().mode(0o700).create(path) {
         Err(e) if e.kind() != io::ErrorKind::AlreadyExists => return Err(e),
         _ => {}
     }
@@ -180,6 +181,7 @@ impl Backend for DirBackend {
             .write(true)
             .create(create)
             .truncate(false)
+            .mode(0o600)
             .open(path)?;
         Ok(Arc::new(DirFile { file }))
     }

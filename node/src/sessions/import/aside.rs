@@ -1,7 +1,7 @@
 //! The pages of an import as a file, until it is known what they are.
 
 use std::fs::File;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -49,6 +49,7 @@ impl Aside {
             .read(true)
             .write(true)
             .create_new(true)
+            .mode(0o600)
             .open(&path)
             .map_err(|error| Error::io(format!("creating {}", path.display()), error))?;
         Ok(Self {

@@ -205,8 +205,7 @@ impl<'a> To<'a> {
             Self::Directory(directory) => above(directory),
             Self::Cluster(_) => std::env::temp_dir(),
         };
-        let mut builder = tempfile::Builder::new();
-        builder.prefix(".ferrolite-restore-");
+        let builder = ferrolite_cli::private::temporary_directory(".ferrolite-restore-");
         builder.tempdir_in(&parent).map_err(|source| Error::File {
             doing: "cannot write to",
             path: parent,
@@ -279,7 +278,7 @@ fn targets(
     directory: &Path,
     replaces: bool,
 ) -> Result<Vec<PathBuf>> {
-    std::fs::create_dir_all(directory).map_err(|source| Error::File {
+    ferrolite_cli::private::create_dir_all(directory).map_err(|source| Error::File {
         doing: "cannot make",
         path: directory.to_owned(),
         source,
