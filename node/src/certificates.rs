@@ -3,23 +3,31 @@
 //! What they are for is in [`ferrolite_tls`]. Connections that stand keep what they began with, and end when the other side's
 //! certificate is trusted no more, or expires.
 
+mod node_names;
+
 use std::collections::HashMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::available_parallelism;
 use std::time::{Duration, SystemTime};
 
 use ferrolite_client::Builder;
+use ferrolite_consensus::NodeId;
 use ferrolite_tls::rustls::pki_types::CertificateDer;
-use ferrolite_tls::{Credentials, Details, Files};
+use ferrolite_tls::{Credentials, Details, Files, alternative_names};
 use ferrolite_wire::Secret;
 use tokio::sync::{Notify, Semaphore};
 
+use self::node_names::NodeNames;
 use crate::error::Error;
+use crate::options::Options;
 
 /// How often the files are looked at.
 const LOOK: Duration = Duration::from_secs(60);
+/// The same if there is a file of revoked certificates.
+const LOOK_FOR_REVOCATIONS: Duration = Duration::from_secs(2);
 /// With fewer days left the log says so each day.
 const SOON_DAYS: i64 = 30;
 /// How long a cluster that may speak TLS by now is asked so.
@@ -29,7 +37,13 @@ const TRY: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct Certificates {
     pub(crate) credentials: Credentials,
+    pub(crate) node_names: NodeNames,
     files: Files,
+    revoked: Option<PathBuf>,
+    /// Counts how often the files were reloaded.
+    generation: AtomicU64,
+    /// Why the last reload failed, if it did.
+    reload_error: Mutex<Option<String>>,
     /// Clear text is taken as well, and spoken with members that do not speak TLS yet.
     is_optional: bool,
     /// For handshakes with those who connect, perhaps all at once: half of the processors are left to other nodes and to clients that are
@@ -65,14 +79,32 @@ pub(crate) struct Standing {
 }
 
 impl Certificates {
-    /// Reads the certificates of a node that others call by `address`.
-    pub(crate) fn read(files: Files, is_optional: bool, address: &str) -> Result<Self, Error> {
-        let credentials = Credentials::read(files.clone())?;
+    /// Reads the certificates of a node that others call by `address`, if it has any.
+    pub(crate) fn read(
+        files: Option<Files>,
+        is_optional: bool,
+        address: &str,
+        options: &Options,
+    ) -> Result<Option<Arc<Self>>, Error> {
+        let revoked = options.revoked_certificates.clone();
+        let Some(files) = files else {
+            if revoked.is_some() || !options.node_names.is_empty() {
+                let message =
+                    "node names and revoked certificates require the node to have a certificate";
+                return Err(Error::Options(message.to_owned()));
+            }
+            return Ok(None);
+        };
+        let credentials = Credentials::read_with_revocations(files.clone(), revoked.clone())?;
         let processors = available_parallelism().map_or(1, usize::from);
         let certificates = Self {
             turns: Semaphore::new((processors / 2).max(1)),
             credentials,
+            node_names: NodeNames::new(&options.node_names),
             files,
+            revoked,
+            generation: AtomicU64::new(0),
+            reload_error: Mutex::default(),
             is_optional,
             standing: Mutex::default(),
             connections: AtomicU64::new(0),
@@ -82,7 +114,31 @@ impl Certificates {
         if let Err(error) = certificates.credentials.check_address(address) {
             log::warn!(address, error:%; "others will not believe this node's certificate when they call it by its address");
         }
-        Ok(certificates)
+        Ok(Some(Arc::new(certificates)))
+    }
+
+    /// Whether the key usages and names of a trusted certificate are those of a node.
+    pub(crate) fn may_be_node(&self, certificate: &CertificateDer<'_>) -> bool {
+        let Ok(details) = Details::of(certificate) else {
+            return false;
+        };
+        let mut names = alternative_names(certificate).unwrap_or_default();
+        names.extend(details.name);
+        details.may_serve
+            && (self.node_names.permits(&names) || self.credentials.is_own(certificate))
+    }
+
+    /// Records which certificate the node `id` has `shown` on a connection that this node made to it.
+    pub(crate) fn observe(&self, id: NodeId, shown: &[CertificateDer<'_>]) {
+        let details = shown.first().and_then(|own| Details::of(own).ok());
+        if let Some(name) = details.and_then(|details| details.name) {
+            self.node_names.observe(id, name);
+        }
+    }
+
+    /// Changes whenever the files are reloaded. A handshake that overlaps a reload may have used the old files.
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::SeqCst)
     }
 
     /// Whether who comes from elsewhere has to speak TLS.
@@ -122,17 +178,24 @@ impl Certificates {
         })
     }
 
-    /// Waits until the node at `address` is trusted no more.
-    pub(crate) async fn distrust(
+    /// Completes when the node at `address` is no longer trusted. Its certificates were verified in `generation`.
+    pub(crate) fn distrust(
         self: &Arc<Self>,
         shown: Vec<CertificateDer<'static>>,
         address: &str,
-    ) {
+        generation: u64,
+    ) -> impl Future<Output = ()> + Send + use<> {
         let told = Arc::new(Notify::new());
         let tell = Arc::clone(&told);
-        let address = Some(address.to_owned());
-        let _standing = self.look_after(shown, address, move || tell.notify_one());
-        told.notified().await;
+        let end = move || tell.notify_one();
+        let standing = self.look_after(shown.clone(), Some(address.to_owned()), end);
+        if self.generation() != generation && !self.credentials.trusts_server(&shown, address) {
+            told.notify_one();
+        }
+        async move {
+            let _standing = standing;
+            told.notified().await;
+        }
     }
 
     /// Ends connections whose certificates have expired, and if the files `have_changed`, those that would not be let in any more.
@@ -161,8 +224,12 @@ impl Certificates {
     /// Looks at the files now and then.
     pub(crate) async fn keep(self: Arc<Self>) {
         let mut said = None;
+        let interval = match self.revoked {
+            Some(_) => LOOK_FOR_REVOCATIONS,
+            None => LOOK,
+        };
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(interval).await;
             self.look();
             let days = self.days_left();
             if days < SOON_DAYS && said != Some(days) {
@@ -174,15 +241,23 @@ impl Certificates {
 
     /// Reads the files again if they have changed.
     pub(crate) fn look(&self) {
+        // The lock also keeps two reloads from overtaking each other.
+        let mut logged = self
+            .reload_error
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let changed = self.credentials.refresh();
-        match &changed {
-            Ok(true) => log::info!("the node's certificates were read again"),
-            Ok(false) => {}
-            Err(error) => {
-                log::warn!(error:%; "the node's new certificates cannot be used: it goes on with the old ones");
-            }
+        let error = changed.as_ref().err().map(ToString::to_string);
+        if let Some(error) = error.as_ref().filter(|_| *logged != error) {
+            log::warn!(error:%; "the node's new certificates cannot be used: it goes on with the old ones");
         }
-        self.review(matches!(changed, Ok(true)));
+        *logged = error;
+        let have_changed = matches!(changed, Ok(true));
+        if have_changed {
+            self.generation.fetch_add(1, Ordering::SeqCst);
+            log::info!("the node's certificates were read again");
+        }
+        self.review(have_changed);
     }
 }
 
@@ -204,7 +279,11 @@ pub(crate) fn ways_to_others(
     let Some(certificates) = certificates else {
         return vec![clear];
     };
-    let secure = clear.clone().certificates(certificates.files.clone());
+    let files = certificates.files.clone();
+    let secure = match &certificates.revoked {
+        Some(revoked) => clear.clone().certificates_with_revocations(files, revoked),
+        None => clear.clone().certificates(files),
+    };
     if certificates.are_demanded() {
         vec![secure]
     } else {

@@ -1,6 +1,10 @@
 //! Nodes and clients that speak TLS, that do not trust each other, and that change over to it.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
+#[path = "tls/disclosure.rs"]
+mod disclosure;
+#[path = "tls/identity.rs"]
+mod identity;
 #[allow(dead_code, reason = "every test file uses a part of it")]
 mod support;
 

@@ -48,6 +48,7 @@ pub(super) async fn admit(
     let is_tls = Opening::of(first) == Opening::Tls;
     let caller = Caller {
         certificate: None,
+        may_be_node: false,
         address: stream.peer_addr().ok().map(|from| from.ip()),
         is_local,
     };
@@ -75,6 +76,7 @@ pub(super) async fn admit(
             standing: None,
         }));
     }
+    let generation = certificates.generation();
     let connection = ServerConnection::new(certificates.credentials.server());
     let socket = Socket::secure(stream, connection.map_err(io::Error::other)?);
     let agreed = socket.handshake(Some(&certificates.turns));
@@ -103,25 +105,34 @@ pub(super) async fn admit(
             task.abort();
         }
     };
+    let standing = certificates.look_after(shown.clone(), None, end);
+    // A reload from here on reviews this connection. An earlier one may have come after the handshake's check.
+    if standing.is_some()
+        && certificates.generation() != generation
+        && !certificates.credentials.trusts_client(&shown)
+    {
+        return Err(io::Error::other("its certificate is no longer trusted"));
+    }
     Ok(Some(Guest {
         socket,
         caller: Caller {
             certificate,
+            may_be_node: shown
+                .first()
+                .is_some_and(|own| certificates.may_be_node(own)),
             ..caller
         },
         refusal: has_expired.then_some("the certificate has expired"),
-        standing: certificates.look_after(shown, None, end),
+        standing,
     }))
 }
 
 impl Guest {
     /// Why this is no other node, if it is none.
     pub(super) fn refused_as_peer(&self, certificates: Option<&Arc<Certificates>>) -> Option<&str> {
-        let may_serve = |certificate: &Details| certificate.may_serve;
-        let is_node = self.caller.certificate.as_ref().is_some_and(may_serve);
         let demanded = certificates.is_some_and(|certificates| certificates.are_demanded());
         self.refusal.or_else(|| {
-            (demanded && !is_node && !self.caller.is_local)
+            (demanded && !self.caller.may_be_node && !self.caller.is_local)
                 .then_some("nodes have to show a node's certificate here")
         })
     }

@@ -19,6 +19,7 @@ mod joining;
 mod launching;
 mod listener;
 mod lookout;
+mod peer;
 mod promises;
 
 use std::path::PathBuf;
@@ -194,7 +195,8 @@ impl Node {
         }
     }
 
-    /// Reads the node's [certificates](NodeBuilder::certificates) again now, if they have changed: it looks once a minute by itself.
+    /// Reads the node's [certificates](NodeBuilder::certificates) again now, if they have changed: it looks once a minute by itself, and
+    /// every two seconds if there is a file of revoked certificates.
     pub fn reload_certificates(&self) {
         if let Some(certificates) = self.calls.certificates() {
             certificates.look();

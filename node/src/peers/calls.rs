@@ -23,6 +23,7 @@ use tokio::time::timeout;
 
 use super::GREETING_TIMEOUT;
 use super::streams::{adopt, hurry};
+use super::watched::Watched;
 use crate::certificates::Certificates;
 
 type Function = dyn Fn(&str) -> io::Result<OwnedFd> + Send + Sync;
@@ -96,13 +97,43 @@ impl Calls {
         let connection = certificates.credentials.connection_to(address);
         let socket = Socket::secure(stream, connection.map_err(io::Error::other)?);
         match timeout(GREETING_TIMEOUT, socket.handshake(None)).await {
-            Ok(Ok(())) => Ok(socket),
+            Ok(Ok(())) => match socket.certificates().first() {
+                Some(shown) if certificates.may_be_node(shown) => Ok(socket),
+                _ => Err(io::Error::other(
+                    "its certificate is not a node's, or none of its names is in --tls-node-names",
+                )),
+            },
             Ok(Err(error)) if !certificates.are_demanded() && !speaks_tls(&error) => {
                 Ok(Socket::new(self.connect(address).await?))
             }
             Ok(Err(error)) => Err(in_words(error)),
             Err(_) => Err(late()),
         }
+    }
+
+    /// Like [`open`](Self::open), and also returns a future that completes when the member's certificate is no longer trusted.
+    pub(super) async fn open_with_distrust(
+        &self,
+        address: &str,
+    ) -> io::Result<(Socket, impl Future<Output = ()> + Send + use<>)> {
+        let certificates = self.certificates.as_ref();
+        let generation = certificates.map_or(0, |certificates| certificates.generation());
+        let socket = self.open(address).await?;
+        let shown = socket.certificates();
+        let certificates = certificates.filter(|_| !shown.is_empty());
+        let distrust = certificates.map(|it| it.distrust(shown, address, generation));
+        Ok((socket, async {
+            match distrust {
+                Some(distrust) => distrust.await,
+                None => std::future::pending().await,
+            }
+        }))
+    }
+
+    /// Like [`open`](Self::open), for a connection that has to fail when the member's certificate is no longer trusted.
+    pub(crate) async fn open_watched(&self, address: &str) -> io::Result<Watched> {
+        let (socket, distrust) = self.open_with_distrust(address).await?;
+        Ok(Watched::new(socket, distrust))
     }
 
     /// A stream to the member with this address.
@@ -188,6 +219,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::options::Options;
 
     /// What the function gives is a stream in both directions. Its refusal, what is no stream, and a panic are errors.
     #[tokio::test]
@@ -261,8 +293,13 @@ mod tests {
                 stream.read_exact(&mut said).await.unwrap();
                 said
             });
-            let certificates = Certificates::read(files.clone(), is_optional, &address).unwrap();
-            let calls = Calls::new(None, Some(Arc::new(certificates)));
+            let certificates = Certificates::read(
+                Some(files.clone()),
+                is_optional,
+                &address,
+                &Options::default(),
+            );
+            let calls = Calls::new(None, certificates.unwrap());
             match calls.open(&address).await {
                 Ok(socket) => {
                     assert!(is_optional);

@@ -1,6 +1,5 @@
 //! The connection from this node to one peer, on which only this node speaks.
 
-use std::future::pending;
 use std::io::{Error, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,12 +39,12 @@ impl Line {
         let mut said = String::new();
         loop {
             match self.connect().await {
-                Ok(socket) => {
+                Ok((socket, distrusted)) => {
                     let tls = !socket.certificates().is_empty();
                     log::info!(peer = self.to, address:% = self.address, tls; "connected to a peer");
                     pause = FIRST_PAUSE;
                     said.clear();
-                    let error = self.attend(socket).await;
+                    let error = self.attend(socket, distrusted).await;
                     log::info!(peer = self.to, error:%; "the connection to a peer broke");
                 }
                 Err(error) => {
@@ -81,12 +80,17 @@ impl Line {
         members.is_some_and(|members| members.member(self.to).is_none())
     }
 
-    async fn connect(&self) -> Result<Socket, String> {
-        let socket = self.calls.open(&self.address).await;
-        let socket = socket.map_err(|error| error.to_string())?;
-        timeout(GREETING_TIMEOUT, self.greet(socket))
+    /// Returns the connection, and a future that completes when the peer's certificate is no longer trusted.
+    async fn connect(&self) -> Result<(Socket, impl Future<Output = ()> + use<>), String> {
+        let opened = self.calls.open_with_distrust(&self.address).await;
+        let (socket, distrusted) = opened.map_err(|error| error.to_string())?;
+        let socket = timeout(GREETING_TIMEOUT, self.greet(socket))
             .await
-            .unwrap_or_else(|_| Err("it did not answer in time".to_owned()))
+            .unwrap_or_else(|_| Err("it did not answer in time".to_owned()))?;
+        if let Some(certificates) = self.calls.certificates() {
+            certificates.observe(self.to, &socket.certificates());
+        }
+        Ok((socket, distrusted))
     }
 
     async fn greet(&self, mut socket: Socket) -> Result<Socket, String> {
@@ -127,18 +131,9 @@ impl Line {
     }
 
     /// Sees to the connection for as long as it lasts, and returns why it has ended.
-    async fn attend(&self, socket: Socket) -> Error {
-        let shown = socket.certificates();
+    async fn attend(&self, socket: Socket, distrusted: impl Future<Output = ()>) -> Error {
         let socket = Arc::new(socket);
         self.outgoing.connected(Arc::clone(&socket));
-        let distrusted = async {
-            match self.calls.certificates() {
-                Some(certificates) if !shown.is_empty() => {
-                    certificates.distrust(shown, &self.address).await;
-                }
-                _ => pending().await,
-            }
-        };
         tokio::select! {
             ended = self.outgoing.attend(&socket) => ended,
             ended = closed(&socket) => ended,

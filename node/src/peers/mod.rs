@@ -20,6 +20,7 @@ pub(crate) mod framing;
 mod greeting;
 mod outgoing;
 mod streams;
+mod watched;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,6 +35,7 @@ use self::dialling::Line;
 pub(crate) use self::greeting::Identity;
 use self::outgoing::Outgoing;
 pub(crate) use self::streams::{enroll, hurry};
+pub(crate) use self::watched::Watched;
 use crate::messages::PeerMessage;
 use crate::replica::handle::Handle;
 use crate::replica::outlet::Outlet;

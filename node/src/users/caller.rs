@@ -11,6 +11,8 @@ use ferrolite_users::Person;
 pub(crate) struct Caller {
     /// The certificate that was shown and checked, if one was.
     pub(crate) certificate: Option<Details>,
+    /// The certificate's key usages and names are those of a node. It may still be a user's.
+    pub(crate) may_be_node: bool,
     /// It came by a socket in the file system, whose mode says who may.
     pub(crate) is_local: bool,
     /// From where it came, if that tells callers apart.
@@ -24,7 +26,7 @@ impl Caller {
             _ if self.is_local => Person::Local,
             Some(certificate) => Person::Holder {
                 name: certificate.name.clone(),
-                is_node: certificate.may_serve,
+                is_node: self.may_be_node,
             },
             None => Person::Stranger,
         }

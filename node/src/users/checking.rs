@@ -63,7 +63,7 @@ impl Users {
         }
         match claim {
             Claim::Nobody => Ok(caller.person()),
-            Claim::Token(token) => match directory.bearer(token, now()) {
+            Claim::Token(token) => match directory.check_token(token, now()) {
                 Ok(person) => {
                     self.remember(&known, claim, &person);
                     Ok(person)
@@ -92,8 +92,8 @@ impl Users {
         password: &str,
     ) -> Result<Person, Refused> {
         let mut has_waited = false;
-        let _place = loop {
-            let place = self.checks.acquire().await;
+        let place = loop {
+            let place = self.hashing.admit(directory.password(name)).await;
             // All connections of a program may come at once: only the first of them has to be looked at.
             if let Some(person) = self.remembered().get(claim, Instant::now()) {
                 return Ok(person.clone());
@@ -113,17 +113,18 @@ impl Users {
         let given = password.to_owned();
         let checking = self.handle.workers.run(move || {
             let is_right = password::matches(hash.as_deref(), &given);
-            hash.filter(|_| is_right)
+            (hash.filter(|_| is_right), place)
         });
         match checking.await {
-            Ok(Some(password)) => {
+            // The permit is held until the outcome is recorded, so that the next check sees it.
+            Ok((Some(password), _place)) => {
                 self.guesses().right(caller.address, name);
                 let name = name.to_owned();
                 let person = Person::User { name, password };
                 self.remember(known, claim, &person);
                 Ok(person)
             }
-            Ok(None) => {
+            Ok((None, _place)) => {
                 self.guesses().wrong(caller.address, name, Instant::now());
                 let user: String = name.chars().take(SHOWN_CHARACTERS).collect();
                 log::warn!(user:?, caller:%; "a wrong name or password is refused");

@@ -55,7 +55,9 @@ impl Users {
     pub(crate) async fn renew(&self) -> Result<(), Failure> {
         let _reading = self.reading.lock().await;
         let changed = *self.handle.store.users_changed.borrow();
-        let directory = Some(self.read(changed).await?);
+        let mut directory = self.read(changed).await?;
+        directory.accept_audiences(self.audiences.clone());
+        let directory = Some(directory);
         self.known
             .send_replace(Arc::new(Known { directory, changed }));
         let mut remembered = self
@@ -162,7 +164,6 @@ fn take(directory: &mut Directory, row: Vec<Value>) -> Option<()> {
         },
         "allowed" => {
             let level = Level::of_name(&text(third)?)?;
-            // What was allowed to somebody who is no user any more is of no interest.
             directory.allow(&text(name)?, text(second)?, level);
         }
         "token" => {

@@ -14,22 +14,25 @@ mod access;
 mod caller;
 mod checking;
 mod exposure;
+mod hashing;
 mod keeping;
+mod nodes;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus::Index;
-use ferrolite_users::{Claim, Directory, Guesses, Person, Remembered, Rights};
-use tokio::sync::{Semaphore, watch};
+use ferrolite_users::{Claim, Directory, Guesses, Level, Person, Remembered, Rights};
+use tokio::sync::watch;
 
 pub(crate) use self::access::{Access, Need};
 pub(crate) use self::caller::Caller;
+use self::hashing::Hashing;
 use crate::error::Error;
+use crate::peers::Calls;
 use crate::replica::handle::Handle;
 
-/// Passwords that are checked at the same time: each takes a processor, and 19 MiB.
-const CHECKS: usize = 2;
 /// How long a request waits until the node has read users that have just changed.
 const READING: Duration = Duration::from_secs(5);
 
@@ -37,6 +40,10 @@ const READING: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Users {
     handle: Handle,
+    /// Connects to other members, and has the node's certificates.
+    calls: Arc<Calls>,
+    /// Accepted values of a signed token's `aud` claim.
+    audiences: Vec<String>,
     /// Who is no user has to show a certificate.
     demands_certificates: bool,
     /// An address at which others than this machine reach the node.
@@ -46,7 +53,7 @@ pub(crate) struct Users {
     reading: tokio::sync::Mutex<()>,
     remembered: Mutex<Remembered>,
     guesses: Mutex<Guesses>,
-    checks: Semaphore,
+    hashing: Hashing,
 }
 
 /// What a node has read of the users.
@@ -62,7 +69,8 @@ impl Users {
     /// The users of the cluster that the node belongs to. It listens on `addresses`.
     pub(crate) fn new<'a>(
         handle: Handle,
-        demands_certificates: bool,
+        calls: Arc<Calls>,
+        audiences: Vec<String>,
         addresses: impl IntoIterator<Item = &'a str>,
     ) -> Result<Self, Error> {
         let remembered = Remembered::new()
@@ -74,13 +82,15 @@ impl Users {
             changed,
         };
         Ok(Self {
-            demands_certificates,
+            demands_certificates: calls.certificates().is_some_and(|it| it.are_demanded()),
             exposed: exposure::find(addresses),
             known: watch::Sender::new(Arc::new(known)),
             reading: tokio::sync::Mutex::default(),
             remembered: Mutex::new(remembered),
             guesses: Mutex::default(),
-            checks: Semaphore::new(CHECKS),
+            hashing: Hashing::new(),
+            calls,
+            audiences,
             handle,
         })
     }
@@ -100,16 +110,31 @@ impl Users {
             Ok(person) => person,
             Err(_) => Person::Stranger,
         };
-        let name = match &person {
-            Person::Holder { is_node: true, .. } => passed_on.map(Arc::from),
-            person => name_in(&known, person),
+        let name = if self.is_node(&known, &person) {
+            passed_on.map(Arc::from)
+        } else {
+            name_in(&known, &person)
         };
         (self.rights_in(&known, &person, database), name)
+    }
+
+    /// Returns those of `databases` that the caller may read.
+    pub(crate) async fn readable(
+        &self,
+        caller: &Caller,
+        claim: &Claim,
+        mut databases: BTreeSet<String>,
+    ) -> BTreeSet<String> {
+        let person = self.identify(caller, claim).await.unwrap_or_default();
+        let known = self.known().await;
+        databases.retain(|name| self.rights_in(&known, &person, name).database >= Level::Read);
+        databases
     }
 
     fn rights_in(&self, known: &Known, person: &Person, database: &str) -> Rights {
         match &known.directory {
             Some(directory) if directory.is_empty() && !self.demands_certificates => Rights::ALL,
+            Some(_) if self.is_node(known, person) => Rights::ALL,
             Some(directory) => directory.rights(person, database, now()),
             None if *person == Person::Local => Rights::ALL,
             None => Rights::default(),

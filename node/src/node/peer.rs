@@ -1,0 +1,21 @@
+//! A connection that has announced itself as a peer: served for as long as its certificate identifies a node.
+
+use super::listener::Door;
+use crate::peers::{self, Visitor};
+use crate::users::Caller;
+
+/// Serves or refuses the peer.
+pub(super) async fn serve(door: Door, caller: &Caller, mut visitor: Visitor) {
+    let (users, id) = (&door.context.users, visitor.announced.0);
+    if visitor.refusal.is_none() {
+        visitor.refusal = users.peer_refusal(caller, id).await;
+    }
+    let is_admitted = visitor.refusal.is_none();
+    let handle = door.context.handle.clone();
+    tokio::select! {
+        () = peers::accept(door.identity, handle, door.addresses, visitor) => {}
+        reason = users.peer_disqualified(caller, id), if is_admitted => {
+            log::warn!(peer = id, reason:%; "disconnected a peer");
+        }
+    }
+}
