@@ -36,7 +36,7 @@ const LACKS: u64 = 10_000;
 const DAY: i64 = 24 * 3600;
 /// A certificate should have been renewed when it has less than this left.
 const RENEWAL: i64 = 14 * DAY;
-/// How long a transaction may keep others waiting before that is worth a word.
+/// How many seconds a transaction may hold the write lock without a warning, if no writer is waiting at the moment.
 const HOLDS_UP: u64 = 10;
 /// So slow a disk costs elections.
 const SLOW_SYNC: Duration = Duration::from_millis(250);
@@ -170,12 +170,21 @@ fn of_node(leader: Option<u64>, node: &Seen, report: &Report, findings: &mut Vec
             "Writes wait for the faster half of the nodes. See what else uses that disk.",
         ));
     }
-    let held_up = report.transactions.iter();
-    let held_up = held_up.filter(|open| open.writes && open.waiting > 0 && open.seconds > HOLDS_UP);
-    if let Some(longest) = held_up.max_by_key(|open| open.seconds) {
+    let writers = report.transactions.iter().filter(|open| open.writes);
+    let blockers = writers.filter(|open| open.waiting > 0 || open.seconds > HOLDS_UP);
+    if let Some(worst) = blockers.max_by_key(|open| (open.waiting, open.seconds)) {
+        // Writers give up after their busy timeout, so there are moments when none is waiting.
+        let text = match worst.waiting {
+            0 => format!(
+                "A transaction has held the write lock for {} s",
+                worst.seconds
+            ),
+            1 => "A transaction keeps 1 other from writing".to_owned(),
+            waiting => format!("A transaction keeps {waiting} others from writing"),
+        };
         findings.push(warning(
-            format!("A transaction keeps {} others from writing", longest.waiting),
-            "It is the first of the long transactions. Its client should commit; else end it there.",
+            text,
+            "It is among the long transactions. Its client should commit; else end it there.",
         ));
     }
     if leads && report.leader_changes >= UNSTEADY {
@@ -350,7 +359,18 @@ mod tests {
     #[test]
     fn what_is_wrong_on_a_node() {
         type Change = fn(&mut Report);
-        let changes: [(Change, Level, &str); 9] = [
+        let changes: [(Change, Level, &str); 10] = [
+            (
+                |r| {
+                    r.transactions = vec![Transaction {
+                        seconds: 60,
+                        writes: true,
+                        ..Transaction::default()
+                    }]
+                },
+                Level::Warning,
+                "A transaction has held the write lock for 60 s",
+            ),
             (
                 |r| r.leader = None,
                 Level::Warning,

@@ -1,10 +1,11 @@
 //! Asks the other nodes how they are.
 //!
-//! However many browsers look, the nodes are asked once a second at most, all at once, and none is waited for longer than
+//! However many browsers a user has open, the nodes are asked once a second at most for that user, all at once, and none is waited for longer than
 //! [`PATIENCE`]. The connections are kept from one time to the next.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,11 +13,10 @@ use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{Method, Request, StatusCode};
-use tokio::sync::Mutex;
+use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use super::overview::Overview;
 use super::report::Report;
 use crate::access::Rights;
 use crate::body::Body;
@@ -33,6 +33,12 @@ const FRESH: Duration = Duration::from_secs(1);
 const ANSWER_BYTES: usize = 4 << 20;
 
 type Connection = SendRequest<Body>;
+/// This node's report, and the other members' reports or the reasons why they are missing.
+type Reports = (Report, BTreeMap<u64, Result<Report, String>>);
+/// One round of questions to the other nodes, and when it ended.
+type Round = OnceCell<(Instant, Reports)>;
+/// Identifies a [`Sender`] without keeping its password: a keyed hash of its `Authorization` header, and its rights.
+type SenderKey = (u64, Rights);
 
 /// On whose behalf nodes are asked: they look themselves what that one may, and allow no more than the node that asks.
 #[derive(Clone, Copy)]
@@ -47,29 +53,52 @@ pub(super) struct Gatherer(Mutex<Gathered>);
 
 #[derive(Default)]
 struct Gathered {
-    last: Option<(Instant, Arc<Overview>)>,
+    /// Nodes answer each sender differently, so senders do not share reports.
+    recent: Vec<(SenderKey, Arc<Round>)>,
+    hasher: RandomState,
     connections: HashMap<u64, Connection>,
 }
 
 impl Gatherer {
+    fn gathered(&self) -> MutexGuard<'_, Gathered> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The cluster as it is now.
-    pub(super) async fn overview<N: Node>(
-        &self,
-        node: &Arc<N>,
-        sender: Sender<'_>,
-    ) -> Arc<Overview> {
-        // Who comes while others are asked waits for what they say.
-        let mut gathered = self.0.lock().await;
-        if let Some((at, last)) = &gathered.last
-            && at.elapsed() < FRESH
-        {
-            return Arc::clone(last);
+    pub(super) async fn reports<N: Node>(&self, node: &Arc<N>, sender: Sender<'_>) -> Reports {
+        let round = self.round_of(sender);
+        let gather = async || {
+            let reports = self.gather(node, sender).await;
+            (Instant::now(), reports)
+        };
+        round.get_or_init(gather).await.1.clone()
+    }
+
+    /// The sender's round that is in progress or still fresh, or else a new one.
+    fn round_of(&self, sender: Sender<'_>) -> Arc<Round> {
+        let mut gathered = self.gathered();
+        let key = (
+            gathered.hasher.hash_one(sender.authorization),
+            sender.rights,
+        );
+        gathered.recent.retain(|(_, round)| match round.get() {
+            Some((ended, _)) => ended.elapsed() < FRESH,
+            None => Arc::strong_count(round) > 1,
+        });
+        if let Some((_, round)) = gathered.recent.iter().find(|(known, _)| *known == key) {
+            return Arc::clone(round);
         }
+        let round = Arc::<Round>::default();
+        gathered.recent.push((key, Arc::clone(&round)));
+        round
+    }
+
+    async fn gather<N: Node>(&self, node: &Arc<N>, sender: Sender<'_>) -> Reports {
         let own = node.report();
         let mut asked = JoinSet::new();
         for seat in own.members.iter().filter(|seat| seat.id != own.id) {
             let (id, node) = (seat.id, Arc::clone(node));
-            let kept = gathered.connections.remove(&id);
+            let kept = self.gathered().connections.remove(&id);
             let request = request(Method::GET, "/overview?own", sender, Bytes::new());
             asked.spawn(async move {
                 let answer = timeout(PATIENCE, ask(&*node, id, kept, request)).await;
@@ -82,14 +111,12 @@ impl Gatherer {
             // One that has panicked has said so, and is missing.
             let Ok((id, answer)) = asked else { continue };
             let report = answer.and_then(|(connection, status, body)| {
-                gathered.connections.insert(id, connection);
+                self.gathered().connections.insert(id, connection);
                 read(status, &body)
             });
             answers.insert(id, report);
         }
-        let overview = Arc::new(Overview::new(own, answers));
-        gathered.last = Some((Instant::now(), Arc::clone(&overview)));
-        overview
+        (own, answers)
     }
 }
 

@@ -1,11 +1,13 @@
 //! The status page: one file for browsers, and what it asks.
 //!
 //! Every node serves it, and every node can tell how the cluster is, with a leader or without: it asks the others
-//! ([`gather`]), puts together what they say ([`overview`]), and says in sentences what is wrong ([`findings`]).
+//! ([`gather`]), puts together what they say ([`overview`]), and says in sentences what is wrong ([`findings`]). Each user
+//! sees only a part of that ([`disclosure`]).
 //!
 //! What the page shows comes from clients as well: names, SQL, messages. It is handed out as JSON alone, and the page puts it into
 //! texts, never into HTML. Should that fail, the [policy](head) forbids browsers to run anything but the page's own script.
 
+mod disclosure;
 mod findings;
 mod gather;
 mod overview;
@@ -16,16 +18,21 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::header::{
     AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderValue, REFERRER_POLICY,
 };
+use hyper::http::request;
 use hyper::{HeaderMap, Method, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::disclosure::Viewer;
 use self::gather::{Gatherer, Sender};
+use self::overview::Overview;
 pub use self::report::{
     Database, Disk, Load, Report, RoundTrip, Seat, Times, Transaction, Warning,
 };
 use crate::access::Rights;
 use crate::body::Body;
+use crate::metrics;
 use crate::node::Node;
+use crate::parameters::Parameters;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::service::{Call, Service};
@@ -50,11 +57,11 @@ pub(crate) struct Page(Gatherer);
 pub(crate) fn has(route: &str) -> bool {
     matches!(
         route,
-        "/" | "/ui" | "/console" | "/console/" | "/overview" | "/overview/end"
+        "/" | "/ui" | "/console" | "/console/" | "/overview/end"
     )
 }
 
-/// Answers what browsers ask for the page, and other nodes for theirs.
+/// Serves the page itself, and ends transactions.
 pub(crate) async fn answer<N: Node>(
     service: &Service<N>,
     call: Call,
@@ -62,18 +69,43 @@ pub(crate) async fn answer<N: Node>(
     let is_get = matches!(call.method, Method::GET | Method::HEAD);
     match call.route {
         "/overview/end" if call.method == Method::POST => end(service, call).await,
-        "/overview" if is_get && call.parameters.has("own") => json(&service.node.report()),
-        "/overview" if is_get => {
-            let sender = sender(&call.headers, call.rights);
-            let overview = service.page.0.overview(&service.node, sender).await;
-            json(&For {
-                overview: &overview,
-                may_end: call.rights.cluster,
-            })
-        }
         "/" | "/ui" | "/console" | "/console/" if is_get => page(),
         _ => Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "")),
     }
+}
+
+/// Answers `/overview` and `/metrics` with what the viewer may see.
+pub(crate) async fn disclose<N: Node>(
+    service: &Service<N>,
+    route: &str,
+    head: &request::Parts,
+    parameters: &Parameters,
+    viewer: Viewer<'_, N>,
+) -> Result<Response<Body>, Refusal> {
+    if !matches!(head.method, Method::GET | Method::HEAD) {
+        return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, ""));
+    }
+    if route == "/metrics" {
+        let mut families = service.node.metrics();
+        families.push(service.requests.family());
+        viewer.restrict_metrics(&mut families).await;
+        let text = Body::Whole(metrics::write(&families).into());
+        return Ok(reply(StatusCode::OK, metrics::CONTENT_TYPE, text));
+    }
+    if parameters.has("own") {
+        let mut own = service.node.report();
+        viewer.restrict_reports(vec![&mut own]).await;
+        return json(&own);
+    }
+    let sender = sender(&head.headers, viewer.rights);
+    let (mut own, mut others) = service.page.0.reports(&service.node, sender).await;
+    // Other nodes may have answered with this node's rights instead of the viewer's, or run a version that does not restrict.
+    let reports = others.values_mut().flatten().chain([&mut own]).collect();
+    viewer.restrict_reports(reports).await;
+    json(&For {
+        overview: &Overview::new(own, others),
+        may_end: viewer.rights.cluster,
+    })
 }
 
 fn sender(headers: &HeaderMap, rights: Rights) -> Sender<'_> {
@@ -87,7 +119,7 @@ fn sender(headers: &HeaderMap, rights: Rights) -> Sender<'_> {
 #[derive(Serialize)]
 struct For<'o> {
     #[serde(flatten)]
-    overview: &'o overview::Overview,
+    overview: &'o Overview,
     /// Whether that one may end transactions.
     may_end: bool,
 }

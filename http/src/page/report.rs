@@ -35,7 +35,7 @@ pub struct Report {
     pub applied: u64,
     /// Its disk, if it can tell.
     pub disk: Option<Disk>,
-    /// Its databases, the largest first. Of very many only those.
+    /// Its databases, the largest first. A response lists only the first thousand that its reader may read.
     pub databases: Vec<Database>,
     /// How many there are.
     pub database_count: u64,
@@ -45,7 +45,7 @@ pub struct Report {
     pub syncs: Option<Times>,
     /// How long other nodes take to answer.
     pub round_trips: Vec<RoundTrip>,
-    /// Transactions that have been open for long, the longest first.
+    /// Transactions that have been open for long: the writers first, then the longest.
     pub transactions: Vec<Transaction>,
     /// How long its certificate is valid, if it has one. Below zero: it has expired.
     pub certificate_seconds: Option<i64>,

@@ -213,7 +213,7 @@ function transactions() {
       make("div", {}, make("span", { class: "sql" }, open.sql || "(nothing was run yet)"),
         make("small", {}, make("br"), plain(open.client), " on ", plain(open.database), `, node ${open.node}`)),
       make("div", {}, `open for ${span(open.seconds)}`, make("small", { class: open.waiting > 0 && "warning" }, make("br"),
-        open.waiting > 0 ? `${many(open.waiting, "other")} wait${open.waiting === 1 ? "s" : ""} to write` : open.writes ? "has the writer’s turn" : "only reads")),
+        open.waiting > 0 ? `${many(open.waiting, "other")} wait${open.waiting === 1 ? "s" : ""} to write` : open.writes ? "holds the write lock" : "only reads")),
       told.may_end ? make("button", { "data-end": JSON.stringify(open) }, "End it …") : make("span")))));
 }
 
@@ -242,7 +242,7 @@ function warnings() {
     }
   const newest = [...all.values()].sort((a, b) => a.seconds_ago - b.seconds_ago).slice(0, 8);
   fill("warnings", make("h2", {}, "Last warnings"),
-    newest.length === 0 && make("p", { class: "soft" }, "The nodes have warned of nothing."),
+    newest.length === 0 && make("p", { class: "soft" }, told.may_end ? "No warnings." : "Only administrators can see warnings."),
     make("ul", {}, newest.map(({ nodes, seconds_ago, text, advice }) => make("li", {},
       make("p", {}, plain(text)), advice && make("p", { class: "soft" }, advice),
       make("small", {}, `${nodes.size === 1 ? "node" : "nodes"} ${[...nodes].sort((a, b) => a - b).join(", ")}, ${span(seconds_ago)} ago`)))));
@@ -257,7 +257,7 @@ function databases() {
   const found = told.databases.filter(({ name }) => name.toLowerCase().includes(wanted.toLowerCase()));
   const filter = told.databases.length > 12 && make("input", { id: "wanted", type: "search", placeholder: `Find one of ${count(told.database_count)}`, "aria-label": "Find a database" });
   fill("databases", make("h2", {}, "Databases"), filter,
-    told.databases.length === 0 && make("p", { class: "soft" }, "There is none yet. The first write makes it."),
+    told.databases.length === 0 && make("p", { class: "soft" }, told.may_end ? "There is none yet. The first write makes it." : "There is no database that you may read."),
     make("ul", { class: "names" }, found.map(({ name, bytes }) => make("li", { "data-key": name },
       make("button", { "data-open": name, "aria-expanded": String(opened === name) }, plain(name), make("span", { class: "soft" }, size(bytes))),
       opened === name && make("ul", {}, tables.map(({ table, kind, sql, note }) => make("li", {}, note

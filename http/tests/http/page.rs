@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ferrolite_http::{Leader, Report, Rights, Role, Seat, Transaction};
+use ferrolite_http::{Database, Leader, Report, Rights, Role, Seat, Transaction, Warning};
 use serde_json::Value;
 
 use crate::client::{Client, leading, server};
@@ -156,4 +156,55 @@ async fn transactions_are_ended_where_they_are() {
     let refused = client.ask("GET /", "").await;
     assert_eq!(refused.status, 401);
     assert!(refused.header("www-authenticate").starts_with("Basic"));
+}
+
+/// A user sees their own database among thousands of larger ones, and no warnings, whatever the nodes report.
+#[tokio::test]
+async fn reports_are_restricted_before_they_are_shortened() {
+    let (node, mut client) = leading().await;
+    *node.report.lock().unwrap() = Some(Box::new(|| Report {
+        id: 1,
+        members: vec![seat(1)],
+        databases: (0..2000)
+            .map(|n| Database {
+                name: format!("d{n}"),
+                bytes: 1,
+            })
+            .collect(),
+        database_count: 2000,
+        warnings: vec![Warning {
+            text: "a mistyped password".to_owned(),
+            ..Warning::default()
+        }],
+        ..Report::default()
+    }));
+    let status = Rights {
+        status: true,
+        ..Rights::default()
+    };
+    let reader = Rights {
+        read: true,
+        ..status
+    };
+    let users = [
+        ("rd@default", status),
+        ("rd@d1999", reader),
+        ("root@default", Rights::ALL),
+    ];
+    node.users
+        .lock()
+        .unwrap()
+        .extend(users.map(|(name, rights)| (name.to_owned(), rights)));
+    for (user, listed, count, last) in [("root", 1000, 2000, "d999"), ("rd", 1, 1, "d1999")] {
+        let request = format!("GET /overview\nAuthorization: Bearer {user}");
+        let answer = client.ask(&request, "").await;
+        assert_eq!(answer.text().contains("mistyped"), user == "root");
+        let overview: Value = serde_json::from_slice(&answer.body).unwrap();
+        let databases = overview["databases"].as_array().unwrap();
+        assert_eq!(
+            (databases.len(), &overview["database_count"]),
+            (listed, &count.into())
+        );
+        assert_eq!(databases.last().unwrap()["name"], last);
+    }
 }

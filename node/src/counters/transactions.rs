@@ -47,6 +47,8 @@ pub(crate) struct Open {
     pub(crate) sql: String,
     /// Whether it has the write lock.
     pub(crate) writes: bool,
+    /// The statement was expected to be small, so its beginning was not noted and its end will not be.
+    is_unexpected: bool,
 }
 
 impl Transactions {
@@ -110,7 +112,6 @@ impl Client {
 
     /// A statement begins, in a transaction that is open or one of its own.
     pub(crate) fn begins(&self, sql: &str) {
-        let sql = sql.get(..sql.floor_char_boundary(LONGEST)).unwrap_or(sql);
         let mut open = self.open();
         let (since, writes) = match &*open {
             Some(open) => (open.since, open.writes),
@@ -118,9 +119,27 @@ impl Client {
         };
         *open = Some(Open {
             since,
-            sql: sql.to_owned(),
+            sql: beginning(sql),
             writes,
+            is_unexpected: false,
         });
+    }
+
+    /// A statement that may take long is about to run, with or without the write lock.
+    pub(crate) fn runs_long(&self, sql: &str, writes: bool) {
+        let mut open = self.open();
+        let open = open.get_or_insert_with(|| Open {
+            since: Instant::now(),
+            sql: beginning(sql),
+            writes,
+            is_unexpected: true,
+        });
+        open.writes = writes;
+    }
+
+    /// That statement has ended.
+    pub(crate) fn long_run_ends(&self) {
+        self.open().take_if(|open| open.is_unexpected);
     }
 
     /// A statement has ended. If its transaction goes on, it may have the write lock by now.
@@ -142,6 +161,11 @@ impl Client {
     pub(crate) fn name(&self) -> &str {
         self.name.get().map_or("a client over HTTP", String::as_str)
     }
+}
+
+fn beginning(sql: &str) -> String {
+    let end = sql.floor_char_boundary(LONGEST);
+    sql.get(..end).unwrap_or(sql).to_owned()
 }
 
 #[cfg(test)]

@@ -7,8 +7,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ferrolite_consensus::{Change, Member, Role};
-use ferrolite_users::{Claim, Level, schema};
-use ferrolite_wire::{ErrorCode, NodeInfo, NodesFormat, Request, Response, Secret, Version};
+use ferrolite_users::password::HashError;
+use ferrolite_users::{Claim, Level, password, schema};
+use ferrolite_wire::{ErrorCode, NodeInfo, NodesFormat, Request, Response, Secret, Value, Version};
 
 use super::pages::off;
 use super::{Connection, find};
@@ -22,6 +23,8 @@ use crate::users::Need;
 const CLIENT_LOOK: Duration = Duration::from_millis(100);
 /// Of a node's state, whoever may ask who leads is told this much. Nodes find each other by it.
 const FOR_EVERYBODY: [&str; 6] = ["id", "role", "leads", "serves", "term", "leader"];
+/// The error messages in a node's state. They can name any database.
+const ERROR_TEXTS: [&str; 2] = ["/halted", "/backup/trouble"];
 /// How long a leader may take to find out whether it still leads, before it tells who the members are all the same.
 const CONFIRMATION: Duration = Duration::from_secs(1);
 
@@ -81,7 +84,7 @@ impl Connection {
                 Response::Empty
             }
             Request::Status => Response::Status {
-                json: self.status_json(self.access.rights("").await.status),
+                json: self.status_json().await,
             },
             other => {
                 return Err(Failure::new(
@@ -136,8 +139,16 @@ impl Connection {
         Response::Nodes { format, nodes }
     }
 
-    /// The node's state, or what everybody may know of it.
-    fn status_json(&self, sees_all: bool) -> String {
+    /// The node's state, as far as the client may see it.
+    async fn status_json(&self) -> String {
+        let rights = self.access.rights("").await;
+        let mut open = Vec::new();
+        for database in self.context.handle.following.all() {
+            let name = &database.live.name;
+            if self.access.rights(name).await.database >= Level::Read {
+                open.push(name.clone());
+            }
+        }
         let status = self.context.handle.status();
         let role = match self.context.handle.role() {
             Some(Role::Voter) => "voter",
@@ -145,8 +156,6 @@ impl Connection {
             Some(Role::Spare) => "spare",
             None => "none",
         };
-        let open = self.context.handle.following.all();
-        let open: Vec<_> = open.iter().map(|open| open.live.name.clone()).collect();
         let roles = status.roles.map(
             |targets| serde_json::json!({ "voters": targets.voters, "standbys": targets.standbys }),
         );
@@ -180,7 +189,12 @@ impl Connection {
             "backup": self.context.backup.as_ref().map(|it| it.to_json(&self.context.handle)),
             "raft": super::raft::status(&status),
         });
-        if let Some(state) = state.as_object_mut().filter(|_| !sees_all) {
+        for pointer in ERROR_TEXTS.into_iter().filter(|_| !rights.cluster) {
+            if let Some(text) = state.pointer_mut(pointer).filter(|text| text.is_string()) {
+                *text = "only administrators can see the reason".into();
+            }
+        }
+        if let Some(state) = state.as_object_mut().filter(|_| !rights.status) {
             state.retain(|name, _| FOR_EVERYBODY.contains(&name.as_str()));
         }
         state.to_string()
@@ -197,6 +211,9 @@ impl Connection {
             Need::Nothing => Ok(()),
             Need::Opened(db) => {
                 let database = self.database(db)?;
+                if database.name == schema::DATABASE {
+                    check_new_password(request)?;
+                }
                 if database.level >= Level::Read {
                     return Ok(());
                 }
@@ -334,6 +351,20 @@ impl Connection {
         }
         Ok(Response::Databases(allowed))
     }
+}
+
+/// Refuses a password change whose hash is too weak or too expensive.
+fn check_new_password(request: &Request) -> Result<(), Failure> {
+    if let Request::ExecSql { sql, params, .. } = request
+        && sql == schema::CHANGE_PASSWORD
+        && let Some(Value::Text(hash)) = params.first()
+        && let Err(error) = password::check_new_hash(hash)
+        // A user is not authorized to store something that is no hash. An administrator may, which disables the password.
+        && error != HashError::Malformed
+    {
+        return Err(Failure::new(ErrorCode::CONSTRAINT, error.to_string()));
+    }
+    Ok(())
 }
 
 /// Whether the request makes a database if there is none of that name.

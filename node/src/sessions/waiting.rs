@@ -13,6 +13,7 @@ use super::client_session::{Claim, Ended, Grants, Obstacle, Pace, Ran};
 use super::failure::Failure;
 use super::params::Params;
 use super::text::Text;
+use crate::counters::Client;
 use crate::databases::live::LiveDatabase;
 use crate::scheduling::places::Places;
 
@@ -28,6 +29,15 @@ pub(super) struct Work {
     database: Arc<LiveDatabase>,
     busy_timeout: Duration,
     deadline: Instant,
+    client: Arc<Client>,
+}
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        if self.pace == Pace::Blocking {
+            self.client.long_run_ends();
+        }
+    }
 }
 
 impl Work {
@@ -37,7 +47,7 @@ impl Work {
         params: Arc<Params>,
     ) -> Result<Self, Failure> {
         let patience = database.patience();
-        Ok(Self {
+        let mut work = Self {
             pace: database.session()?.pace(text, &params),
             params,
             grants: Grants::default(),
@@ -45,7 +55,17 @@ impl Work {
             database: Arc::clone(&database.session()?.database),
             busy_timeout: patience,
             deadline: Instant::now() + patience,
-        })
+            client: Arc::clone(&database.client),
+        };
+        work.observe();
+        Ok(work)
+    }
+
+    /// Lets the status page see the next attempt, if that may take long.
+    fn observe(&mut self) {
+        if self.pace == Pace::Blocking {
+            self.grants.observer = Some(Arc::clone(&self.client));
+        }
     }
 
     /// Waits for what the next attempt needs, unless the statement has ended.
@@ -80,6 +100,7 @@ impl Work {
             Obstacle::SnapshotPassed => return Err(Error::snapshot_passed().into()),
             Obstacle::Refused(failure) => return Err(failure),
         }
+        self.observe();
         Ok(None)
     }
 }

@@ -18,12 +18,13 @@ use super::metrics;
 use crate::counters::{Counters, Reading, warnings};
 use crate::gateway::Context;
 use crate::replica::handle::Handle;
+use crate::sessions::shared::waiting_writers;
 
-/// Databases that are told of. Who has more looks for the large ones here.
-const MOST_DATABASES: usize = 1000;
 /// A transaction that has been open for this long is told of, and no more than so many.
 const LONG: Duration = Duration::from_secs(5);
 const MOST_TRANSACTIONS: usize = 50;
+/// A transaction that blocks other writers is reported earlier, before they time out.
+const BLOCKING: Duration = Duration::from_secs(2);
 /// Changes of the leader are told of for this long.
 const LATELY: Duration = Duration::from_secs(3600);
 
@@ -127,7 +128,6 @@ impl History {
             databases.len(),
             databases.iter().map(|known| known.bytes).sum(),
         );
-        databases.truncate(MOST_DATABASES);
         let round_trips = counters.round_trips.all().into_iter();
         let certificates = context.certificates.as_ref();
         let state = self.state();
@@ -227,13 +227,13 @@ fn disk(handle: &Handle, database_bytes: u64) -> Option<Disk> {
 
 fn transactions(handle: &Handle) -> Vec<Transaction> {
     let open = handle.store.counters.transactions.open().into_iter();
-    let long = open.filter(|(_, open)| open.since.elapsed() >= LONG);
     let live = handle.registry.all();
     let waiting = |name: &str| {
         let database = live.iter().find(|database| database.name == name);
-        database.map_or(0, |database| database.sql.write_queue().waiting() as u64)
+        database.map_or(0, |database| waiting_writers(database) as u64)
     };
-    long.take(MOST_TRANSACTIONS)
+    let mut long: Vec<_> = open
+        .take_while(|(_, open)| open.since.elapsed() >= BLOCKING)
         .map(|(client, open)| Transaction {
             id: client.id,
             waiting: if open.writes {
@@ -247,7 +247,12 @@ fn transactions(handle: &Handle) -> Vec<Transaction> {
             seconds: open.since.elapsed().as_secs(),
             writes: open.writes,
         })
-        .collect()
+        .filter(|open| open.waiting > 0 || open.seconds >= LONG.as_secs())
+        .collect();
+    // Many long readers must not displace a writer.
+    long.sort_by_key(|open| !open.writes);
+    long.truncate(MOST_TRANSACTIONS);
+    long
 }
 
 /// Seconds until then; less than none if it has passed.

@@ -101,3 +101,57 @@ async fn long_transactions_are_ended() {
     assert_eq!(said["results"][0]["values"], json!([[2]]));
     assert_eq!(ask(at, "POST /overview/end", end).await.status, 404);
 }
+
+/// A single statement that holds the write lock is shown as writing, with all clients that wait, also if it was quick the last time.
+#[tokio::test(flavor = "multi_thread")]
+async fn statements_that_block_writers_are_shown() {
+    const COUNT: &str = "INSERT INTO t WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < ?) SELECT count(*) FROM c";
+    const INSERT: &str = "INSERT INTO t VALUES (0)";
+    for earlier_runs in [0, 3] {
+        let root = tempfile::tempdir().unwrap();
+        let mut options = ferrolite_node::Options::default();
+        options.busy_timeout = std::time::Duration::from_secs(600);
+        let builder = ferrolite_node::Node::builder(1, "127.0.0.1:0", root.path());
+        let node = crate::ready(builder.options(options).bootstrap()).await;
+        let at = node.address();
+        let connect = async || Client::connect([at]).await.unwrap().with_database("app");
+        let blocker = connect().await;
+        blocker
+            .execute("CREATE TABLE t(a)", params![])
+            .await
+            .unwrap();
+        for _ in 0..earlier_runs {
+            blocker.execute(COUNT, params![1]).await.unwrap();
+        }
+        // Clients whose statement is known hand it to the shared session, and wait there.
+        let writers = [connect().await, connect().await, connect().await];
+        for writer in &writers[1..] {
+            writer.execute(INSERT, params![]).await.unwrap();
+        }
+        let blocked = tokio::spawn(async move { blocker.execute(COUNT, params![i64::MAX]).await });
+        let shown = async |waiting: u64| {
+            let overview = ask(at, "GET /overview", "").await.json();
+            let open = &overview["nodes"][0]["report"]["transactions"][0];
+            (open["writes"] == true && open["waiting"] == waiting).then_some(overview.clone())
+        };
+        eventually("the statement is shown as writing", async || shown(0).await).await;
+        let writers = writers
+            .map(|writer| tokio::spawn(async move { writer.execute(INSERT, params![]).await }));
+        let overview = eventually("three writers wait", async || shown(3).await).await;
+        let (finding, report) = (&overview["findings"][0], &overview["nodes"][0]["report"]);
+        assert_eq!(finding["level"], "warning");
+        assert_eq!(finding["text"], "A transaction keeps 3 others from writing");
+        assert_eq!(report["transactions"][0]["sql"], COUNT);
+        let end = json!({ "node": 1, "transaction": report["transactions"][0]["id"] });
+        assert_eq!(
+            ask(at, "POST /overview/end", end.to_string()).await.status,
+            204
+        );
+        blocked.await.unwrap().unwrap_err();
+        for writer in writers {
+            writer.await.unwrap().unwrap();
+        }
+        let own = ask(at, "GET /overview?own", "").await.json();
+        assert_eq!(own["transactions"], json!([]));
+    }
+}
