@@ -22,6 +22,7 @@
 mod harness;
 
 mod catching_up;
+mod certificates;
 mod connections;
 mod data_directory;
 mod deletion;
