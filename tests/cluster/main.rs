@@ -22,6 +22,7 @@
 mod harness;
 
 mod catching_up;
+mod certificates;
 mod connections;
 mod data_directory;
 mod deletion;
@@ -33,6 +34,7 @@ mod imports;
 mod listening;
 mod membership;
 mod memory;
+mod permissions;
 mod program;
 mod protocol;
 mod reads;
