@@ -359,5 +359,10 @@ fn a_deep_cascade_is_refused() {
             run(&mut session, "SELECT count(*) FROM a").unwrap(),
             "19989"
         );
+        let dropped = run(&mut session, "DROP TABLE a");
+        assert!(
+            matches!(dropped, Ok(_) | Err(Error::Limit(Exceeded::Recursion))),
+            "{dropped:?}"
+        );
     }
 }

@@ -50,7 +50,7 @@ pub(crate) fn statement_limits(options: &Options, on_this_machine: bool) -> Limi
     let mut limits = limits_for(options, process.and_then(|(_, total_bytes)| *total_bytes));
     if let Some((resources, _)) = process {
         limits.resources = Some(Arc::clone(resources));
-        limits.stack_bytes = sql_stack_bytes() / 3;
+        limits.stack_bytes = sql_stack_bytes() / 6;
     }
     limits
 }

@@ -24,7 +24,7 @@ pub struct Limits {
     pub temporary_per_database_byte: u64,
     /// Time from the start of a statement to its last row.
     pub time: Option<Duration>,
-    /// Stack for foreign key actions that set off each other, in bytes. Undoing them needs about as much again.
+    /// Stack for foreign key actions that set off each other, in bytes. Undoing them needs about three times as much.
     pub stack_bytes: usize,
     /// The machine on which the statements run.
     pub resources: Option<Arc<Resources>>,
