@@ -1,5 +1,6 @@
 //! What the HTTP side wants of a node.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -164,6 +165,24 @@ pub trait Node: Send + Sync + 'static {
 
     /// Its counters.
     fn metrics(&self) -> Vec<Family>;
+
+    /// Returns those of `databases` that the caller may read. By default [`Node::rights`] is asked for each.
+    fn readable(
+        &self,
+        caller: &Self::Caller,
+        who: &Credentials,
+        databases: BTreeSet<String>,
+    ) -> impl Future<Output = BTreeSet<String>> + Send {
+        async move {
+            let mut readable = BTreeSet::new();
+            for database in databases {
+                if self.rights(caller, who, &database).await.read {
+                    readable.insert(database);
+                }
+            }
+            readable
+        }
+    }
 
     /// What it tells of itself for the status page. Not more than what [`Node::status`] has, if it keeps no more.
     fn report(&self) -> Report {

@@ -13,7 +13,7 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use crate::access::{Credentials, Rights};
 use crate::body::Body;
 use crate::forward::{self, FORWARDED, Forwarder, Sender, UNDONE};
-use crate::metrics::{self, Requests};
+use crate::metrics::Requests;
 use crate::node::{Leader, Node};
 use crate::parameters::Parameters;
 use crate::refusal::Refusal;
@@ -41,7 +41,7 @@ pub(crate) struct Service<N: Node> {
     url: HeaderValue,
     pub(crate) room: Room,
     pub(crate) page: page::Page,
-    requests: Requests,
+    pub(crate) requests: Requests,
 }
 
 /// A request that this node answers.
@@ -179,6 +179,15 @@ impl<N: Node> Service<N> {
         // They are made without being asked for. But a number is one.
         parameters.integer("retries")?;
         let (head, body) = request.into_parts();
+        if matches!(route, "/overview" | "/metrics") {
+            let viewer = page::Viewer {
+                node: &*self.node,
+                caller,
+                credentials: &who,
+                rights,
+            };
+            return page::disclose(self, route, &head, &parameters, viewer).await;
+        }
         let asked = Asked {
             route,
             database: &target.database,
@@ -302,7 +311,7 @@ impl<N: Node> Service<N> {
     async fn answer_here(&self, call: Call) -> Result<Response<Body>, Refusal> {
         let is_get = matches!(call.method, Method::GET | Method::HEAD);
         match call.route {
-            "/livez" | "/readyz" | "/health" | "/metrics" | "/version" if !is_get => {
+            "/livez" | "/readyz" | "/health" | "/version" if !is_get => {
                 Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, ""))
             }
             "/livez" => Ok(reply::text(StatusCode::OK, "ok\n")),
@@ -314,12 +323,6 @@ impl<N: Node> Service<N> {
             "/health" => {
                 let (status, json) = health::health(&*self.node);
                 Ok(reply(status, reply::JSON, Body::Whole(json.into())))
-            }
-            "/metrics" => {
-                let mut families = self.node.metrics();
-                families.push(self.requests.family());
-                let text = Body::Whole(metrics::write(&families).into());
-                Ok(reply(StatusCode::OK, metrics::CONTENT_TYPE, text))
             }
             "/db/changes" => changes::answer(self, call).await,
             route if page::has(route) => page::answer(self, call).await,

@@ -28,6 +28,14 @@ use crate::surroundings::Surroundings;
 
 type Result<T> = std::result::Result<T, LimboError>;
 
+/// Creates a temporary file with mode 0600 before the engine would create it with a wider mode.
+fn create_private(path: &str) {
+    use std::os::unix::fs::OpenOptionsExt;
+    let mut options = std::fs::File::options();
+    // The engine opens the file next, and reports any error.
+    drop(options.write(true).create_new(true).mode(0o600).open(path));
+}
+
 /// Whether the engine may write to the database file: only while a checkpoint runs.
 #[derive(Debug, Default)]
 pub(crate) struct Gate(AtomicBool);
@@ -177,6 +185,9 @@ impl IO for EngineIo {
                 view: Arc::clone(&self.view),
             }))
         } else {
+            if flags.contains(OpenFlags::Create) {
+                create_private(path);
+            }
             let file = self.platform.open_file(path, flags, direct)?;
             Ok(temporary::counted(file, self.database_bytes()))
         }

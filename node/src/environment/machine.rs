@@ -55,6 +55,11 @@ pub(crate) fn statement_limits(options: &Options, on_this_machine: bool) -> Limi
     limits
 }
 
+/// How much more memory this process can allocate, if the operating system provides the figure.
+pub(crate) fn available_memory_bytes() -> Option<u64> {
+    Some(PROCESS.0.host().memory()?.available_bytes)
+}
+
 fn limits_for(options: &Options, memory_bytes: Option<u64>) -> Limits {
     let memory_bytes = memory_bytes.unwrap_or(u64::MAX);
     let mut limits = Limits::default();

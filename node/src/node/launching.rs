@@ -37,11 +37,8 @@ impl NodeBuilder {
         open: impl FnOnce(&Path) -> Result<Environment, Error>,
     ) -> Result<Node, Error> {
         self.check()?;
-        let certificates = self.certificates.clone();
-        let optional = self.tls_optional;
-        let certificates =
-            certificates.map(|files| Certificates::read(files, optional, &self.address));
-        let certificates = certificates.transpose()?.map(Arc::new);
+        let (files, optional) = (self.certificates.clone(), self.tls_optional);
+        let certificates = Certificates::read(files, optional, &self.address, &self.options)?;
         let network = Network::new(self.options.network_threads)?;
         // The port first: with port 0 the system chooses it, and the address is what members know.
         let (address, listeners) = self.bind()?;
@@ -120,14 +117,12 @@ impl NodeBuilder {
         let (attention, network) = (handle.attention.clone(), runtime.clone());
         let run = move || driver.run(|| attention.call(&network));
         node.threads.push(spawn("ferrolite-raft", run)?);
-        let demanded = certificates
-            .as_ref()
-            .is_some_and(|known| known.are_demanded());
         let backup = self.back_up(&mut node, &identity)?;
         node.backup.clone_from(&backup);
         let users = Arc::new(Users::new(
             handle.clone(),
-            demanded,
+            Arc::clone(&node.calls),
+            self.options.jwt_audiences.clone(),
             listeners.iter().chain(&self.web).map(Listener::address),
         )?);
         runtime.spawn(Arc::clone(&users).keep());

@@ -32,7 +32,7 @@ use super::alone;
 use super::binding::Entrance;
 use crate::environment::descriptors::{self, limit_reached_by};
 use crate::gateway::{self, Context};
-use crate::peers::{self, Addresses, Identity, Visitor};
+use crate::peers::{Addresses, Identity, Visitor};
 use crate::web::Web;
 
 /// Connections that a node serves at one time.
@@ -260,8 +260,7 @@ impl Door {
                     received,
                     socket,
                 };
-                let handle = self.context.handle.clone();
-                peers::accept(self.identity, handle, self.addresses, visitor).await;
+                super::peer::serve(self, &caller, visitor).await;
                 Ok(())
             }
             Err(_) => Ok(()),

@@ -105,6 +105,8 @@ pub(crate) enum Pace {
 pub(crate) struct Grants {
     pub(super) lock: Option<WriteLock>,
     pub(super) place: Option<Place>,
+    /// Is notified when a statement that may take long is admitted.
+    pub(super) observer: Option<Arc<crate::counters::Client>>,
 }
 
 /// How an attempt to run a statement came out.

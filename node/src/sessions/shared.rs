@@ -147,6 +147,16 @@ impl Shared {
     }
 }
 
+/// How many clients wait to write to the database.
+pub(crate) fn waiting_writers(database: &LiveDatabase) -> usize {
+    let (gathered, runners) = Shared::of(database).map_or((0, 0), |shared| {
+        let queue = shared.queue();
+        (queue.waiting.len(), usize::from(queue.running))
+    });
+    // The task that runs the gathered writes waits for the lock on their behalf.
+    database.sql.write_queue().waiting().saturating_sub(runners) + gathered
+}
+
 /// Has a write run in a transaction that it may share, and waits for its outcome: at most for `busy_timeout` until it is begun.
 pub(super) async fn run(
     handle: &Handle,

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use ferrolite_users::{Claim, Directory, Guesses, Person, Remembered, TooMany, password};
 
 use super::{Caller, Known, Users, now};
+use crate::environment::machine::available_memory_bytes;
 
 /// Of a name that nobody has, the log shows so many characters.
 const SHOWN_CHARACTERS: usize = 64;
@@ -110,6 +111,12 @@ impl Users {
             has_waited = true;
         };
         let hash = directory.password(name).map(str::to_owned);
+        let bytes = password::memory_bytes(hash.as_deref());
+        let is_large = bytes > password::memory_bytes(None);
+        if is_large && available_memory_bytes().is_some_and(|available| bytes > available / 4 * 3) {
+            log::warn!(user:? = name, bytes; "not enough memory to check this user's password hash; set a new password");
+            return Err(Refused::NotNow);
+        }
         let given = password.to_owned();
         let checking = self.handle.workers.run(move || {
             let is_right = password::matches(hash.as_deref(), &given);

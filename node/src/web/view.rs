@@ -1,5 +1,6 @@
 //! The node, as its HTTP side sees it.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -9,7 +10,6 @@ use ferrolite_http::{
     Check, Chunks, Credentials, Failure, Family, Follower, Following, Leader, Node, Reads, Refusal,
     Report, Rights, Role, Status, Upload,
 };
-use ferrolite_socket::Socket;
 use ferrolite_users::{Claim, Level};
 
 use super::overview::History;
@@ -17,6 +17,7 @@ use super::pool::Pool;
 use super::session::{WebSession, told};
 use super::{Parts, backup, changes, counted, files, metrics, process};
 use crate::gateway::Context;
+use crate::peers::Watched;
 use crate::replica::event;
 use crate::replica::handle::Handle;
 use crate::users::Caller;
@@ -66,6 +67,17 @@ fn leader(status: &event::Status, own: u64) -> Leader {
     }
 }
 
+fn claim(who: &Credentials) -> Claim {
+    match who {
+        Credentials::Nobody => Claim::Nobody,
+        Credentials::Password { name, password } => Claim::Password {
+            name: name.clone(),
+            password: password.clone(),
+        },
+        Credentials::Token(token) => Claim::Token(token.clone()),
+    }
+}
+
 fn role(given: Given) -> Role {
     match given {
         Given::Voter => Role::Voter,
@@ -76,7 +88,7 @@ fn role(given: Given) -> Role {
 
 impl Node for View {
     type Session = WebSession;
-    type Stream = Socket;
+    type Stream = Watched;
     type Caller = Caller;
 
     async fn rights(&self, caller: &Caller, who: &Credentials, database: &str) -> Rights {
@@ -90,14 +102,7 @@ impl Node for View {
         passed_on: Option<&str>,
         database: &str,
     ) -> (Rights, Option<Arc<str>>) {
-        let claim = match who {
-            Credentials::Nobody => Claim::Nobody,
-            Credentials::Password { name, password } => Claim::Password {
-                name: name.clone(),
-                password: password.clone(),
-            },
-            Credentials::Token(token) => Claim::Token(token.clone()),
-        };
+        let claim = claim(who);
         let users = &self.context().users;
         let found = users.rights_and_name(caller, &claim, passed_on, database);
         let (rights, name) = found.await;
@@ -154,8 +159,9 @@ impl Node for View {
         }
     }
 
-    async fn dial(&self, member: u64) -> io::Result<Socket> {
-        self.parts.calls.open(&self.address_of(member)?).await
+    async fn dial(&self, member: u64) -> io::Result<Watched> {
+        let address = self.address_of(member)?;
+        self.parts.calls.open_watched(&address).await
     }
 
     async fn remove(&self, member: u64) -> Result<(), Failure> {
@@ -233,6 +239,16 @@ impl Node for View {
                 .flat_map(|it| backup::families(it, self.handle())),
         );
         families
+    }
+
+    async fn readable(
+        &self,
+        caller: &Caller,
+        who: &Credentials,
+        databases: BTreeSet<String>,
+    ) -> BTreeSet<String> {
+        let users = &self.context().users;
+        users.readable(caller, &claim(who), databases).await
     }
 
     fn report(&self) -> Report {

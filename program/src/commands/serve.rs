@@ -336,6 +336,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         what: "making a place for temporary files".to_owned(),
         source,
     };
+    super::temporary::make_private();
     let temporary = Temporary::replace_missing(&args.data_dir).map_err(no_temporary)?;
     let listeners = listeners_of(&args.listen)?;
     let places: Vec<String> = listeners.iter().map(|on| on.address().to_owned()).collect();

@@ -92,7 +92,7 @@ pub struct Memory {
 /// A machine, and how much of it the running statements have claimed.
 #[derive(Debug)]
 pub struct Resources {
-    pub(crate) host: Box<dyn Host>,
+    pub(super) host: Box<dyn Host>,
     /// Memory that statements are about to allocate, and that no measurement shows yet.
     pub(super) promised_bytes: AtomicU64,
     /// Size of all temporary files.
@@ -108,6 +108,12 @@ impl Resources {
             promised_bytes: AtomicU64::new(0),
             temporary_bytes: AtomicU64::new(0),
         })
+    }
+
+    /// The machine.
+    #[must_use]
+    pub fn host(&self) -> &dyn Host {
+        &*self.host
     }
 }
 

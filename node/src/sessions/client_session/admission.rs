@@ -67,7 +67,11 @@ impl ClientSession {
     pub(super) fn admit(
         &mut self,
         cached: &mut CachedStatement,
-        Grants { lock, place }: Grants,
+        Grants {
+            lock,
+            place,
+            observer,
+        }: Grants,
         pace: Pace,
     ) -> Result<Option<Place>, Obstacle> {
         if pace == Pace::Inline && !cached.statement.is_ordinary() {
@@ -77,6 +81,9 @@ impl ClientSession {
         self.only_read = !cached.statement.needs_write_lock() && !self.sql.has_write_lock();
         if let Some(claim) = self.claim(cached)? {
             self.get_write_lock(claim, lock)?;
+        }
+        if let Some(observer) = observer {
+            observer.runs_long(&cached.sql, self.sql.has_write_lock());
         }
         if place.is_some() || pace == Pace::Inline || cached.statement.is_transaction_control() {
             return Ok(place);
