@@ -1,118 +1,150 @@
-//! Parameters by name, for an engine that knows them by number.
+//! Matches a client's arguments to the parameters of its statements.
+//!
+//! The engine binds parameters by number and treats an unbound one as NULL, so a misspelled name would silently overwrite data.
+//! Every parameter that occurs in a statement therefore needs a value, except under EXPLAIN.
 
-use ferrolite_sql_text::lexer::{TokenKind, tokens};
-use ferrolite_wire::Value;
+use std::collections::HashMap;
+use std::fmt;
 
-/// As many parameters may a statement of SQLite's have.
-const MOST: usize = 32_766;
+use ferrolite_sql_text::lexer::tokens;
+use ferrolite_sql_text::{Parameters, statements};
+use ferrolite_wire::{ErrorCode, Value};
 
-/// What a client gives a statement.
+use crate::node::Failure;
+
+/// The values that a client sends with an SQL text.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Arguments {
     pub(crate) positional: Vec<Value>,
-    /// With or without the sign that the name begins with in SQL.
+    /// A name with a prefix matches exactly that parameter. A name without one matches it under any prefix.
     pub(crate) named: Vec<(String, Value)>,
 }
 
-impl Arguments {
-    /// The parameters of the statement that `sql` begins with, by number.
-    pub(crate) fn by_number(&self, sql: &str) -> Vec<Value> {
-        if self.named.is_empty() {
-            return self.positional.clone();
+/// Why arguments do not match the parameters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Mismatch {
+    /// The parameter with this name or number has no value.
+    Missing(String),
+    /// There are more positional values than parameters.
+    TooMany { expected: usize, given: usize },
+    /// No parameter has this name.
+    Unknown(String),
+}
+
+impl fmt::Display for Mismatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Missing(parameter) => write!(f, "missing value for parameter {parameter}"),
+            Self::TooMany { expected, given } => {
+                write!(f, "too many arguments: expected {expected}, got {given}")
+            }
+            Self::Unknown(name) => write!(f, "the statement has no parameter named {name}"),
         }
-        let names = names(sql);
-        let mut positional = self.positional.iter();
-        let values = names.iter().map(|name| {
-            let named = name.as_deref().and_then(|name| self.of_name(name));
-            named.or_else(|| positional.next()).cloned()
-        });
-        values.map(Option::unwrap_or_default).collect()
-    }
-
-    fn of_name(&self, name: &str) -> Option<&Value> {
-        let mut named = self.named.iter();
-        let found = named.find(|(known, _)| bare(known) == bare(name));
-        found.map(|(_, value)| value)
     }
 }
 
-fn bare(name: &str) -> &str {
-    name.strip_prefix([':', '@', '$']).unwrap_or(name)
+impl From<Mismatch> for Failure {
+    fn from(mismatch: Mismatch) -> Self {
+        Self::new(ErrorCode::RANGE, mismatch.to_string())
+    }
 }
 
-/// The parameters of the statement that `sql` begins with, by number, with their names if they have any: `?` is the next one, `?5` the
-/// fifth, and a name is the same one wherever it stands.
-pub(crate) fn names(sql: &str) -> Vec<Option<String>> {
-    let mut names: Vec<Option<String>> = Vec::new();
-    let mut tokens = tokens(sql)
-        .take_while(|token| token.kind != TokenKind::Semicolon)
-        .peekable();
-    while let Some(token) = tokens.next() {
-        let sign = match token.kind {
-            TokenKind::Punctuation(sign @ (b'?' | b':' | b'@')) => sign,
-            TokenKind::Word if token.text(sql).starts_with('$') => b'$',
-            _ => continue,
-        };
-        let word = tokens.next_if(|next| {
-            sign != b'$' && next.kind == TokenKind::Word && next.range.start == token.range.end
-        });
-        let end = word.as_ref().map_or(token.range.end, |word| word.range.end);
-        let name = sql.get(token.range.start..end).unwrap_or_default();
-        match (sign, word) {
-            (b'?', None) => names.push(None),
-            (b'?', Some(_)) => {
-                let number = name.get(1..).and_then(|digits| digits.parse().ok());
-                if let Some(number @ 1..=MOST) = number {
-                    names.resize(names.len().max(number), None);
-                    if let Some(place) = names.get_mut(number - 1) {
-                        *place = Some(name.to_owned());
-                    }
+impl Arguments {
+    pub(crate) fn binder(&self) -> Binder<'_> {
+        // Reversed, so that the first of two values with one name wins.
+        let named = self.named.iter().rev();
+        Binder {
+            arguments: self,
+            named: named
+                .map(|(name, value)| (&**name, (value, false)))
+                .collect(),
+            consumed: 0,
+        }
+    }
+
+    /// Checks all statements of a text before any of them runs. Unused names are allowed, as in rqlite.
+    pub(crate) fn check(&self, text: &str) -> Result<(), Mismatch> {
+        let mut binder = self.binder();
+        for sql in statements(text) {
+            binder.assign(sql, |_, _| {})?;
+        }
+        binder.check_positional()
+    }
+
+    /// The parameter values, by number, of a single statement that must use every argument.
+    pub(crate) fn exactly(&self, sql: &str) -> Result<Vec<Value>, Mismatch> {
+        let mut binder = self.binder();
+        let values = binder.bind(sql)?;
+        binder.check_positional()?;
+        let mut names = self.named.iter().map(|(name, _)| name);
+        match names.find(|name| matches!(binder.named.get(name.as_str()), Some((_, false)))) {
+            Some(name) => Err(Mismatch::Unknown(name.clone())),
+            None => Ok(values),
+        }
+    }
+}
+
+/// Distributes arguments over consecutive statements. Each statement consumes as many positional values as it needs.
+pub(crate) struct Binder<'a> {
+    arguments: &'a Arguments,
+    /// The named values, and whether each has been used.
+    named: HashMap<&'a str, (&'a Value, bool)>,
+    /// The number of positional values consumed.
+    consumed: usize,
+}
+
+impl<'a> Binder<'a> {
+    /// The parameter values, by number, of the first statement in `sql`.
+    pub(crate) fn bind(&mut self, sql: &str) -> Result<Vec<Value>, Mismatch> {
+        let mut values = Vec::new();
+        self.assign(sql, |number, value| {
+            values.resize(number - 1, Value::Null);
+            values.push(value.clone());
+        })?;
+        Ok(values)
+    }
+
+    /// Calls `set` for each parameter in ascending order. A parameter without a named value takes the next positional one.
+    fn assign(&mut self, sql: &str, mut set: impl FnMut(usize, &'a Value)) -> Result<(), Mismatch> {
+        let mut previous = 0;
+        for (number, name) in Parameters::of(sql).iter() {
+            // A number that the statement skips still has a position in the list.
+            self.consumed += number - previous - 1;
+            previous = number;
+            let value = name.and_then(|name| self.by_name(name)).or_else(|| {
+                self.consumed += 1;
+                self.arguments.positional.get(self.consumed - 1)
+            });
+            match value {
+                Some(value) => set(number, value),
+                None if is_explain(sql) => {}
+                None => {
+                    let name = name.map_or_else(|| format!("?{number}"), str::to_owned);
+                    return Err(Mismatch::Missing(name));
                 }
             }
-            (b'$', _) | (_, Some(_)) if !names.iter().flatten().any(|known| known == name) => {
-                names.push(Some(name.to_owned()));
-            }
-            _ => {}
         }
+        Ok(())
     }
-    names
+
+    fn by_name(&mut self, name: &str) -> Option<&'a Value> {
+        [name, name.get(1..)?].into_iter().find_map(|key| {
+            let (value, is_used) = self.named.get_mut(key)?;
+            *is_used = true;
+            Some(*value)
+        })
+    }
+
+    fn check_positional(&self) -> Result<(), Mismatch> {
+        let (expected, given) = (self.consumed, self.arguments.positional.len());
+        if given > expected {
+            return Err(Mismatch::TooMany { expected, given });
+        }
+        Ok(())
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used)]
-    use super::*;
-
-    /// Parameters have the numbers that SQLite gives them, and what stands in texts and comments is none.
-    #[test]
-    fn numbers_and_names() {
-        let named = |sql| -> Vec<String> {
-            let names = names(sql).into_iter();
-            names.map(|name| name.unwrap_or_default()).collect()
-        };
-        assert_eq!(
-            named("SELECT ?, :a, ?, @b, $c, :a, a$d; SELECT :e"),
-            ["", ":a", "", "@b", "$c"]
-        );
-        assert_eq!(named("VALUES (?3, ?, :x)"), ["", "", "?3", "", ":x"]);
-        assert!(named("SELECT ':a', \"?\", [?] -- ?\n/* ? */, 'a' : b").is_empty());
-        assert!(named("SELECT ?0, ?99999999999999999999").is_empty());
-    }
-
-    /// Values come to the parameters whose names they have, with or without the sign; what has none takes the others in order.
-    #[test]
-    fn by_name() {
-        let arguments = Arguments {
-            positional: vec![Value::Integer(1)],
-            named: vec![
-                ("a".to_owned(), Value::Integer(2)),
-                ("$b".to_owned(), Value::Integer(3)),
-            ],
-        };
-        let (one, two, three) = (Value::Integer(1), Value::Integer(2), Value::Integer(3));
-        assert_eq!(
-            arguments.by_number("VALUES (:a, ?, $b, @a, :c)"),
-            [two.clone(), one, three, two, Value::Null]
-        );
-    }
+fn is_explain(sql: &str) -> bool {
+    let first = tokens(sql).find(|token| token.text(sql) != ";");
+    first.is_some_and(|first| first.is_keyword(sql, "explain"))
 }

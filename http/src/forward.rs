@@ -16,6 +16,7 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri, Version};
 use crate::access::Rights;
 use crate::body::Body;
 use crate::changes;
+use crate::guard::BROWSER_HEADERS;
 use crate::members;
 use crate::node::{Leader, Node};
 use crate::parameters::Parameters;
@@ -86,7 +87,7 @@ impl Forwarder {
         sender: &Sender,
         mut request: Request<Body>,
     ) -> Result<Response<Body>, Refusal> {
-        for header in &OF_CONNECTIONS {
+        for header in OF_CONNECTIONS.iter().chain(&BROWSER_HEADERS) {
             request.headers_mut().remove(header);
         }
         request

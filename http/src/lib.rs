@@ -11,6 +11,7 @@
 mod access;
 mod arguments;
 mod body;
+mod browsers;
 mod changes;
 mod connection;
 mod forward;
@@ -36,6 +37,7 @@ mod unseen;
 mod upload;
 
 pub use self::access::{Credentials, Extent, Rights};
+pub use self::browsers::Browsers;
 pub use self::limits::Limits;
 pub use self::metrics::{Family, Kind, Sample};
 pub use self::node::{

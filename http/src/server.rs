@@ -11,6 +11,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
+use crate::browsers::Browsers;
 use crate::connection::Connection;
 use crate::limits::Limits;
 use crate::node::Node;
@@ -44,8 +45,13 @@ pub struct Server<N: Node> {
 impl<N: Node> Server<N> {
     /// The HTTP side of `node`.
     pub fn new(node: Arc<N>, options: Options) -> Self {
+        Self::with_browsers(node, options, Browsers::default())
+    }
+
+    /// The HTTP side of `node`, with further origins and host names for browsers.
+    pub fn with_browsers(node: Arc<N>, options: Options, browsers: Browsers) -> Self {
         Self {
-            service: Arc::new(Service::new(node, options)),
+            service: Arc::new(Service::new(node, options, browsers)),
             is_ending: watch::Sender::new(false),
         }
     }

@@ -12,7 +12,9 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 
 use crate::access::{Credentials, Rights};
 use crate::body::Body;
+use crate::browsers::Browsers;
 use crate::forward::{self, FORWARDED, Forwarder, Sender, UNDONE};
+use crate::guard::Guard;
 use crate::metrics::{self, Requests};
 use crate::node::{Leader, Node};
 use crate::parameters::Parameters;
@@ -22,7 +24,7 @@ use crate::room::Room;
 use crate::server::Options;
 use crate::target::Target;
 use crate::upload::{Gathered, Upload};
-use crate::{access, changes, guard, health, hrana, page, rqlite};
+use crate::{access, changes, health, hrana, page, rqlite};
 
 /// How long a request waits for a leader, if its client does not say.
 const ELECTION: Duration = Duration::from_secs(10);
@@ -41,6 +43,7 @@ pub(crate) struct Service<N: Node> {
     url: HeaderValue,
     pub(crate) room: Room,
     pub(crate) page: page::Page,
+    guard: Guard,
     requests: Requests,
 }
 
@@ -87,10 +90,13 @@ impl Asked<'_> {
 }
 
 impl<N: Node> Service<N> {
-    pub(crate) fn new(node: Arc<N>, options: Options) -> Self {
+    pub(crate) fn new(node: Arc<N>, options: Options, browsers: Browsers) -> Self {
         let streams = hrana::Streams::new(options.limits.stream, options.limits.streams);
-        let url = HeaderValue::try_from(node.status().url);
+        let url = node.status().url;
+        let has_tls = url.starts_with("https://");
+        let url = HeaderValue::try_from(url);
         Self {
+            guard: Guard::new(browsers, options.allowed_origin.clone(), has_tls),
             url: url.unwrap_or_else(|_| HeaderValue::from_static("")),
             room: Room::new(&options.limits),
             node,
@@ -118,11 +124,15 @@ impl<N: Node> Service<N> {
         target.or_namespace(request.headers());
         let parameters = Parameters::new(uri.query());
         let is_pretty = parameters.has("pretty");
-        let allowed = self.options.allowed_origin.as_ref();
+        let cors = self.guard.cors(request.method(), request.headers());
         let answered = if request.method() == Method::OPTIONS {
             Ok(reply::empty(StatusCode::OK))
         } else {
-            match guard::check(request.headers(), allowed) {
+            let route = target.route.unwrap_or_default();
+            match self
+                .guard
+                .check(&*self.node, request.method(), route, request.headers())
+            {
                 Ok(()) => self.find(&target, parameters, request, &caller).await,
                 Err(refusal) => Err(refusal),
             }
@@ -143,7 +153,7 @@ impl<N: Node> Service<N> {
         }
         self.requests.count(target.route, response.status());
         let headers = response.headers_mut();
-        guard::tell(headers, allowed);
+        self.guard.add_headers(cors, headers);
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         headers.insert(
             rqlite::VERSION,

@@ -176,7 +176,7 @@ impl Lexer {
 }
 
 /// SQLite's `IdChar`: what a word is made of.
-fn is_word(byte: u8) -> bool {
+pub(crate) fn is_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || byte >= 0x80
 }
 

@@ -6,12 +6,17 @@
 //! change the schema, so that completion learns the new names? ([`classify()`]) And, in the other
 //! direction: how is a value written so that reading it gives the same value? ([`literal`])
 //!
+//! They also need to know which [`Parameters`] a statement has, and how a [`dump`] is laid out.
+//!
 //! All of them stand on one small [`lexer`], which knows quotes, comments and words and nothing more.
 
 pub mod classify;
+pub mod dump;
 pub mod lexer;
 pub mod literal;
+pub mod parameters;
 pub mod splitter;
 
 pub use classify::{StatementKind, TransactionEffect, classify};
-pub use splitter::{Splitter, Statement};
+pub use parameters::Parameters;
+pub use splitter::{Splitter, Statement, statements};

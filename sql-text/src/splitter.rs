@@ -9,7 +9,7 @@
 //! The splitter promises that every token comes out in exactly one statement and in order, that
 //! comments and blank lines between statements are left out, and that its work is linear in the text.
 
-use super::lexer::{Lexer, Token, TokenKind};
+use super::lexer::{Lexer, Token, TokenKind, tokens};
 
 /// One statement of a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +37,61 @@ enum Shape {
     TriggerSemicolon,
     /// Inside a trigger, behind `; END`.
     TriggerEnd,
+}
+
+impl Shape {
+    /// Moves the trigger automaton; true when `token` ends the statement.
+    fn advance(&mut self, token: &Token, text: &str) -> bool {
+        let is = |keyword: &str| token.is_keyword(text, keyword);
+        let semicolon = token.kind == TokenKind::Semicolon;
+        let next = match *self {
+            Self::Start if is("EXPLAIN") => Self::Explain,
+            Self::Explain if is("QUERY") || is("PLAN") => Self::Explain,
+            Self::Start | Self::Explain if is("CREATE") => Self::Create,
+            Self::Create if is("TEMP") || is("TEMPORARY") => Self::Create,
+            Self::Create if is("TRIGGER") => Self::Trigger,
+            Self::Start | Self::Explain | Self::Create | Self::Plain => {
+                *self = Self::Plain;
+                return semicolon;
+            }
+            Self::TriggerEnd if semicolon => return true,
+            Self::Trigger | Self::TriggerSemicolon | Self::TriggerEnd if semicolon => {
+                Self::TriggerSemicolon
+            }
+            Self::TriggerSemicolon if is("END") => Self::TriggerEnd,
+            Self::Trigger | Self::TriggerSemicolon | Self::TriggerEnd => Self::Trigger,
+        };
+        *self = next;
+        false
+    }
+}
+
+/// The statements of a complete text, without copying them. Empty statements are skipped, and a statement may have comments around it.
+pub fn statements(text: &str) -> impl Iterator<Item = &str> {
+    let mut rest = text;
+    std::iter::from_fn(move || {
+        rest = without_preamble(rest);
+        // Most texts are a single statement, and need no lexing.
+        let is_last = !rest.trim_end().trim_end_matches(';').contains(';');
+        let mut shape = Shape::Start;
+        let end = (!is_last).then(|| tokens(rest).find(|token| shape.advance(token, rest)));
+        let end = end.flatten().map_or(rest.len(), |last| last.range.end);
+        let (statement, after) = rest.split_at_checked(end)?;
+        rest = after;
+        (!statement.is_empty()).then_some(statement)
+    })
+}
+
+/// A text from its first token on, ignoring byte order marks and empty statements as the engine does.
+pub(crate) fn without_preamble(mut text: &str) -> &str {
+    while let Some(token) = tokens(text).next() {
+        text = text.get(token.range.start..).unwrap_or_default();
+        match text.strip_prefix([';', '\u{feff}']) {
+            Some(after) => text = after.trim_start_matches('\u{feff}'),
+            None => return text,
+        }
+    }
+    ""
 }
 
 /// Cuts text into statements. See the module's introduction.
@@ -98,7 +153,7 @@ impl Splitter {
                 self.discard_to(token.range.start);
                 self.start = Some(token.range.start);
             }
-            if self.advance(&token) {
+            if self.shape.advance(&token, &self.text) {
                 return self.take(token.range.end);
             }
         }
@@ -146,31 +201,6 @@ impl Splitter {
         fresh.line = self.line;
         *self = fresh;
         rest
-    }
-
-    /// Moves the trigger automaton; true when `token` ends the statement.
-    fn advance(&mut self, token: &Token) -> bool {
-        let is = |keyword: &str| token.is_keyword(&self.text, keyword);
-        let semicolon = token.kind == TokenKind::Semicolon;
-        let next = match self.shape {
-            Shape::Start if is("EXPLAIN") => Shape::Explain,
-            Shape::Explain if is("QUERY") || is("PLAN") => Shape::Explain,
-            Shape::Start | Shape::Explain if is("CREATE") => Shape::Create,
-            Shape::Create if is("TEMP") || is("TEMPORARY") => Shape::Create,
-            Shape::Create if is("TRIGGER") => Shape::Trigger,
-            Shape::Start | Shape::Explain | Shape::Create | Shape::Plain => {
-                self.shape = Shape::Plain;
-                return semicolon;
-            }
-            Shape::TriggerEnd if semicolon => return true,
-            Shape::Trigger | Shape::TriggerSemicolon | Shape::TriggerEnd if semicolon => {
-                Shape::TriggerSemicolon
-            }
-            Shape::TriggerSemicolon if is("END") => Shape::TriggerEnd,
-            Shape::Trigger | Shape::TriggerSemicolon | Shape::TriggerEnd => Shape::Trigger,
-        };
-        self.shape = next;
-        false
     }
 
     /// Hands out the statement in work, which ends at the byte `end`.
@@ -288,6 +318,12 @@ mod tests {
                 .collect::<Vec<_>>();
             let out: Vec<String> = split(&text).iter().flat_map(|(_, s)| normal(s)).collect();
             prop_assert_eq!(out, normal(&text));
+            let by_statement = |all: Vec<&str>| all.into_iter().map(normal).filter(|tokens| !tokens.is_empty()).collect::<Vec<_>>();
+            let streamed = split(&text);
+            prop_assert_eq!(
+                by_statement(statements(&text).collect()),
+                by_statement(streamed.iter().map(|(_, s)| s.as_str()).collect())
+            );
         }
     }
 }

@@ -20,14 +20,14 @@ AT_3_AND_4 = "import os, sys; os.dup2(int(sys.argv[1]), 3); os.dup2(int(sys.argv
 class Browser:
     """One page, and what went wrong in it."""
 
-    def __init__(self, program):
+    def __init__(self, program, *flags):
         self.profile = tempfile.mkdtemp(prefix="ferrolite-page-")
         ours_in, theirs_out = high_pipe()
         theirs_in, ours_out = high_pipe()
         command = [
             program, "--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
             "--disable-component-update", "--disable-sync", "--hide-scrollbars", "--force-color-profile=srgb", "--remote-debugging-pipe",
-            f"--user-data-dir={self.profile}", "about:blank"]
+            *flags, f"--user-data-dir={self.profile}", "about:blank"]
         if os.geteuid() == 0:
             # Chromium does not start as root with it.
             command.insert(1, "--no-sandbox")

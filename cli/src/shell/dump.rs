@@ -1,10 +1,7 @@
 //! `.dump`: SQL that makes the same database again.
 //!
-//! The text is laid out like the one of sqlite3: tables with their rows in the order in which they were
-//! created, the counters of AUTOINCREMENT, then indexes, triggers and views in that order too, all in one transaction with foreign keys off, so that
-//! neither the order of rows nor a trigger matters when it is read. All statements read one transaction,
-//! hence one state of the database. Should the dump break off, it ends in ROLLBACK, so that nobody loads
-//! half of it unaware.
+//! [`crate::sql::dump`] lays out the text. All statements read one transaction, hence one state of the database. A dump that breaks
+//! off ends in ROLLBACK, so that half of it cannot be loaded unnoticed.
 //!
 //! Values come back as they were, with their types. Two things need care. Columns declared BOOLEAN or
 //! DATETIME arrive as types of the protocol's own, so each column is selected as an expression, which has
@@ -18,26 +15,8 @@ use ferrolite_wire::Value;
 use super::follow::Following;
 use super::output::Output;
 use crate::error::{Error, Result};
-use crate::sql::lexer::closed;
+use crate::sql::dump::{BEGIN, COMMIT, Cell, Entry, Inserts, Step, plan};
 use crate::sql::literal;
-
-/// How the names of the engine's own tables begin. What they hold is also in tables that SQLite knows.
-const ENGINES_OWN: &str = "__turso_internal_";
-
-/// An entry of the schema table.
-struct Entry {
-    kind: String,
-    name: String,
-    sql: Option<String>,
-}
-
-impl Entry {
-    /// Whether it is a table with rows of its own.
-    fn holds_rows(&self) -> bool {
-        let is_real = self.sql.as_deref().is_some_and(|sql| !is_virtual(sql));
-        self.kind == "table" && is_real && !self.name.starts_with(ENGINES_OWN)
-    }
-}
 
 /// Writes the whole database, or the tables whose names are like `table`, with what belongs to them.
 ///
@@ -89,19 +68,18 @@ async fn dump_what(
     let mut transaction = begun.map_err(Error::Statement)?;
     if what == What::Rows {
         let entries = read_schema(&mut transaction, table).await?;
-        let is_users = |entry: &&Entry| !entry.name.starts_with("sqlite_") && entry.holds_rows();
-        for entry in entries.iter().filter(is_users) {
+        for entry in entries.iter().filter(|entry| entry.is_user_table()) {
             write_rows(&mut transaction, &entry.name, output).await?;
         }
         return transaction.rollback().await.map_err(Error::Statement);
     }
-    output.print("PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n")?;
+    output.print(BEGIN)?;
     let dumped = write_all(&mut transaction, table, output).await;
     if dumped.is_err() {
         output.print("ROLLBACK; -- the dump is not complete\n")?;
         return dumped;
     }
-    output.print("COMMIT;\n")?;
+    output.print(COMMIT)?;
     transaction.rollback().await.map_err(Error::Statement)
 }
 
@@ -135,44 +113,13 @@ async fn write_all(
     output: &mut Output,
 ) -> Result<()> {
     let entries = read_schema(transaction, table).await?;
-    let mut writable_schema = false;
-    for entry in entries.iter().filter(|entry| entry.kind == "table") {
-        match (entry.name.as_str(), &entry.sql) {
-            ("sqlite_sequence", _) => output.print("DELETE FROM sqlite_sequence;\n")?,
-            ("sqlite_stat1", _) => output.print("ANALYZE sqlite_schema;\n")?,
-            (name, _) if name.starts_with("sqlite_") || name.starts_with(ENGINES_OWN) => continue,
-            (name, Some(sql)) if is_virtual(sql) => {
-                // Creating it would create its shadow tables too, which are dumped as the tables they are.
-                if !std::mem::replace(&mut writable_schema, true) {
-                    output.print("PRAGMA writable_schema=ON;\n")?;
-                }
-                let [name, sql] = [name, sql].map(literal::text);
-                output.print(&format!(
-                    "INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table',{name},{name},0,{sql});\n"
-                ))?;
-                continue;
-            }
-            (_, Some(sql)) => output.print(&format!("{};\n", closed(sql)))?,
-            (_, None) => continue,
+    for step in plan(&entries) {
+        match step {
+            Step::Sql(sql) => output.print(&sql)?,
+            Step::Rows(table) => write_rows(transaction, table, output).await?,
         }
-        write_rows(transaction, &entry.name, output).await?;
-    }
-    // In the order in which they were made: a trigger may belong to a view.
-    for entry in entries.iter().filter(|entry| entry.kind != "table") {
-        if let Some(sql) = &entry.sql {
-            output.print(&format!("{};\n", closed(sql)))?;
-        }
-    }
-    if writable_schema {
-        output.print("PRAGMA writable_schema=OFF;\n")?;
     }
     Ok(())
-}
-
-fn is_virtual(sql: &str) -> bool {
-    crate::sql::lexer::tokens(sql)
-        .nth(1)
-        .is_some_and(|word| word.is_keyword(sql, "VIRTUAL"))
 }
 
 /// Writes an INSERT for every row.
@@ -195,37 +142,38 @@ async fn write_rows(
     let values: Vec<String> = names.iter().map(|name| whole_value(name)).collect();
     let sql = format!(
         "SELECT {}, {} FROM {table_name}",
-        classes.join("||"),
+        concatenated(&classes),
         values.join(", ")
     );
-    let list = if columns.some_generated {
-        format!("({})", names.join(","))
-    } else {
-        String::new()
-    };
-    let prefix = format!("INSERT INTO {table_name}{list} VALUES(");
+    let list = columns.some_generated.then(|| names.join(","));
+    let inserts = Inserts::new(table, list.as_deref());
 
     let mut rows: RowStream<'_> = transaction
         .query_stream(&sql, ())
         .await
         .map_err(Error::Statement)?;
     while let Some(row) = rows.next().await.map_err(Error::Statement)? {
-        let mut values = row.into_values().into_iter();
-        let classes = match values.next() {
-            Some(Value::Text(classes)) => classes,
-            _ => String::new(),
+        let row = row.into_values();
+        let classes = match row.first() {
+            Some(Value::Text(classes)) => classes.as_str(),
+            _ => "",
         };
-        let mut line = prefix.clone();
-        for (index, (value, class)) in values.zip(classes.chars()).enumerate() {
-            if index > 0 {
-                line.push(',');
-            }
-            line.push_str(&sql_literal(&value, class));
-        }
-        line.push_str(");\n");
-        output.print(&line)?;
+        let values = row.iter().skip(1).zip(classes.chars());
+        let cells: Vec<Cell<'_>> = values.map(|(value, class)| cell(value, class)).collect();
+        let mut text = String::new();
+        inserts.write(&mut text, &cells);
+        output.print(&text)?;
     }
     Ok(())
+}
+
+/// Joins expressions with `||` as a balanced tree, because the depth of an expression is limited and tables can be wide.
+fn concatenated(expressions: &[String]) -> String {
+    if expressions.len() <= 2 {
+        return expressions.join("||");
+    }
+    let (left, right) = expressions.split_at(expressions.len() / 2);
+    format!("({})||({})", concatenated(left), concatenated(right))
 }
 
 /// An expression for a column's value that survives the protocol.
@@ -267,16 +215,16 @@ async fn stored_columns(
     })
 }
 
-/// A value as an SQL literal. `class` is the first letter of its storage class.
-fn sql_literal(value: &Value, class: char) -> String {
+/// A value as it is stored. `class` is the first letter of its storage class.
+fn cell(value: &Value, class: char) -> Cell<'_> {
     match value {
-        Value::Null => "NULL".to_owned(),
-        Value::Integer(number) | Value::UnixTime(number) => number.to_string(),
-        Value::Boolean(truth) => if *truth { "1" } else { "0" }.to_owned(),
-        Value::Float(number) => literal::real(*number),
-        Value::Text(text) | Value::Iso8601(text) => literal::text_in_script(text),
-        Value::Blob(bytes) if class == 't' => format!("CAST({} AS TEXT)", literal::blob(bytes)),
-        Value::Blob(bytes) => literal::blob(bytes),
+        Value::Null => Cell::Null,
+        Value::Integer(number) | Value::UnixTime(number) => Cell::Integer(*number),
+        Value::Boolean(truth) => Cell::Integer((*truth).into()),
+        Value::Float(number) => Cell::Real(*number),
+        Value::Text(text) | Value::Iso8601(text) => Cell::Text(text.as_bytes()),
+        Value::Blob(bytes) if class == 't' => Cell::Text(bytes),
+        Value::Blob(bytes) => Cell::Blob(bytes),
     }
 }
 
@@ -284,33 +232,12 @@ fn sql_literal(value: &Value, class: char) -> String {
 mod tests {
     use super::*;
 
-    /// Protects: the type of every value in a dump.
+    /// Protects: text that the protocol delivers as a blob is dumped as text.
     #[test]
     fn values_keep_their_types() {
-        for (value, class, expected) in [
-            (Value::Null, 'n', "NULL"),
-            (i64::MIN.into(), 'i', "-9223372036854775808"),
-            (1.0.into(), 'r', "1.0"),
-            ("1".into(), 't', "'1'"),
-            ("it's\n".into(), 't', "'it''s\n'"),
-            ("a\r\nb".into(), 't', "replace('a\\r\nb','\\r',char(13))"),
-            ("\\r\r".into(), 't', "replace('\\r\\r_','\\r_',char(13))"),
-            (Value::Blob(vec![0x31, 0].into()), 'b', "X'3100'"),
-            (
-                Value::Blob(vec![0x31, 0].into()),
-                't',
-                "CAST(X'3100' AS TEXT)",
-            ),
-            (Value::Boolean(true), 'i', "1"),
-        ] {
-            assert_eq!(sql_literal(&value, class), expected);
-        }
-    }
-
-    /// Protects: virtual tables are told from tables that are named so.
-    #[test]
-    fn virtual_tables_are_recognised() {
-        assert!(is_virtual("CREATE VIRTUAL TABLE t USING fts5(a)"));
-        assert!(!is_virtual("CREATE TABLE virtual(a)"));
+        let bytes = Value::Blob(vec![0x31, 0].into());
+        assert_eq!(cell(&bytes, 'b'), Cell::Blob(b"1\0"));
+        assert_eq!(cell(&bytes, 't'), Cell::Text(b"1\0"));
+        assert_eq!(cell(&Value::Boolean(true), 'i'), Cell::Integer(1));
     }
 }

@@ -3,6 +3,7 @@
 use ferrolite_wire::ErrorCode;
 use hyper::{Response, StatusCode};
 
+use crate::arguments::Mismatch;
 use crate::body::Body;
 use crate::json;
 use crate::node::Failure;
@@ -58,6 +59,12 @@ impl From<Failure> for Problem {
 impl From<Failure> for Trouble {
     fn from(failure: Failure) -> Self {
         Self::Here(failure.into())
+    }
+}
+
+impl From<Mismatch> for Trouble {
+    fn from(mismatch: Mismatch) -> Self {
+        Self::Here(Problem::new("ARGS_INVALID", mismatch.to_string()))
     }
 }
 

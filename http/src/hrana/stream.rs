@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use ferrolite_sql_text::Parameters;
 use ferrolite_wire::ErrorCode;
 
 use super::batch;
@@ -11,7 +12,7 @@ use super::model::{Batch, Request, Stmt, Text};
 use super::problem::{Problem, Trouble};
 use super::result::{self, Form, Results};
 use crate::access::Extent;
-use crate::arguments::{self, Arguments};
+use crate::arguments::Arguments;
 use crate::body::Output;
 use crate::json;
 use crate::node::{Done, Rows, Session, Statement};
@@ -106,7 +107,7 @@ impl<S: Session> Stream<S> {
             return Err(Problem::new("ARGS_BOTH_POSITIONAL_AND_NAMED", message).into());
         }
         let statement = Statement {
-            parameters: arguments.by_number(&sql),
+            parameters: arguments.exactly(&sql)?,
             sql,
             at: 0,
             extent: self.extent,
@@ -173,10 +174,11 @@ impl<S: Session> Stream<S> {
         let sql = self.sql(text.sql.as_deref(), text.sql_id)?;
         let mut next = Some(0);
         while let Some(at) = next {
+            let rest = sql.get(at..).unwrap_or_default();
             let statement = Statement {
                 sql: Arc::clone(&sql),
                 at,
-                parameters: Vec::new(),
+                parameters: Arguments::default().exactly(rest)?,
                 extent: self.extent,
                 alone: false,
             };
@@ -189,9 +191,10 @@ impl<S: Session> Stream<S> {
         let sql = self.sql(text.sql.as_deref(), text.sql_id)?;
         let described = self.session.describe(&sql).await?;
         out.push_str(r#"{"params":["#);
-        json::list(out, &arguments::names(&sql), |out, name| {
+        let parameters = Parameters::of(&sql);
+        json::list(out, 1..=parameters.count(), |out, number| {
             out.push_str(r#"{"name":"#);
-            match name {
+            match parameters.name(number) {
                 Some(name) => json::text(out, name),
                 None => out.push_str("null"),
             }

@@ -1,21 +1,15 @@
-//! A database as SQL, laid out as sqlite3's `.dump` has it.
-//!
-//! It is read in one transaction. Foreign keys are off when the text is run, so the order of tables does not matter.
+//! A database as SQL, read in one transaction. [`ferrolite_sql_text::dump`] lays out the text.
 
 use std::sync::Arc;
 
-use ferrolite_sql_text::lexer::closed;
+use ferrolite_sql_text::dump::{self, Cell, Entry, Inserts, Step};
 use ferrolite_sql_text::literal;
 use ferrolite_wire::{ErrorCode, Value};
 
 use super::run::control;
 use crate::access::Extent;
 use crate::body::Output;
-use crate::json::{list, number};
 use crate::node::{Failure, Head, Rows, Session, Statement};
-
-/// How the names of the engine's own tables begin.
-const ENGINES_OWN: &str = "__turso_internal_";
 
 /// Writes the whole database, or the tables of these names with what belongs to them.
 pub(super) async fn write(
@@ -24,32 +18,19 @@ pub(super) async fn write(
     out: &mut Output,
 ) -> Result<(), Failure> {
     control(session, "BEGIN").await?;
-    out.push("PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n");
+    out.push(dump::BEGIN);
     let schema = "SELECT type, name, tbl_name, sql FROM sqlite_schema ORDER BY tbl_name='sqlite_sequence', rowid";
-    let mut entries = Collected::default();
-    run(session, schema, &mut entries).await?;
-    let entries: Vec<[String; 4]> = entries.rows().filter_map(texts).collect();
-    let is_wanted = |table: &String| tables.is_none_or(|tables| tables.contains(table));
-    let entries = || entries.iter().filter(|[_, _, table, _]| is_wanted(table));
-    for [_, name, _, sql] in entries().filter(|[kind, ..]| kind == "table") {
-        match name.as_str() {
-            "sqlite_sequence" => out.push("DELETE FROM sqlite_sequence;\n"),
-            _ if name.starts_with("sqlite_") || name.starts_with(ENGINES_OWN) => continue,
-            _ => {
-                out.push(&closed(sql));
-                out.push(";\n");
-            }
-        }
-        write_rows(session, name, out).await?;
-    }
-    for of_kind in ["index", "trigger", "view"] {
-        let entries = entries().filter(|[kind, _, _, sql]| kind == of_kind && !sql.is_empty());
-        for [.., sql] in entries {
-            out.push(&closed(sql));
-            out.push(";\n");
+    let mut schema_rows = Collected::default();
+    run(session, schema, &mut schema_rows).await?;
+    let entries = schema_rows.rows().filter_map(|row| entry(row, tables));
+    let entries: Vec<Entry> = entries.collect();
+    for step in dump::plan(&entries) {
+        match step {
+            Step::Sql(sql) => out.push(&sql),
+            Step::Rows(table) => write_rows(session, table, out).await?,
         }
     }
-    out.push("COMMIT;\n");
+    out.push(dump::COMMIT);
     control(session, "ROLLBACK").await
 }
 
@@ -59,31 +40,23 @@ async fn write_rows(
     table: &str,
     out: &mut Output,
 ) -> Result<(), Failure> {
-    let table = literal::identifier(table);
-    let mut columns = Collected::default();
-    // Generated columns are not in this list, and nothing can be inserted into them.
-    run(
-        session,
-        &format!("PRAGMA table_info({table})"),
-        &mut columns,
-    )
-    .await?;
-    let names = columns.rows().filter_map(|column| match column.get(1) {
-        Some(Value::Text(name)) => Some(literal::identifier(name)),
+    let quoted = literal::identifier(table);
+    let mut info = Collected::default();
+    run(session, &format!("PRAGMA table_xinfo({quoted})"), &mut info).await?;
+    // Generated columns count as hidden, and nothing can be inserted into them.
+    let stored = info.rows().filter_map(|column| match column {
+        [_, Value::Text(name), .., Value::Integer(0)] => Some(literal::identifier(name)),
         _ => None,
     });
-    let names = names.collect::<Vec<_>>().join(",");
-    let mut inserts = Inserts {
-        beginning: format!("INSERT INTO {table}({names}) VALUES("),
+    let stored: Vec<String> = stored.collect();
+    let columns = (stored.len() < info.rows().count()).then(|| stored.join(","));
+    let select = format!("SELECT {} FROM {quoted}", columns.as_deref().unwrap_or("*"));
+    let mut writer = Writer {
+        inserts: Inserts::new(table, columns.as_deref()),
         columns: 1,
         out,
     };
-    run(
-        session,
-        &format!("SELECT {names} FROM {table}"),
-        &mut inserts,
-    )
-    .await
+    run(session, &select, &mut writer).await
 }
 
 async fn run(session: &mut impl Session, sql: &str, rows: &mut impl Rows) -> Result<(), Failure> {
@@ -97,15 +70,27 @@ async fn run(session: &mut impl Session, sql: &str, rows: &mut impl Rows) -> Res
     session.run(statement, rows).await.map(drop)
 }
 
-fn texts(row: &[Value]) -> Option<[String; 4]> {
-    let text = |value: &Value| match value {
-        Value::Text(text) => text.clone(),
-        _ => String::new(),
-    };
-    let [kind, name, table, sql] = row else {
+/// A row of the schema table, if it belongs to one of the wanted tables.
+fn entry(row: &[Value], tables: Option<&[String]>) -> Option<Entry> {
+    let [
+        Value::Text(kind),
+        Value::Text(name),
+        Value::Text(table),
+        sql,
+    ] = row
+    else {
         return None;
     };
-    Some([kind, name, table, sql].map(text))
+    let is_table = |wanted: &String| wanted.eq_ignore_ascii_case(table);
+    let is_wanted = tables.is_none_or(|tables| tables.iter().any(is_table));
+    is_wanted.then(|| Entry {
+        kind: kind.clone(),
+        name: name.clone(),
+        sql: match sql {
+            Value::Text(sql) => Some(sql.clone()),
+            _ => None,
+        },
+    })
 }
 
 /// A few rows.
@@ -133,63 +118,39 @@ impl Rows for Collected {
 }
 
 /// Rows as statements that insert them.
-struct Inserts<'o> {
-    beginning: String,
+struct Writer<'o> {
+    inserts: Inserts,
     columns: usize,
     out: &'o mut Output,
 }
 
-impl Rows for Inserts<'_> {
+impl Rows for Writer<'_> {
     fn begin(&mut self, head: &Head) {
         self.columns = head.columns.len().max(1);
     }
 
     async fn take(&mut self, values: Vec<Value>) -> Result<(), Failure> {
         for row in values.chunks(self.columns) {
-            self.out.push(&self.beginning);
-            list(self.out.text(), row, write_literal);
-            self.out.push(");\n");
+            let cells: Vec<Cell<'_>> = row.iter().map(cell).collect();
+            self.inserts.write(self.out.text(), &cells);
             self.out.pause().await?;
         }
         Ok(())
     }
 }
 
-/// Writes a value as SQL has it.
-fn write_literal(out: &mut String, value: &Value) {
+fn cell(value: &Value) -> Cell<'_> {
     match value {
-        Value::Null => out.push_str("NULL"),
-        Value::Integer(integer) | Value::UnixTime(integer) => number(out, integer),
-        Value::Boolean(truth) => number(out, u8::from(*truth)),
-        Value::Float(float) => out.push_str(&literal::real(*float)),
-        Value::Text(text) | Value::Iso8601(text) => out.push_str(&literal::text_in_script(text)),
-        Value::Blob(bytes) => out.push_str(&literal::blob(bytes)),
+        Value::Null => Cell::Null,
+        Value::Integer(integer) | Value::UnixTime(integer) => Cell::Integer(*integer),
+        Value::Boolean(truth) => Cell::Integer((*truth).into()),
+        Value::Float(float) => Cell::Real(*float),
+        Value::Text(text) | Value::Iso8601(text) => Cell::Text(text.as_bytes()),
+        Value::Blob(bytes) => Cell::Blob(bytes),
     }
 }
 
 /// The failure of a dump that cannot be made in a form.
 pub(super) fn invalid_format() -> Failure {
     Failure::new(ErrorCode::ERROR, "invalid backup format")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Every value comes back with its type.
-    #[test]
-    fn literals() {
-        for (value, expected) in [
-            (Value::Null, "NULL"),
-            (Value::Integer(-1), "-1"),
-            (Value::Float(1.0), "1.0"),
-            (Value::Text("it's".into()), "'it''s'"),
-            (Value::Text("a\0".into()), "CAST(X'6100' AS TEXT)"),
-            (Value::Blob("hi".into()), "X'6869'"),
-        ] {
-            let mut out = String::new();
-            write_literal(&mut out, &value);
-            assert_eq!(out, expected);
-        }
-    }
 }

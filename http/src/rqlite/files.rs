@@ -145,7 +145,7 @@ pub(super) async fn load<N: Node>(
             .as_ref()
             .map(|done| *done)
             .map_err(|failure| &*failure.message);
-        Answer::new(&mut out, Wishes::WRITES.form).finish(outcome, took);
+        Answer::new(&mut out, Wishes::QUEUED.form).finish(outcome, took);
         out.push("]}");
         Ok(out)
     });

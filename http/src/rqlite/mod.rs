@@ -1,7 +1,7 @@
 //! rqlite's API: its clients, and the `curl` lines of its users, work with Ferrolite.
 //!
 //! [`request`] reads what they ask, [`run`] runs it, and [`answer`] writes what comes of it. [`queue`] takes writes that nobody waits
-//! for. [`cluster`] tells who the members are, and [`files`] moves whole databases.
+//! for. [`state`] refuses session state that would be lost with its request. [`cluster`] tells who the members are, and [`files`] moves whole databases.
 
 mod answer;
 mod cluster;
@@ -12,6 +12,7 @@ mod request;
 mod run;
 mod script;
 mod sql;
+mod state;
 mod times;
 mod values;
 
@@ -124,6 +125,7 @@ impl Wishes {
                 qualify_columns: parameters.has("qualify_columns") && kind != Kind::Execute,
             },
             transaction: parameters.has("transaction"),
+            is_queued: false,
             timings: parameters.has("timings"),
             statement_timeout: parameters
                 .duration("db_timeout")?
@@ -159,7 +161,8 @@ async fn statements<N: Node>(
     call: Call,
     kind: Kind,
 ) -> Result<Response<Body>, Refusal> {
-    let wishes = Wishes::new(&call.parameters, kind, call.rights)?;
+    let mut wishes = Wishes::new(&call.parameters, kind, call.rights)?;
+    wishes.is_queued = queue::is_forwarded_batch(&call);
     let reads = if kind == Kind::Query {
         reads(&call.parameters)?
     } else {

@@ -13,9 +13,10 @@ use tokio::sync::{mpsc, watch};
 
 use super::request::{self, Asked};
 use super::run::{self, Wishes};
+use super::state::{State, Wrapping};
 use super::{PATIENCE, Sent, asked, sql};
 use crate::body::{self, Body};
-use crate::forward::Forwarder;
+use crate::forward::{FORWARDED, Forwarder};
 use crate::node::{Leader, Node, Reads, Session};
 use crate::refusal::Refusal;
 use crate::reply;
@@ -34,6 +35,8 @@ struct Item {
     number: u64,
     whose: Whose,
     asked: Sent,
+    /// Its statements create session state, which must not reach those of other requests.
+    is_stateful: bool,
 }
 
 /// What a batch has in common.
@@ -108,6 +111,7 @@ impl Queue {
         service: &Service<N>,
         whose: Whose,
         asked: Sent,
+        is_stateful: bool,
     ) -> Result<u64, Refusal> {
         let place = self.items.reserve().await;
         let place =
@@ -123,6 +127,7 @@ impl Queue {
             number: next.0,
             whose,
             asked,
+            is_stateful,
         });
         Ok(next.0)
     }
@@ -156,7 +161,14 @@ pub(super) async fn enqueue<N: Node>(
     {
         return Err(Refusal::bad(sql::DISALLOWED_PRAGMA));
     }
-    let number = service.queue.push(service, whose, asked).await?;
+    // Errors can only be reported before the request is acknowledged.
+    let state = State::of(&asked.statements, Wrapping::None)?;
+    for Asked { sql, arguments } in &asked.statements {
+        let checked = arguments.check(sql);
+        checked.map_err(|mismatch| Refusal::bad(mismatch.to_string()))?;
+    }
+    let pushed = service.queue.push(service, whose, asked, state.is_stateful);
+    let number = pushed.await?;
     if wait {
         let written = tokio::time::timeout(patience, service.queue.reach(number)).await;
         written.map_err(|_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "queue wait timeout"))?;
@@ -164,6 +176,11 @@ pub(super) async fn enqueue<N: Node>(
     Ok(reply::json(format!(
         r#"{{"results":[],"sequence_number":{number}}}"#
     )))
+}
+
+/// Whether a request is a batch from another node's queue. Only those are forwarded with the right to write but not to read.
+pub(super) fn is_forwarded_batch(call: &Call) -> bool {
+    call.headers.contains_key(FORWARDED) && !call.rights.read
 }
 
 /// Writes what comes, until nothing can come any more.
@@ -175,13 +192,13 @@ async fn write_all<N: Node>(mut start: Start, node: Arc<N>, forwarder: Arc<Forwa
         let mut last = first.number;
         let gathering = tokio::time::sleep(GATHERING);
         tokio::pin!(gathering);
-        while statements.len() < BATCH {
+        while statements.len() < BATCH && !first.is_stateful {
             let item = tokio::select! {
                 item = start.items.recv() => item,
                 () = &mut gathering => None,
             };
             match item {
-                Some(item) if item.whose == whose => {
+                Some(item) if item.whose == whose && !item.is_stateful => {
                     statements.extend(item.asked.statements);
                     held.push(item.asked.held);
                     last = item.number;
@@ -257,7 +274,7 @@ async fn write_here<N: Node>(
     let mut session = node.open(&whose.database, Reads::Newest).await?;
     session.run_for(whose.user.clone());
     let body = body::written(move |mut out| async move {
-        run::perform(&mut session, &statements, &Wishes::WRITES, &mut out).await?;
+        run::perform(&mut session, &statements, &Wishes::QUEUED, &mut out).await?;
         Ok(out)
     });
     let mut body = body.await?;

@@ -13,6 +13,7 @@ use ferrolite_wire::ErrorCode;
 use super::answer::{Answer, Form, Kind};
 use super::request::Asked;
 use super::sql;
+use super::state::{self, State, Wrapping};
 use crate::access::Extent;
 use crate::body::Output;
 use crate::json;
@@ -26,6 +27,8 @@ pub(super) struct Wishes {
     pub(super) form: Form,
     /// All statements or none.
     pub(super) transaction: bool,
+    /// The statements come from a queue. They have been acknowledged, so they can no longer be refused as a whole.
+    pub(super) is_queued: bool,
     pub(super) timings: bool,
     /// How long a statement may take.
     pub(super) statement_timeout: Option<Duration>,
@@ -34,8 +37,8 @@ pub(super) struct Wishes {
 }
 
 impl Wishes {
-    /// Writes, and nothing else.
-    pub(super) const WRITES: Self = Self {
+    /// Queued writes.
+    pub(super) const QUEUED: Self = Self {
         form: Form {
             kind: Kind::Execute,
             associative: false,
@@ -43,6 +46,7 @@ impl Wishes {
             qualify_columns: false,
         },
         transaction: false,
+        is_queued: true,
         timings: false,
         statement_timeout: None,
         extent: Extent::Writes,
@@ -60,12 +64,20 @@ pub(super) async fn answer(
     out.push(r#"{"results":["#);
     let start = out.position();
     let ran = perform(session, statements, wishes, out).await;
-    if let Err(failure) = &ran {
-        let nothing_left = out.rewind(start);
-        if nothing_left && failure.code == ErrorCode::IOERR_NOT_LEADER {
-            return Err(Refusal::no_leader());
+    let ran = match ran {
+        Ok(()) if session.in_transaction() && !wishes.is_queued => Err(state::left_open()),
+        Ok(()) => Ok(()),
+        Err(failure) => {
+            let nothing_left = out.rewind(start);
+            if nothing_left && failure.code == ErrorCode::IOERR_NOT_LEADER {
+                return Err(Refusal::no_leader());
+            }
+            if nothing_left && failure.code == ErrorCode::MISUSE {
+                refuse_each(statements, &failure, wishes, out).await?;
+            }
+            Err(failure)
         }
-    }
+    };
     out.push("]");
     if let Err(failure) = ran {
         json::field(out.text(), "error");
@@ -76,6 +88,30 @@ pub(super) async fn answer(
         json::float(out.text(), begun.elapsed().as_secs_f64());
     }
     Ok(())
+}
+
+/// Repeats the refusal of a request as the result of each statement, because some clients ignore the top-level error.
+async fn refuse_each(
+    statements: &[Asked],
+    failure: &Failure,
+    wishes: &Wishes,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    for (nth, _) in nonempty(statements).enumerate() {
+        if nth > 0 {
+            out.push(",");
+        }
+        Answer::new(out, wishes.form).finish(Err(&failure.message), None);
+        out.pause().await?;
+    }
+    Ok(())
+}
+
+/// Empty texts have no result.
+fn nonempty(statements: &[Asked]) -> impl Iterator<Item = &Asked> {
+    statements
+        .iter()
+        .filter(|asked| !asked.sql.trim().is_empty())
 }
 
 /// Runs all. A failure is one of the request as a whole.
@@ -91,6 +127,22 @@ pub(super) async fn perform(
     {
         return Err(Failure::new(ErrorCode::ERROR, sql::DISALLOWED_PRAGMA));
     }
+    let wrapping = if wishes.transaction {
+        Wrapping::Request
+    } else {
+        Wrapping::None
+    };
+    let state = match State::of(statements, wrapping) {
+        // Queues of older nodes do not check what they accept.
+        Err(_) if wishes.is_queued => {
+            return each(session, statements, wishes, out).await.map(drop);
+        }
+        state => state?,
+    };
+    if state.wraps_without_foreign_keys() {
+        // The client's own PRAGMA will run inside the transaction, where it has no effect.
+        control(session, "PRAGMA foreign_keys = OFF").await?;
+    }
     if let Some(limit) = wishes.statement_timeout
         && wishes.form.kind != Kind::Query
     {
@@ -100,7 +152,7 @@ pub(super) async fn perform(
         control(session, &patience).await?;
     }
     let start = out.position();
-    let is_batch = wishes.form.kind == Kind::Execute && statements.len() > 1;
+    let is_batch = wishes.form.kind == Kind::Execute && statements.len() > 1 && !state.is_stateful;
     if !wishes.transaction && is_batch && statements.iter().all(|asked| sql::is_write(&asked.sql)) {
         match together(session, statements, wishes, out).await {
             // Who has not got the writer's turn in time would wait as long for each statement.
@@ -147,10 +199,7 @@ async fn each(
     wishes: &Wishes,
     out: &mut Output,
 ) -> Result<bool, Failure> {
-    let statements = statements
-        .iter()
-        .filter(|asked| !asked.sql.trim().is_empty());
-    for (nth, asked) in statements.enumerate() {
+    for (nth, asked) in nonempty(statements).enumerate() {
         if nth > 0 {
             out.push(",");
         }
@@ -204,12 +253,13 @@ async fn text(
     rows: &mut impl Rows,
 ) -> Result<Done, Failure> {
     let sql: Arc<str> = Arc::from(&*asked.sql);
-    let mut arguments = asked.arguments.clone();
+    asked.arguments.check(&sql)?;
+    let mut binder = asked.arguments.binder();
     let mut at = 0;
     loop {
         let rest = sql.get(at..).unwrap_or_default();
         let statement = Statement {
-            parameters: arguments.by_number(rest),
+            parameters: binder.bind(rest)?,
             sql: Arc::clone(&sql),
             at,
             extent: wishes.extent,
@@ -226,8 +276,6 @@ async fn text(
         let Some(next) = done.next else {
             return Ok(done);
         };
-        let used = done.parameters.min(arguments.positional.len());
-        arguments.positional.drain(..used);
         at = next;
     }
 }

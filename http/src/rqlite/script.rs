@@ -9,7 +9,9 @@ use ferrolite_wire::ErrorCode;
 
 use super::run::control;
 use super::sql;
+use super::state::{self, State};
 use crate::access::Extent;
+use crate::arguments::Arguments;
 use crate::node::{Done, Failure, Session, Statement};
 use crate::refusal::Refusal;
 use crate::room::Held;
@@ -30,6 +32,7 @@ pub(super) struct Script<S> {
     session: S,
     extent: Extent,
     transaction: Transaction,
+    state: State,
     /// What the last statement has done.
     last: Option<Done>,
 }
@@ -41,6 +44,7 @@ impl<S: Session> Script<S> {
             session,
             extent,
             transaction: Transaction::Undecided,
+            state: State::default(),
             last: None,
         }
     }
@@ -57,12 +61,14 @@ impl<S: Session> Script<S> {
         loop {
             let chunk = upload.next().await?;
             let is_last = chunk.is_none();
+            let searched = line.len();
             line.extend_from_slice(&chunk.unwrap_or_default());
             held.fit(line.len() + splitter.pending_bytes())?;
-            let end = line
-                .iter()
-                .rposition(|byte| *byte == b'\n')
-                .map_or(0, |at| at + 1);
+            let newline = line.iter().skip(searched).rposition(|byte| *byte == b'\n');
+            if newline.is_none() && !is_last {
+                continue;
+            }
+            let end = newline.map_or(0, |at| searched + at + 1);
             let rest = if is_last {
                 Vec::new()
             } else {
@@ -85,12 +91,19 @@ impl<S: Session> Script<S> {
         let Some(last) = self.last else {
             return Err(Refusal::bad("no statements"));
         };
-        if self.transaction == Transaction::Given
-            && let Err(failure) = control(&mut self.session, "COMMIT").await
-        {
-            return Ok(Err(failure));
+        Ok(self.finish().await.map(|()| last))
+    }
+
+    /// Commits the given transaction. A script that ends inside its own, such as a truncated dump, fails.
+    async fn finish(&mut self) -> Result<(), Failure> {
+        if self.transaction == Transaction::Brought && self.session.in_transaction() {
+            return Err(state::left_open());
         }
-        Ok(Ok(last))
+        self.state.finish()?;
+        if self.transaction == Transaction::Given {
+            control(&mut self.session, "COMMIT").await?;
+        }
+        Ok(())
     }
 
     /// Runs the statements that are there as a whole.
@@ -113,13 +126,15 @@ impl<S: Session> Script<S> {
                 Transaction::Brought
             } else {
                 control(&mut self.session, "BEGIN IMMEDIATE").await?;
+                self.state.wrap();
                 Transaction::Given
             };
         }
+        self.state.step(text)?;
         let statement = Statement {
             sql: Arc::from(text),
             at: 0,
-            parameters: Vec::new(),
+            parameters: Arguments::default().exactly(text)?,
             extent: self.extent,
             alone: true,
         };

@@ -18,31 +18,37 @@ pub(super) fn is_pragma(sql: &str) -> bool {
     first.is_some_and(|first| first.is_keyword(sql, "pragma"))
 }
 
-/// Whether it is one of the pragmas that no client may use.
-pub(super) fn is_disallowed(sql: &str) -> bool {
+/// The name of a PRAGMA and the first token of its value, both [`unquoted`].
+pub(super) fn pragma(sql: &str) -> Option<(String, Option<String>)> {
     if !is_pragma(sql) {
-        return false;
+        return None;
     }
     // `PRAGMA main.name = value`
-    let mut rest = tokens(sql).skip(1).peekable();
-    let mut name = rest.next();
+    let rest = tokens(sql).take_while(|token| token.kind != TokenKind::Semicolon);
+    let mut rest = rest.skip(1).peekable();
+    let mut name = rest.next()?;
     if rest
         .next_if(|token| token.kind == TokenKind::Punctuation(b'.'))
         .is_some()
     {
-        name = rest.next();
+        name = rest.next()?;
     }
-    let has_value = rest
-        .next()
-        .is_some_and(|token| token.kind != TokenKind::Semicolon);
-    let is = |known: &str| {
-        let text = name
-            .as_ref()
-            .map(|name| name.text(sql).trim_matches(['"', '\'', '`', '[', ']']));
-        text.is_some_and(|text| text.eq_ignore_ascii_case(known))
-    };
-    let mut disallowed = DISALLOWED.iter();
-    disallowed.any(|(known, by_value)| is(known) && (has_value || !by_value))
+    let value = rest.nth(1).map(|value| unquoted(value.text(sql)));
+    Some((unquoted(name.text(sql)), value))
+}
+
+/// A token in lowercase and without its quotes, for comparing names.
+pub(super) fn unquoted(token: &str) -> String {
+    let name = token.trim_matches(['"', '\'', '`', '[', ']']);
+    name.to_ascii_lowercase()
+}
+
+/// Whether it is one of the pragmas that no client may use.
+pub(super) fn is_disallowed(sql: &str) -> bool {
+    pragma(sql).is_some_and(|(name, value)| {
+        let mut disallowed = DISALLOWED.iter();
+        disallowed.any(|(known, by_value)| name == *known && (value.is_some() || !by_value))
+    })
 }
 
 /// Whether it is a write that can stand in a transaction with others.

@@ -120,23 +120,23 @@ async fn dump() {
         schema,
     );
     let columns = Outcome {
-        columns: vec![("cid", None), ("name", None)],
-        rows: vec![vec![Value::Integer(0), text("a")]],
+        columns: vec![("cid", None), ("name", None), ("hidden", None)],
+        rows: vec![vec![Value::Integer(0), text("a"), Value::Integer(0)]],
         ..Outcome::default()
     };
-    node.on("PRAGMA table_info(\"t\")", columns);
+    node.on("PRAGMA table_xinfo(\"t\")", columns);
     let rows = Outcome {
         columns: vec![("a", None)],
         rows: vec![vec![text("it's")], vec![Value::Null]],
         ..Outcome::default()
     };
-    node.on("SELECT \"a\" FROM \"t\"", rows);
+    node.on("SELECT * FROM \"t\"", rows);
     let answer = client.ask("GET /db/backup?fmt=sql&tables=t", "").await;
     assert_eq!(answer.header("content-type"), "application/sql");
     assert_eq!(
         answer.text(),
         "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\nCREATE TABLE t(a);\n\
-         INSERT INTO \"t\"(\"a\") VALUES('it''s');\nINSERT INTO \"t\"(\"a\") VALUES(NULL);\n\
+         INSERT INTO \"t\" VALUES('it''s');\nINSERT INTO \"t\" VALUES(NULL);\n\
          CREATE INDEX i ON t(a);\nCOMMIT;\n"
     );
 }

@@ -190,7 +190,7 @@ async fn a_leader_that_is_lost() {
 async fn queued_writes() {
     let (leader, _follower, mut client) = pair().await;
     leader.on(
-        "INSERT ?",
+        "INSERT ? ?",
         Outcome {
             writes: true,
             ..Outcome::default()
@@ -199,11 +199,11 @@ async fn queued_writes() {
     client
         .post(
             "/a%20b/db/execute?queue&wait",
-            r#"[["INSERT ?", 1.0, "x'00'"]]"#,
+            r#"[["INSERT ? ?", 1.0, "x'00'"]]"#,
         )
         .await;
     assert_eq!(
         leader.ran(),
-        ["open a b Newest", r#"INSERT ? Float(1.0) Blob(b"\0")"#]
+        ["open a b Newest", r#"INSERT ? ? Float(1.0) Blob(b"\0")"#]
     );
 }

@@ -76,7 +76,7 @@ async fn one_request() {
 #[tokio::test]
 async fn arguments() {
     let (node, mut client) = leading().await;
-    node.on("INSERT ?", insert());
+    node.on("INSERT ?,?,?,?,?,?,?", insert());
     node.on("INSERT :a", insert());
     let args = json!([
         { "type": "integer", "value": "-5" }, { "type": "float", "value": 2 }, { "type": "null" },
@@ -86,7 +86,7 @@ async fn arguments() {
     let named = |name: &str| json!([{ "name": name, "value": { "type": "text", "value": "y" } }]);
     let stmt = |sql: &str, args: &Json, named: Json| json!({ "type": "execute", "stmt": { "sql": sql, "args": args, "named_args": named, "want_rows": false } });
     let requests = json!([
-        stmt("INSERT ?", &args, Json::Null),
+        stmt("INSERT ?,?,?,?,?,?,?", &args, Json::Null),
         stmt("INSERT :a", &Json::Null, named("a")),
         stmt("INSERT :a", &json!([]), named(":a")),
         stmt("INSERT :a", &args, named("a")),
@@ -95,7 +95,7 @@ async fn arguments() {
     assert_eq!(
         node.ran(),
         [
-            r#"INSERT ? Integer(-5) Float(2.0) Null Text("x") Blob(b"hi") Blob(b"hi") Blob(b"")"#,
+            r#"INSERT ?,?,?,?,?,?,? Integer(-5) Float(2.0) Null Text("x") Blob(b"hi") Blob(b"hi") Blob(b"")"#,
             r#"INSERT :a Text("y")"#,
             r#"INSERT :a Text("y")"#,
         ]

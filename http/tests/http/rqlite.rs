@@ -202,10 +202,7 @@ async fn parameters() {
     client
         .post("/db/execute", r#"[["INSERT ?; INSERT ?", 1, "x"]]"#)
         .await;
-    assert_eq!(
-        node.ran(),
-        [r#"INSERT ? Integer(1) Text("x")"#, r#"INSERT ? Text("x")"#]
-    );
+    assert_eq!(node.ran(), ["INSERT ? Integer(1)", r#"INSERT ? Text("x")"#]);
     client
         .post("/db/execute", r#"[["INSERT :a $b", {"b": 1, "a": null}]]"#)
         .await;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use ferrolite_consensus::Role;
+use ferrolite_http::Browsers;
 use tokio::sync::watch;
 
 use super::assembly::{self, Assembly};
@@ -37,6 +38,8 @@ impl NodeBuilder {
         open: impl FnOnce(&Path) -> Result<Environment, Error>,
     ) -> Result<Node, Error> {
         self.check()?;
+        let browsers = Browsers::new(&self.options.allowed_origins, &self.options.allowed_hosts);
+        let browsers = browsers.map_err(Error::Options)?;
         let certificates = self.certificates.clone();
         let optional = self.tls_optional;
         let certificates =
@@ -149,12 +152,13 @@ impl NodeBuilder {
         if let Some(certificates) = certificates {
             runtime.spawn(certificates.keep());
         }
-        let web = Arc::new(Web::new(web::Parts {
+        let parts = web::Parts {
             context: Arc::clone(&context),
             identity: Arc::clone(&identity),
             addresses: Arc::clone(&addresses),
             calls: Arc::clone(&node.calls),
-        }));
+        };
+        let web = Arc::new(Web::new(parts, browsers));
         node.web = Some(Arc::clone(&web));
         runtime.spawn(web.remember());
         if let Some(posts) = self.posts.clone() {

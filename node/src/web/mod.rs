@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ferrolite_http::{Options, Server};
+use ferrolite_http::{Browsers, Options, Server};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
@@ -60,7 +60,7 @@ impl fmt::Debug for Web {
 }
 
 impl Web {
-    pub(crate) fn new(parts: Parts) -> Self {
+    pub(crate) fn new(parts: Parts, browsers: Browsers) -> Self {
         let (handle, history) = (parts.context.handle.clone(), Arc::new(History::new()));
         let mut options = Options::default();
         // As long as any other client may keep others from writing.
@@ -70,7 +70,7 @@ impl Web {
         }
         let view = View::new(parts, Arc::clone(&history));
         Self {
-            server: Server::new(Arc::new(view), options),
+            server: Server::with_browsers(Arc::new(view), options, browsers),
             handle,
             history,
             written: Written::default(),

@@ -51,7 +51,7 @@ async fn dumps() {
     assert_eq!(
         dump.text(),
         "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\nCREATE TABLE t(a, b);\n\
-         INSERT INTO \"t\"(\"a\",\"b\") VALUES(1,'it''s');\nINSERT INTO \"t\"(\"a\",\"b\") VALUES(X'00FF',NULL);\nCOMMIT;\n"
+         INSERT INTO \"t\" VALUES(1,'it''s');\nINSERT INTO \"t\" VALUES(X'00FF',NULL);\nCOMMIT;\n"
     );
     let loaded = ask(at, "POST /copy/db/load", &dump.body).await;
     assert_eq!(loaded.status, 200, "{}", loaded.text());

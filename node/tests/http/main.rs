@@ -3,9 +3,12 @@
 
 mod client;
 mod cluster;
+mod dumps;
 mod files;
 mod page;
+mod parameters;
 mod sql;
+mod state;
 mod streams;
 #[expect(dead_code, reason = "others use the rest")]
 #[path = "../support/mod.rs"]

@@ -112,9 +112,11 @@ async fn sessions_are_clean() {
     let setting = json!([
         "CREATE TEMP TABLE mine(a)",
         "PRAGMA foreign_keys = OFF",
-        "PRAGMA busy_timeout = 1"
+        "PRAGMA busy_timeout = 1",
+        "INSERT INTO t SELECT * FROM mine"
     ]);
-    post(at, "/db/execute", &setting).await;
+    let said = post(at, "/db/execute", &setting).await;
+    assert!(!said.to_string().contains("error"), "{said}");
     let asked = json!(["SELECT * FROM mine", "PRAGMA foreign_keys"]);
     let said = post(at, "/db/query", &asked).await;
     assert_eq!(said["results"][0]["error"], "no such table: mine");

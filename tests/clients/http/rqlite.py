@@ -67,7 +67,20 @@ def errors():
                 raise AssertionError(f"{sql} succeeded")
 
 
-for check in (tables_and_rows, any_node, declared_types, errors):
+def session_state_is_refused() -> None:
+    for server in SERVERS:
+        with connect(server).cursor() as cursor:
+            cursor.execute("PRAGMA foreign_keys = ON")
+            for sql in ("PRAGMA foreign_keys = OFF", "BEGIN", "SAVEPOINT a", "ROLLBACK", "CREATE TEMP TABLE scratch(a)"):
+                try:
+                    cursor.execute(sql)
+                except dbapi2.Error as error:
+                    assert "request" in str(error) or "within a transaction" in str(error), error
+                else:
+                    raise AssertionError(f"{sql} succeeded")
+
+
+for check in (tables_and_rows, any_node, declared_types, errors, session_state_is_refused):
     name = "rqlite's python client: " + check.__name__.replace("_", " ")
     try:
         check()

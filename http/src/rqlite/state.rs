@@ -1,0 +1,419 @@
+//! Refuses requests that would leave session state behind.
+//!
+//! Each request runs in a new session. Keeping sessions per TCP connection would not help: curl opens a connection for each request,
+//! connection pools pick any of theirs, proxies share them between users, and the leader can change between two requests. So a
+//! transaction, a setting or a temporary object ends with its request, and a client must never be led to believe otherwise.
+//!
+//! A request may create such state for its own statements. It is refused if it leaves a transaction open, or if it creates state
+//! that none of its later statements uses, because that state can only be meant for another request.
+
+use std::collections::BTreeMap;
+
+use ferrolite_sql_text::lexer::{TokenKind, tokens};
+use ferrolite_sql_text::{classify, statements};
+use ferrolite_wire::ErrorCode;
+
+use super::request::Asked;
+use super::sql::{self, unquoted};
+use crate::node::Failure;
+
+/// The statements whose outcome depends on a setting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Affects {
+    /// INSERT, UPDATE, DELETE, DROP and ALTER.
+    Writes,
+    /// Everything except PRAGMA and transaction control.
+    Statements,
+}
+
+/// A per-connection PRAGMA that changes the outcome of statements. Tuning hints such as `cache_size` do not, and are always accepted.
+#[derive(Debug, Clone, Copy)]
+struct Setting {
+    name: &'static str,
+    /// The state in a new session, if the setting is a flag.
+    default: Option<bool>,
+    affects: Affects,
+}
+
+const fn setting(name: &'static str, default: Option<bool>, affects: Affects) -> Setting {
+    Setting {
+        name,
+        default,
+        affects,
+    }
+}
+
+const FOREIGN_KEYS: &str = "foreign_keys";
+const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
+const SETTINGS: [Setting; 15] = [
+    setting(FOREIGN_KEYS, Some(true), Affects::Writes),
+    setting(DEFER_FOREIGN_KEYS, Some(false), Affects::Writes),
+    setting("count_changes", Some(false), Affects::Writes),
+    setting("i_am_a_dummy", Some(false), Affects::Writes),
+    setting("ignore_check_constraints", Some(false), Affects::Writes),
+    setting("legacy_alter_table", Some(false), Affects::Writes),
+    setting("recursive_triggers", Some(false), Affects::Writes),
+    setting("require_where", Some(false), Affects::Writes),
+    setting("busy_timeout", None, Affects::Statements),
+    setting("case_sensitive_like", Some(false), Affects::Statements),
+    setting("ferrolite_staleness", None, Affects::Statements),
+    setting("full_column_names", Some(false), Affects::Statements),
+    setting("max_page_count", None, Affects::Statements),
+    setting("query_only", Some(false), Affects::Statements),
+    setting("short_column_names", Some(true), Affects::Statements),
+];
+
+/// The transaction that the server puts around a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wrapping {
+    None,
+    /// All statements after the leading PRAGMAs run in one transaction, which they may not end.
+    Request,
+}
+
+/// Follows the session state of a request, statement by statement.
+#[derive(Debug, Default)]
+pub(super) struct State {
+    is_wrapped: bool,
+    /// A BEGIN is open.
+    has_begun: bool,
+    /// The open savepoints, and whether each has been rolled back to.
+    savepoints: Vec<(String, bool)>,
+    foreign_keys_off: bool,
+    /// `PRAGMA foreign_keys = ON` was ignored because a transaction was open.
+    has_ignored_on: bool,
+    /// State that no statement has used so far.
+    unused_settings: Vec<Setting>,
+    unused_tables: BTreeMap<String, &'static str>,
+    unused_trigger: Option<String>,
+    /// The request creates state of any kind, so it needs a session of its own.
+    pub(super) is_stateful: bool,
+}
+
+impl State {
+    /// Checks a whole request.
+    pub(super) fn of(request: &[Asked], wrapping: Wrapping) -> Result<Self, Failure> {
+        let mut state = Self::default();
+        for sql in request.iter().flat_map(|asked| statements(&asked.sql)) {
+            state.is_wrapped |= wrapping == Wrapping::Request && !sql::is_pragma(sql);
+            state.step(sql)?;
+        }
+        state.finish()?;
+        Ok(state)
+    }
+
+    /// Notes that the server has opened a transaction around the remaining statements.
+    pub(super) fn wrap(&mut self) {
+        self.is_wrapped = true;
+    }
+
+    /// Whether foreign keys are off in the transaction around the request.
+    pub(super) fn wraps_without_foreign_keys(&self) -> bool {
+        self.is_wrapped && self.foreign_keys_off
+    }
+
+    /// Accounts for the next statement.
+    pub(super) fn step(&mut self, sql: &str) -> Result<(), Failure> {
+        let Some(first) = tokens(sql).next() else {
+            return Ok(());
+        };
+        let is = |keyword| first.is_keyword(sql, keyword);
+        if is("pragma") {
+            return self.pragma(sql);
+        }
+        if is("begin") {
+            // The engine reports a nested BEGIN.
+            self.has_begun |= !self.in_transaction();
+        } else if is("savepoint") {
+            self.savepoints.push((last_name(sql), false));
+        } else if is("release") {
+            if let Some(position) = self.savepoint(sql) {
+                self.savepoints.truncate(position);
+            }
+        } else if is("rollback") && tokens(sql).any(|token| token.is_keyword(sql, "to")) {
+            if let Some(position) = self.savepoint(sql) {
+                self.savepoints.truncate(position);
+                self.savepoints.push((last_name(sql), true));
+            }
+        } else if is("commit") || is("end") || is("rollback") {
+            return self.end_transaction();
+        } else {
+            self.use_state(sql, is("drop") || is("alter"))?;
+            if is("create") {
+                self.create(sql);
+            }
+            return Ok(());
+        }
+        self.is_stateful = true;
+        Ok(())
+    }
+
+    /// Refuses what the end of the request would discard.
+    pub(super) fn finish(&self) -> Result<(), Failure> {
+        const SAME_REQUEST: &str = "send it in the same request as the statements that need it";
+        let is_open = |(_, is_used): &(String, bool)| !self.is_wrapped || !is_used;
+        if self.has_begun || self.savepoints.iter().any(is_open) {
+            return Err(refused(
+                "a transaction or savepoint cannot outlast its request: end it in the same request, or use ?transaction",
+            ));
+        }
+        if let Some(Setting { name, .. }) = self.unused_settings.first() {
+            return Err(refused(format!(
+                "PRAGMA {name} lasts for one request only: {SAME_REQUEST}"
+            )));
+        }
+        let table = self.unused_tables.iter().map(|(name, kind)| (name, *kind));
+        let trigger = self.unused_trigger.iter().map(|name| (name, "trigger"));
+        match table.chain(trigger).next() {
+            Some((name, kind)) => Err(refused(format!(
+                "temporary {kind} {name} lasts for one request only: use or drop it in the same request"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    fn in_transaction(&self) -> bool {
+        self.is_wrapped || self.has_begun || !self.savepoints.is_empty()
+    }
+
+    /// The position of the savepoint that a RELEASE or ROLLBACK TO names.
+    fn savepoint(&self, sql: &str) -> Option<usize> {
+        let name = last_name(sql);
+        self.savepoints.iter().rposition(|(open, _)| *open == name)
+    }
+
+    fn end_transaction(&mut self) -> Result<(), Failure> {
+        if self.is_wrapped {
+            return Err(refused(
+                "cannot commit or roll back: the whole request runs in one transaction, and no other is open",
+            ));
+        }
+        if self.in_transaction() {
+            // Dumps turn foreign keys off around their transaction even if they contain no rows.
+            let is_of_transaction = |name| [FOREIGN_KEYS, DEFER_FOREIGN_KEYS].contains(&name);
+            self.unused_settings
+                .retain(|setting| !is_of_transaction(setting.name));
+        }
+        self.has_begun = false;
+        self.savepoints.clear();
+        self.is_stateful = true;
+        Ok(())
+    }
+
+    fn pragma(&mut self, sql: &str) -> Result<(), Failure> {
+        let Some((name, value)) = sql::pragma(sql) else {
+            return Ok(());
+        };
+        if matches!(&*name, "integrity_check" | "quick_check") {
+            self.unused_settings
+                .retain(|setting| setting.name != "ignore_check_constraints");
+        }
+        let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) else {
+            return Ok(());
+        };
+        // Reading a setting uses it, and a new value replaces the old one.
+        self.unused_settings.retain(|unused| unused.name != name);
+        let Some(is_on) = value.as_deref().map(is_on) else {
+            return Ok(());
+        };
+        self.is_stateful = true;
+        if name == FOREIGN_KEYS {
+            if !self.in_transaction() {
+                (self.foreign_keys_off, self.has_ignored_on) = (!is_on, false);
+            } else if is_on {
+                self.has_ignored_on = self.foreign_keys_off;
+            } else if !self.foreign_keys_off {
+                return Err(ignored_in_transaction());
+            }
+        }
+        if setting.default != Some(is_on) {
+            self.unused_settings.push(*setting);
+        }
+        Ok(())
+    }
+
+    /// Accounts for a statement that is neither a PRAGMA nor transaction control.
+    fn use_state(&mut self, sql: &str, drops_or_alters: bool) -> Result<(), Failure> {
+        if !self.is_stateful {
+            return Ok(());
+        }
+        let writes = drops_or_alters || classify(sql).counts_changes;
+        if writes {
+            if self.has_ignored_on {
+                return Err(ignored_in_transaction());
+            }
+            self.unused_trigger = None;
+        }
+        self.unused_settings
+            .retain(|setting| setting.affects == Affects::Writes && !writes);
+        if !self.unused_tables.is_empty() {
+            self.use_tables(sql);
+        }
+        Ok(())
+    }
+
+    /// A temporary table is used when a statement reads or drops it. Filling or indexing it only prepares that.
+    fn use_tables(&mut self, sql: &str) {
+        let mut is_target = false;
+        let mut previous = String::new();
+        for token in tokens(sql) {
+            let word = unquoted(token.text(sql));
+            if !is_target {
+                self.unused_tables.remove(&word);
+            }
+            if word == "temp" || word == "." {
+                continue;
+            }
+            is_target = token.kind == TokenKind::Word
+                && (matches!(&*word, "into" | "update" | "on")
+                    || word == "from" && previous == "delete");
+            previous = word;
+        }
+    }
+
+    /// Notes `CREATE TEMP kind [IF NOT EXISTS] name` and `CREATE kind [IF NOT EXISTS] temp.name`.
+    fn create(&mut self, sql: &str) {
+        let words = tokens(sql).skip(1).take(8);
+        let words: Vec<String> = words.map(|token| unquoted(token.text(sql))).collect();
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let (is_declared_temporary, kind, rest) = match words.as_slice() {
+            ["temp" | "temporary", kind, rest @ ..] => (true, *kind, rest),
+            [kind, rest @ ..] => (false, *kind, rest),
+            [] => return,
+        };
+        let name = match rest.strip_prefix(&["if", "not", "exists"]).unwrap_or(rest) {
+            ["temp", ".", name, ..] => *name,
+            [name, ..] if is_declared_temporary => *name,
+            _ => return,
+        };
+        self.is_stateful = true;
+        match kind {
+            "table" => drop(self.unused_tables.insert(name.to_owned(), "table")),
+            "view" => drop(self.unused_tables.insert(name.to_owned(), "view")),
+            "trigger" => self.unused_trigger = Some(name.to_owned()),
+            _ => {}
+        }
+    }
+}
+
+/// The failure of a request whose transaction is still open at its end, because its COMMIT failed or was not reached.
+pub(super) fn left_open() -> Failure {
+    refused("the transaction was still open at the end of the request and has been rolled back")
+}
+
+fn ignored_in_transaction() -> Failure {
+    refused(
+        "PRAGMA foreign_keys has no effect inside a transaction: make it the first statement of the request",
+    )
+}
+
+fn refused(message: impl Into<String>) -> Failure {
+    Failure::new(ErrorCode::MISUSE, message)
+}
+
+/// The name at the end of a SAVEPOINT, RELEASE or ROLLBACK TO.
+fn last_name(sql: &str) -> String {
+    let names = tokens(sql).filter(|token| token.kind != TokenKind::Semicolon);
+    let last = names.last();
+    last.map_or_else(String::new, |name| unquoted(name.text(sql)))
+}
+
+/// Interprets a PRAGMA value as a flag, as SQLite does.
+fn is_on(value: &str) -> bool {
+    let digits = value.split(|c: char| !c.is_ascii_digit()).next();
+    let number = digits.and_then(|digits| digits.parse::<i64>().ok());
+    number.is_some_and(|number| number & 0xff != 0) || matches!(value, "on" | "yes" | "true")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::arguments::Arguments;
+
+    fn refusal(sql: &str, wrapping: Wrapping) -> String {
+        let request = [Asked {
+            sql: sql.to_owned(),
+            arguments: Arguments::default(),
+        }];
+        State::of(&request, wrapping).map_or_else(|failure| failure.message, |_| String::new())
+    }
+
+    /// State that a request uses or restores is accepted.
+    #[test]
+    fn accepted() {
+        for sql in [
+            "BEGIN; INSERT INTO t VALUES ('BEGIN;'); END",
+            "SAVEPOINT a; SAVEPOINT b; ROLLBACK TO b; RELEASE SAVEPOINT \"A\"",
+            "SAVEPOINT a; COMMIT",
+            "BEGIN; SAVEPOINT a; ROLLBACK",
+            "EXPLAIN BEGIN",
+            "CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END; SELECT 1",
+            "PRAGMA foreign_keys = ON; PRAGMA foreign_keys('yes'); PRAGMA foreign_keys",
+            "PRAGMA cache_size = 5; PRAGMA user_version = 1; PRAGMA table_info(t)",
+            "PRAGMA foreign_keys = OFF; DROP TABLE t",
+            "PRAGMA foreign_keys = OFF; CREATE TABLE t(a); PRAGMA foreign_keys = 1",
+            "PRAGMA foreign_keys=OFF; BEGIN TRANSACTION; COMMIT;",
+            "PRAGMA case_sensitive_like = 1; SELECT 'a' LIKE 'A'",
+            "CREATE TEMP TABLE t(a); INSERT INTO t VALUES (1); INSERT INTO u SELECT * FROM [T]",
+            "CREATE TABLE temp.t(a); DROP TABLE IF EXISTS temp.t",
+            "CREATE TEMP TABLE temp(a); SELECT * FROM temp",
+            "CREATE TABLE temp(a); CREATE TABLE main.t(a)",
+            "CREATE TEMP TRIGGER g AFTER DELETE ON t BEGIN SELECT 1; END; DELETE FROM t",
+        ] {
+            assert_eq!(refusal(sql, Wrapping::None), "", "{sql}");
+        }
+        for sql in [
+            "PRAGMA foreign_keys = OFF; DROP TABLE t; PRAGMA foreign_keys = ON",
+            "SAVEPOINT a; DELETE FROM t; ROLLBACK TO a",
+        ] {
+            assert_eq!(refusal(sql, Wrapping::Request), "", "{sql}");
+        }
+    }
+
+    /// State that only a later request could use is refused, however it is spelled.
+    #[test]
+    fn refused() {
+        let (open, inside) = ("cannot outlast", "no effect inside a transaction");
+        for (sql, expected) in [
+            ("\u{feff}; /* c */ begin immediate", open),
+            ("BEGIN; COMMIT; BEGIN; DELETE FROM t", open),
+            ("SAVEPOINT a; ROLLBACK TO a", open),
+            ("SAVEPOINT a; SAVEPOINT a; RELEASE a", open),
+            ("BEGIN; SAVEPOINT a; RELEASE a", open),
+            (
+                "pragma main.\"FOREIGN_KEYS\"(no)",
+                "PRAGMA foreign_keys lasts",
+            ),
+            ("DELETE FROM t; PRAGMA foreign_keys = -1", "lasts"),
+            (
+                "PRAGMA foreign_keys = 0; CREATE TABLE t(a); SELECT 1",
+                "lasts",
+            ),
+            ("PRAGMA busy_timeout = 0", "PRAGMA busy_timeout lasts"),
+            ("BEGIN; PRAGMA foreign_keys = 0; DROP TABLE t; END", inside),
+            (
+                "PRAGMA foreign_keys = 0; BEGIN; PRAGMA foreign_keys = 1; DELETE FROM t; END",
+                inside,
+            ),
+            ("CREATE TEMPORARY VIEW v AS SELECT 1", "temporary view v"),
+            (
+                "CREATE TABLE IF NOT EXISTS \"temp\".t(a); INSERT INTO temp.t VALUES (1); DELETE FROM t",
+                "temporary table t",
+            ),
+            (
+                "CREATE TEMP TRIGGER g AFTER DELETE ON t BEGIN DELETE FROM u; END",
+                "temporary trigger g",
+            ),
+        ] {
+            assert!(refusal(sql, Wrapping::None).contains(expected), "{sql}");
+        }
+        for (sql, expected) in [
+            ("SAVEPOINT a", open),
+            ("ROLLBACK", "cannot commit or roll back"),
+            ("PRAGMA foreign_keys = OFF", "lasts"),
+            ("SELECT 1; PRAGMA foreign_keys = OFF; DROP TABLE t", inside),
+        ] {
+            assert!(refusal(sql, Wrapping::Request).contains(expected), "{sql}");
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! In rqlite's API, session state works within a request and is refused if it is meant for a later one.
+
+use serde_json::{Value, json};
+
+use crate::client::{ask, post};
+use crate::{alone, three};
+
+async fn create(at: &str) {
+    let create = json!([
+        "CREATE TABLE shelf(id INTEGER PRIMARY KEY)",
+        "CREATE TABLE book(shelf REFERENCES shelf ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED)",
+        "INSERT INTO shelf VALUES (1)",
+        "INSERT INTO book VALUES (1)",
+    ]);
+    post(at, "/db/execute", &create).await;
+}
+
+async fn books(at: &str) -> Value {
+    let response = post(at, "/db/query", &json!(["SELECT shelf FROM book"])).await;
+    response["results"][0]["values"].clone()
+}
+
+/// Every statement of a refused request reports the error, at the leader and through a follower, and none of them runs.
+#[tokio::test(flavor = "multi_thread")]
+async fn state_for_later_requests_is_refused() {
+    let (_root, nodes) = three().await;
+    create(nodes[0].address()).await;
+    for at in [nodes[0].address(), nodes[1].address()] {
+        for sql in [
+            "PRAGMA foreign_keys = OFF",
+            "PRAGMA defer_foreign_keys = ON",
+            "PRAGMA case_sensitive_like = ON",
+            "BEGIN",
+            "SAVEPOINT a",
+            "CREATE TEMP TABLE t(a)",
+        ] {
+            let request = json!(["DELETE FROM book", sql]);
+            for path in ["/db/execute", "/db/request", "/db/query"] {
+                let response = post(at, path, &request).await;
+                let error = &response["error"];
+                assert!(error.is_string(), "{path} {sql}: {response}");
+                let each = json!([{ "error": error }, { "error": error }]);
+                assert_eq!(response["results"], each);
+            }
+            let wrapped = post(at, "/db/execute?transaction", &json!([sql])).await;
+            assert!(wrapped["results"][0]["error"].is_string(), "{wrapped}");
+            let queued = ask(at, "POST /db/execute?queue&wait", request.to_string()).await;
+            assert_eq!(queued.status, 400, "{sql}");
+            let loaded = ask(at, "POST /db/load", format!("DELETE FROM book; {sql}")).await;
+            assert!(loaded.text().contains("\"error\""), "{sql}");
+        }
+        assert_eq!(books(at).await, json!([[1]]));
+    }
+}
+
+/// A table can be rebuilt with foreign keys off in one request, however the transaction is requested.
+#[tokio::test(flavor = "multi_thread")]
+async fn state_works_within_a_request() {
+    let (_root, node) = alone().await;
+    let at = node.address();
+    create(at).await;
+    let off = "PRAGMA foreign_keys = OFF";
+    let rebuild = "CREATE TABLE wider(id INTEGER PRIMARY KEY); INSERT INTO wider SELECT id FROM shelf; \
+        DROP TABLE shelf; ALTER TABLE wider RENAME TO shelf";
+    for (path, request) in [
+        ("/db/execute", json!([off, rebuild])),
+        ("/db/execute?transaction", json!([off, rebuild])),
+        ("/db/execute?queue&wait", json!([off, rebuild])),
+        ("/db/request", json!([off, "BEGIN", rebuild, "COMMIT"])),
+        // Two writes, which must not be combined into a transaction that would disable the PRAGMA.
+        (
+            "/db/execute",
+            json!([format!("DELETE FROM book WHERE 0; {off}"), rebuild]),
+        ),
+    ] {
+        let response = post(at, path, &request).await.to_string();
+        assert!(!response.contains("error"), "{path}: {response}");
+        assert_eq!(books(at).await, json!([[1]]), "{path}");
+    }
+}
+
+/// Queued requests are combined into batches, but a setting affects only its own request.
+#[tokio::test(flavor = "multi_thread")]
+async fn queued_requests_share_no_state() {
+    let (_root, nodes) = three().await;
+    create(nodes[0].address()).await;
+    let unchecked = json!(["PRAGMA foreign_keys = OFF", "INSERT INTO book VALUES (2)"]);
+    let checked = json!(["INSERT INTO book VALUES (3)"]);
+    // The COMMIT fails, which leaves the transaction open.
+    let failing = json!(["BEGIN", "INSERT INTO book VALUES (4)", "COMMIT"]);
+    let valid = json!(["INSERT INTO book VALUES (1)"]);
+    for at in [nodes[0].address(), nodes[1].address()] {
+        for request in [&unchecked, &checked, &failing] {
+            post(at, "/db/execute?queue", request).await;
+        }
+        post(at, "/db/execute?queue&wait", &valid).await;
+    }
+    let at = nodes[2].address();
+    let response = post(at, "/db/execute", &failing).await;
+    assert_eq!(
+        response["results"][2]["error"],
+        "FOREIGN KEY constraint failed"
+    );
+    assert!(response["error"].as_str().unwrap().contains("rolled back"));
+    assert_eq!(books(at).await, json!([[1], [2], [1], [2], [1]]));
+}
