@@ -135,7 +135,8 @@ impl<'a> Binder<'a> {
         })
     }
 
-    fn check_positional(&self) -> Result<(), Mismatch> {
+    /// Fails if positional values are left over.
+    pub(crate) fn check_positional(&self) -> Result<(), Mismatch> {
         let (expected, given) = (self.consumed, self.arguments.positional.len());
         if given > expected {
             return Err(Mismatch::TooMany { expected, given });

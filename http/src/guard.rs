@@ -5,13 +5,14 @@
 //! that cannot have been rebound. Requests from other clients are not restricted.
 //!
 //! No single header settles this. `Origin` is absent from same-origin GETs, images and navigations. `Sec-Fetch-Site` is sent only to
-//! HTTPS and loopback URLs. Pages can suppress `Referer`. For a plain GET to any other URL, only `User-Agent` identifies a browser.
+//! HTTPS and loopback URLs. Pages can suppress `Referer`. For a plain GET to any other URL, only `User-Agent` and the header layout
+//! identify a browser.
 
 use hyper::header::{
-    ACCEPT, ACCEPT_LANGUAGE, ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS,
-    ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS,
-    ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS, AsHeaderName, FORWARDED, HOST,
-    HeaderName, ORIGIN, REFERER, USER_AGENT, VARY,
+    ACCEPT, ACCEPT_ENCODING, ACCEPT_LANGUAGE, ACCESS_CONTROL_ALLOW_CREDENTIALS,
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
+    AsHeaderName, CONNECTION, FORWARDED, HOST, HeaderName, ORIGIN, REFERER, USER_AGENT, VARY,
 };
 use hyper::http::HeaderValue;
 use hyper::{HeaderMap, Method, StatusCode};
@@ -21,12 +22,10 @@ use crate::node::Node;
 use crate::refusal::Refusal;
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
-const PRIORITY: HeaderName = HeaderName::from_static("priority");
 
 /// The headers that identify a browser. A node removes them from a request that it has checked before forwarding it, because the
 /// leader may not know the follower's host names.
-pub(crate) const BROWSER_HEADERS: [HeaderName; 5] =
-    [ORIGIN, FETCH_SITE, REFERER, USER_AGENT, PRIORITY];
+pub(crate) const BROWSER_HEADERS: [HeaderName; 4] = [ORIGIN, FETCH_SITE, REFERER, USER_AGENT];
 
 /// See the [module](self).
 pub(crate) struct Guard {
@@ -212,8 +211,15 @@ fn has_browser_agent(headers: &HeaderMap) -> bool {
     let agent = text(headers, USER_AGENT).unwrap_or_default();
     let names_engine = || ENGINES.iter().any(|engine| agent.contains(engine));
     agent.starts_with("Mozilla/") && (names_engine() || headers.contains_key(REFERER))
-        // Firefox lets a page replace the user agent, but always sends these two.
-        || headers.contains_key(PRIORITY) && headers.contains_key(ACCEPT_LANGUAGE)
+        || has_firefox_layout(headers)
+}
+
+/// Firefox lets a page replace the values of `User-Agent` and the `Accept` headers, but not remove or reorder them.
+fn has_firefox_layout(headers: &HeaderMap) -> bool {
+    let first = [HOST, USER_AGENT, ACCEPT, ACCEPT_LANGUAGE];
+    headers.keys().take(first.len()).eq(&first)
+        && headers.contains_key(ACCEPT_ENCODING)
+        && headers.contains_key(CONNECTION)
 }
 
 fn forbidden(message: String) -> Refusal {

@@ -200,6 +200,18 @@ async fn stored_columns(
         .query::<Vec<Value>>(&info, ())
         .await
         .map_err(Error::Statement)?;
+    if stored.is_empty() {
+        // The engine does not describe a table whose name is empty.
+        let select = format!("SELECT * FROM {table_name} LIMIT 0");
+        let rows = transaction.query_stream(&select, ()).await;
+        let mut rows = rows.map_err(Error::Statement)?;
+        let names = rows.columns().to_vec();
+        rows.next().await.map_err(Error::Statement)?;
+        return Ok(StoredColumns {
+            names,
+            some_generated: false,
+        });
+    }
     let extended = format!("PRAGMA table_xinfo({table_name})");
     let all = transaction
         .query::<Vec<Value>>(&extended, ())

@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ferrolite_sql_text::statements;
 use ferrolite_wire::ErrorCode;
 
 use super::answer::{Answer, Form, Kind};
@@ -253,13 +254,21 @@ async fn text(
     rows: &mut impl Rows,
 ) -> Result<Done, Failure> {
     let sql: Arc<str> = Arc::from(&*asked.sql);
-    asked.arguments.check(&sql)?;
+    // A single statement is checked while it is bound, which saves a pass over it.
+    let is_single = statements(&sql).nth(1).is_none();
+    if !is_single {
+        asked.arguments.check(&sql)?;
+    }
     let mut binder = asked.arguments.binder();
     let mut at = 0;
     loop {
         let rest = sql.get(at..).unwrap_or_default();
+        let parameters = binder.bind(rest)?;
+        if is_single {
+            binder.check_positional()?;
+        }
         let statement = Statement {
-            parameters: binder.bind(rest)?,
+            parameters,
             sql: Arc::clone(&sql),
             at,
             extent: wishes.extent,

@@ -12,6 +12,14 @@ use crate::mock::{Mock, Outcome};
 const QUERY: &str = "GET /db/query?q=SELECT";
 const POST: &str = "POST /db/execute";
 const CHROME: &str = "User-Agent: Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Safari/537.36";
+/// What Firefox sends for a page that has replaced every header it may.
+const DISGUISED_FIREFOX: &[&str] = &[
+    "User-Agent: curl",
+    "Accept: */*",
+    "Accept-Language: *",
+    "Accept-Encoding: gzip, deflate",
+    "Connection: keep-alive",
+];
 const CROSS_SITE: &str = "Sec-Fetch-Site: cross-site";
 const SAME_ORIGIN: &str = "Sec-Fetch-Site: same-origin";
 const APP: &str = "Origin: https://app.example";
@@ -58,11 +66,7 @@ async fn other_sites_are_refused() {
             &[CHROME, "X-Forwarded-Proto: https"],
         ),
         (QUERY, rebound, &[CHROME, "X-Ferrolite-Forwarded: read"]),
-        (
-            QUERY,
-            rebound,
-            &["User-Agent: curl", "Priority: u=4", "Accept-Language: *"],
-        ),
+        (QUERY, rebound, DISGUISED_FIREFOX),
         (QUERY, "127.0.0.1.other.example", &[CHROME]),
         (POST, local, &["Origin: null"]),
         (POST, local, &["Origin: http://127.0.0.1:8000"]),
@@ -98,6 +102,11 @@ async fn own_pages_and_other_clients_are_served() {
     let cases: &[(&str, &str, &[&str])] = &[
         (QUERY, any, &[]),
         (QUERY, any, &[power_shell]),
+        (
+            QUERY,
+            any,
+            &["User-Agent: curl", "Accept: */*", "Accept-Language: en"],
+        ),
         (
             QUERY,
             any,
