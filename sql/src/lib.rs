@@ -76,6 +76,7 @@ pub mod foreign;
 mod former;
 mod guard;
 mod io;
+mod parameters;
 mod pragma;
 mod rebuilt;
 mod replacement;

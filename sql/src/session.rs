@@ -30,6 +30,7 @@ use crate::dialect::{self, Client, ViewTriggers};
 use crate::error::{Error, code};
 use crate::guard::{self, Inspected, Kind, Marks};
 use crate::io::Gate;
+use crate::parameters;
 use crate::transaction::{self, Admitted, Nested, Transaction};
 use crate::uniqueness;
 use crate::vacuum;
@@ -163,6 +164,10 @@ impl Session {
         }
         match prepared {
             Ok(Some((inner, tail))) => Ok(Some(Statement {
+                parameter_count: parameters::count(
+                    sql.get(..tail).unwrap_or(sql),
+                    inner.parameters_count(),
+                ),
                 inner,
                 kind,
                 marks,

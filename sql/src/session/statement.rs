@@ -23,6 +23,7 @@ pub struct Statement {
     pub(super) kind: Kind,
     pub(super) marks: Marks,
     pub(super) tail: usize,
+    pub(super) parameter_count: usize,
     pub(super) pragma: Option<Pragma>,
     pub(super) findings: Findings,
     pub(super) shape: Option<Shape>,
@@ -248,7 +249,7 @@ impl Statement {
     /// Number of parameters, which is the highest index.
     #[must_use]
     pub fn parameter_count(&self) -> usize {
-        self.inner.parameters_count()
+        self.parameter_count
     }
 
     /// Gives the parameters new values; those beyond `values` become NULL.
