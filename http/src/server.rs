@@ -65,8 +65,10 @@ impl<N: Node> Server<N> {
     ) {
         let limits = &self.service.options.limits;
         let stream = TokioIo::new(Connection::new(received, stream, limits.patience));
-        let service =
-            service_fn(|request| Arc::clone(&self.service).answer(request, caller.clone()));
+        let foreign_keys = Arc::default();
+        let service = service_fn(|request| {
+            Arc::clone(&self.service).answer(request, caller.clone(), Arc::clone(&foreign_keys))
+        });
         let mut connection = pin!(
             http1::Builder::new()
                 .timer(TokioTimer::new())

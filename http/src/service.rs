@@ -21,6 +21,7 @@ use crate::parameters::Parameters;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::room::Room;
+use crate::rqlite::foreign_keys::Remembered;
 use crate::server::Options;
 use crate::target::Target;
 use crate::upload::{Gathered, Upload};
@@ -116,12 +117,14 @@ impl<N: Node> Service<N> {
 
     pub(crate) async fn answer(
         self: Arc<Self>,
-        request: Request<Incoming>,
+        mut request: Request<Incoming>,
         caller: N::Caller,
+        foreign_keys: Arc<Remembered>,
     ) -> Result<Response<Body>, Infallible> {
         let uri = request.uri().clone();
         let mut target = Target::new(uri.path());
         target.or_namespace(request.headers());
+        let scope = foreign_keys.apply(&target, &mut request);
         let parameters = Parameters::new(uri.query());
         let is_pretty = parameters.has("pretty");
         let cors = self.guard.cors(request.method(), request.headers());
@@ -153,6 +156,9 @@ impl<N: Node> Service<N> {
         }
         self.requests.count(target.route, response.status());
         let headers = response.headers_mut();
+        if let Some(scope) = scope {
+            foreign_keys.update(scope, headers);
+        }
         self.guard.add_headers(cors, headers);
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         headers.insert(

@@ -7,6 +7,7 @@ mod answer;
 mod cluster;
 mod dump;
 mod files;
+pub(crate) mod foreign_keys;
 mod queue;
 mod request;
 mod run;
@@ -126,6 +127,7 @@ impl Wishes {
             },
             transaction: parameters.has("transaction"),
             is_queued: false,
+            foreign_keys_off: false,
             timings: parameters.has("timings"),
             statement_timeout: parameters
                 .duration("db_timeout")?
@@ -163,6 +165,7 @@ async fn statements<N: Node>(
 ) -> Result<Response<Body>, Refusal> {
     let mut wishes = Wishes::new(&call.parameters, kind, call.rights)?;
     wishes.is_queued = queue::is_forwarded_batch(&call);
+    wishes.foreign_keys_off = foreign_keys::are_off(&call.headers);
     let reads = if kind == Kind::Query {
         reads(&call.parameters)?
     } else {
@@ -176,6 +179,11 @@ async fn statements<N: Node>(
     let asked = asked(service, call).await?;
     let mut session = service.node.open(&database, reads).await?;
     session.run_for(user);
+    let left_off = foreign_keys::are_left_off(
+        &asked.statements,
+        wishes.wrapping(),
+        wishes.foreign_keys_off,
+    );
     let body = body::written(move |mut out| async move {
         run::answer(&mut session, &asked.statements, &wishes, &mut out).await?;
         if let Some(node) = node {
@@ -185,7 +193,9 @@ async fn statements<N: Node>(
         out.push("}");
         Ok(out)
     });
-    Ok(reply(StatusCode::OK, reply::JSON, body.await?))
+    let mut response = reply(StatusCode::OK, reply::JSON, body.await?);
+    foreign_keys::report(left_off, response.headers_mut());
+    Ok(response)
 }
 
 /// Statements as they are run: as they were sent, since none needs to be run twice.

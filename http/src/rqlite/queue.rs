@@ -11,10 +11,12 @@ use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{Response, StatusCode};
 use tokio::sync::{mpsc, watch};
 
+use super::foreign_keys;
 use super::request::{self, Asked};
 use super::run::{self, Wishes};
 use super::state::{State, Wrapping};
 use super::{PATIENCE, Sent, asked, sql};
+use crate::arguments::Arguments;
 use crate::body::{self, Body};
 use crate::forward::{FORWARDED, Forwarder};
 use crate::node::{Leader, Node, Reads, Session};
@@ -149,7 +151,8 @@ pub(super) async fn enqueue<N: Node>(
         authorization: call.headers.get(AUTHORIZATION).cloned(),
         user: call.user.clone(),
     };
-    let asked = match asked(service, call).await {
+    let were_off = foreign_keys::are_off(&call.headers);
+    let mut asked = match asked(service, call).await {
         // With nothing to write, it is waited for what was sent before.
         Err(refusal) if wait && refusal.message == request::NO_STATEMENTS => Sent::default(),
         asked => asked?,
@@ -162,20 +165,30 @@ pub(super) async fn enqueue<N: Node>(
         return Err(Refusal::bad(sql::DISALLOWED_PRAGMA));
     }
     // Errors can only be reported before the request is acknowledged.
-    let state = State::of(&asked.statements, Wrapping::None)?;
+    let state = State::after(were_off, &asked.statements, Wrapping::None)?;
     for Asked { sql, arguments } in &asked.statements {
         let checked = arguments.check(sql);
         checked.map_err(|mismatch| Refusal::bad(mismatch.to_string()))?;
     }
-    let pushed = service.queue.push(service, whose, asked, state.is_stateful);
+    if were_off {
+        let sql = "PRAGMA foreign_keys = OFF".to_owned();
+        let arguments = Arguments::default();
+        asked.statements.insert(0, Asked { sql, arguments });
+    }
+    let pushed = service
+        .queue
+        .push(service, whose, asked, state.is_stateful || were_off);
     let number = pushed.await?;
     if wait {
         let written = tokio::time::timeout(patience, service.queue.reach(number)).await;
         written.map_err(|_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "queue wait timeout"))?;
     }
-    Ok(reply::json(format!(
-        r#"{{"results":[],"sequence_number":{number}}}"#
-    )))
+    let mut response = reply::json(format!(r#"{{"results":[],"sequence_number":{number}}}"#));
+    foreign_keys::report(
+        Some(state.leaves_foreign_keys_off()),
+        response.headers_mut(),
+    );
+    Ok(response)
 }
 
 /// Whether a request is a batch from another node's queue. Only those are forwarded with the right to write but not to read.

@@ -30,6 +30,8 @@ pub(super) struct Wishes {
     pub(super) transaction: bool,
     /// The statements come from a queue. They have been acknowledged, so they can no longer be refused as a whole.
     pub(super) is_queued: bool,
+    /// An earlier request of the connection has turned foreign keys off.
+    pub(super) foreign_keys_off: bool,
     pub(super) timings: bool,
     /// How long a statement may take.
     pub(super) statement_timeout: Option<Duration>,
@@ -48,10 +50,19 @@ impl Wishes {
         },
         transaction: false,
         is_queued: true,
+        foreign_keys_off: false,
         timings: false,
         statement_timeout: None,
         extent: Extent::Writes,
     };
+
+    pub(super) fn wrapping(&self) -> Wrapping {
+        if self.transaction {
+            Wrapping::Request
+        } else {
+            Wrapping::None
+        }
+    }
 }
 
 /// Runs all, and writes the answer but for its closing brace.
@@ -128,20 +139,17 @@ pub(super) async fn perform(
     {
         return Err(Failure::new(ErrorCode::ERROR, sql::DISALLOWED_PRAGMA));
     }
-    let wrapping = if wishes.transaction {
-        Wrapping::Request
-    } else {
-        Wrapping::None
-    };
-    let state = match State::of(statements, wrapping) {
+    let state = match State::after(wishes.foreign_keys_off, statements, wishes.wrapping()) {
         // Queues of older nodes do not check what they accept.
         Err(_) if wishes.is_queued => {
             return each(session, statements, wishes, out).await.map(drop);
         }
         state => state?,
     };
-    if state.wraps_without_foreign_keys() {
-        // The client's own PRAGMA will run inside the transaction, where it has no effect.
+    // Inside the transaction of the request, the client's own PRAGMA has no effect.
+    let is_wrapped =
+        wishes.transaction && !statements.iter().all(|asked| sql::is_pragma(&asked.sql));
+    if state.wraps_without_foreign_keys() || wishes.foreign_keys_off && !is_wrapped {
         control(session, "PRAGMA foreign_keys = OFF").await?;
     }
     if let Some(limit) = wishes.statement_timeout

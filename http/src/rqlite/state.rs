@@ -5,7 +5,8 @@
 //! transaction, a setting or a temporary object ends with its request, and a client must never be led to believe otherwise.
 //!
 //! A request may create such state for its own statements. It is refused if it leaves a transaction open, or if it creates state
-//! that none of its later statements uses, because that state can only be meant for another request.
+//! that none of its later statements uses, because that state can only be meant for another request. Only
+//! [`foreign_keys`](super::foreign_keys), whose loss would delete rows, is carried over to the connection's later requests.
 
 use std::collections::BTreeMap;
 
@@ -91,9 +92,16 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Checks a whole request.
-    pub(super) fn of(request: &[Asked], wrapping: Wrapping) -> Result<Self, Failure> {
-        let mut state = Self::default();
+    /// Checks a whole request, before which its connection has left foreign keys on or off.
+    pub(super) fn after(
+        foreign_keys_off: bool,
+        request: &[Asked],
+        wrapping: Wrapping,
+    ) -> Result<Self, Failure> {
+        let mut state = Self {
+            foreign_keys_off,
+            ..Self::default()
+        };
         for sql in request.iter().flat_map(|asked| statements(&asked.sql)) {
             state.is_wrapped |= wrapping == Wrapping::Request && !sql::is_pragma(sql);
             state.step(sql)?;
@@ -110,6 +118,11 @@ impl State {
     /// Whether foreign keys are off in the transaction around the request.
     pub(super) fn wraps_without_foreign_keys(&self) -> bool {
         self.is_wrapped && self.foreign_keys_off
+    }
+
+    /// Whether the client's last word on foreign keys is to turn them off.
+    pub(super) fn leaves_foreign_keys_off(&self) -> bool {
+        self.foreign_keys_off && !self.has_ignored_on
     }
 
     /// Accounts for the next statement.
@@ -335,7 +348,8 @@ mod tests {
             sql: sql.to_owned(),
             arguments: Arguments::default(),
         }];
-        State::of(&request, wrapping).map_or_else(|failure| failure.message, |_| String::new())
+        State::after(false, &request, wrapping)
+            .map_or_else(|failure| failure.message, |_| String::new())
     }
 
     /// State that a request uses or restores is accepted.

@@ -1,6 +1,8 @@
 //! In rqlite's API, session state works within a request and is refused if it is meant for a later one.
 
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
 
 use crate::client::{ask, post};
 use crate::{alone, three};
@@ -103,4 +105,63 @@ async fn queued_requests_share_no_state() {
     );
     assert!(response["error"].as_str().unwrap().contains("rolled back"));
     assert_eq!(books(at).await, json!([[1], [2], [1], [2], [1]]));
+}
+
+/// Sends a request on a connection that stays open, and returns the body of the response.
+async fn post_on(connection: &mut BufReader<TcpStream>, path: &str, body: &Value) -> Value {
+    let body = body.to_string();
+    let length = body.len();
+    let request =
+        format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {length}\r\n\r\n{body}");
+    connection.write_all(request.as_bytes()).await.unwrap();
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        assert!(connection.read_line(&mut head).await.unwrap() > 0, "{head}");
+    }
+    let length = head
+        .lines()
+        .find_map(|line| line.strip_prefix("content-length: "));
+    let mut body = vec![0; length.unwrap().parse().unwrap()];
+    connection.read_exact(&mut body).await.unwrap();
+    serde_json::from_slice(&body).unwrap()
+}
+
+/// A migration that is split over the requests of one connection does not cascade. Other connections and databases are not affected.
+#[tokio::test(flavor = "multi_thread")]
+async fn foreign_keys_stay_off_for_the_connection() {
+    let (_root, nodes) = three().await;
+    create(nodes[0].address()).await;
+    let ask_setting = json!(["PRAGMA foreign_keys"]);
+    let setting = |response: Value| response["results"][0]["values"][0][0].clone();
+    for at in [nodes[0].address(), nodes[1].address()] {
+        let mut connection = BufReader::new(TcpStream::connect(at).await.unwrap());
+        let mut on_it = async |path: &str, body: &Value| post_on(&mut connection, path, body).await;
+        on_it(
+            "/db/execute",
+            &json!(["PRAGMA foreign_keys = OFF", "DELETE FROM shelf"]),
+        )
+        .await;
+        for path in [
+            "/db/execute",
+            "/db/execute?transaction",
+            "/db/execute?queue&wait",
+            "/db/request",
+        ] {
+            let response = on_it(
+                path,
+                &json!(["INSERT INTO shelf VALUES (1)", "DELETE FROM shelf"]),
+            )
+            .await;
+            assert!(
+                !response.to_string().contains("error"),
+                "{path}: {response}"
+            );
+            assert_eq!(books(at).await, json!([[1]]), "{path}");
+        }
+        assert_eq!(setting(on_it("/db/query", &ask_setting).await), 0);
+        assert_eq!(setting(on_it("/other/db/query", &ask_setting).await), 1);
+        assert_eq!(setting(post(at, "/db/query", &ask_setting).await), 1);
+        on_it("/db/execute", &json!(["PRAGMA foreign_keys = ON"])).await;
+        assert_eq!(setting(on_it("/db/query", &ask_setting).await), 1);
+    }
 }
