@@ -6,12 +6,15 @@
 //! none open, and puts names and texts in their places before that ends. An error undoes all of it.
 //!
 //! What is stored is what the engine reads when it opens the database. A text that would mean something else to it than what it has
-//! just carried out is not kept; then its own words stay.
+//! just carried out is not kept; then its own words stay. A text that stock SQLite could not load fails the change.
 
 mod altered;
+mod dependents;
 pub(crate) mod names;
+mod qualifiers;
 mod rows;
 mod steps;
+mod temporary;
 mod texts;
 
 use std::sync::Arc;
@@ -25,7 +28,8 @@ use crate::dialect::{self, Client, text};
 use crate::error::Error;
 use crate::session::Step;
 
-pub(crate) use rows::{nested, remove};
+pub(crate) use rows::{has_temporary_schema, nested, remove};
+pub(crate) use temporary::table as temporary_table;
 pub(crate) use texts::means_the_same_but;
 
 use altered::Alteration;
@@ -64,12 +68,8 @@ pub(crate) enum Definition {
 impl Definition {
     /// What a statement that a client sends defines, in the words `sql`.
     pub(crate) fn of(stmt: &Stmt, sql: &str, client: &Client, schema: &Schema) -> Option<Self> {
-        let is_temporary = |name: &QualifiedName| {
-            let schema = name.namespace.as_ref();
-            schema.is_some_and(|schema| schema.as_str().eq_ignore_ascii_case("temp"))
-        };
         let create = |name: &QualifiedName, on: Option<&QualifiedName>, counts| {
-            (!is_temporary(name)).then(|| Self::Create {
+            Some(Self::Create {
                 text: text::kept(sql),
                 name: name.name.as_str().to_owned(),
                 on: on.map(|table| table.name.as_str().to_owned()),
@@ -77,20 +77,10 @@ impl Definition {
             })
         };
         match stmt {
-            Stmt::CreateTable {
-                temporary: false,
-                tbl_name,
-                body,
-                ..
-            } => create(tbl_name, None, counts(body)),
+            Stmt::CreateTable { tbl_name, body, .. } => create(tbl_name, None, counts(body)),
             Stmt::CreateIndex { idx_name, .. } => create(idx_name, None, false),
-            Stmt::CreateView {
-                temporary: false,
-                view_name,
-                ..
-            } => create(view_name, None, false),
+            Stmt::CreateView { view_name, .. } => create(view_name, None, false),
             Stmt::CreateTrigger {
-                temporary: false,
                 trigger_name,
                 tbl_name,
                 ..
@@ -131,6 +121,7 @@ impl Definition {
         begun(connection, "BEGIN", || {
             let done = match self {
                 Self::Steps(steps) => steps.run(client),
+                Self::Alter(alteration) => alteration.run(client, act),
                 _ => self.run_within(client, act),
             }?;
             // In a transaction of the client's, more changes may follow: there it is done before something is written, or committed.
@@ -147,29 +138,16 @@ impl Definition {
         act: impl FnOnce() -> std::result::Result<Step, Error>,
     ) -> std::result::Result<Step, Error> {
         let connection = &client.connection;
-        let (mut last, mut before) = (0, None);
-        match self {
-            Self::Create { .. } => last = last_row(connection)?,
-            Self::Alter(alteration) => {
-                alteration.check(connection)?;
-                before = Some((rows(connection, 0)?, connection.current_schema()));
-                dialect::before_change(client)?;
-            }
-            _ => {}
-        }
-        let done = act();
-        if done.is_err() && before.is_some() && !connection.get_auto_commit() {
-            // The engine may have got halfway, with what it remembers. Where it cannot read that again, the transaction is lost.
-            let again = rows::read_again(connection);
-            log::debug!(is_known = again.is_ok(); "a change of the schema has failed");
-        }
-        let done = done?;
-        let put = match (self, before) {
-            (Self::Create { .. }, _) => self.put_new(client, last),
-            (Self::Alter(alteration), Some((rows, schema))) => {
-                alteration.put(client, &rows, &schema)
-            }
-            (Self::Drop { kind, name }, _) => remove(connection, kind, name),
+        let last = match self {
+            Self::Create { .. } => (last_row(connection, false)?, last_row(connection, true)?),
+            _ => (0, 0),
+        };
+        let done = act()?;
+        let put = match self {
+            Self::Create { text, name, .. } => self
+                .put_new(client, last.0)
+                .and_then(|()| temporary::put_new(connection, last.1, name, text.as_deref())),
+            Self::Drop { kind, name } => remove(connection, kind, name),
             _ => Ok(()),
         };
         if let Err(error) = put {
@@ -224,6 +202,9 @@ impl Definition {
             if row.table.eq_ignore_ascii_case(&made.table) {
                 wanted.table = table.clone().unwrap_or(wanted.table);
                 wanted.name = automatic_name(&wanted.name, &wanted.table);
+            }
+            if let Some(sql) = &wanted.sql {
+                dialect::check_stored(sql, false)?;
             }
             put(connection, row, &wanted)?;
             if row.rowid == made.rowid && row.kind == "view" {
@@ -281,6 +262,22 @@ pub(crate) fn begun<T>(
     });
     if done.is_err() && !connection.get_auto_commit() {
         connection.execute("ROLLBACK")?;
+    }
+    done
+}
+
+/// Does something in the open transaction. If it fails, it alone is undone.
+fn undone_on_error<T>(
+    connection: &Arc<Connection>,
+    act: impl FnOnce() -> std::result::Result<T, Error>,
+) -> std::result::Result<T, Error> {
+    connection.execute("SAVEPOINT ferrolite_definition")?;
+    let done = act();
+    if !connection.get_auto_commit() {
+        if done.is_err() {
+            connection.execute("ROLLBACK TO ferrolite_definition")?;
+        }
+        connection.execute("RELEASE ferrolite_definition")?;
     }
     done
 }

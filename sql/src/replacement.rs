@@ -10,7 +10,9 @@
 
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use limbo_core::{LimboError, NamespaceId};
-use turso_parser::ast::{InsertBody, Name, RefAct, ResolveType, Stmt, TriggerCmd, TriggerEvent};
+use turso_parser::ast::{
+    InsertBody, Name, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
+};
 
 use crate::dialect::{self, is_ours};
 
@@ -44,6 +46,15 @@ pub(crate) struct Replacing {
     pub(crate) inserts: bool,
     /// There may be several at once.
     pub(crate) are_many: bool,
+}
+
+/// A table that a statement may write to, directly or through triggers and foreign keys.
+#[derive(Debug)]
+pub(crate) struct Reached {
+    pub(crate) table: String,
+    pub(crate) updates: bool,
+    /// Rows may be deleted or replaced, or be assigned another unique key.
+    pub(crate) removes_keys: bool,
 }
 
 impl Write {
@@ -251,6 +262,77 @@ pub(crate) fn may_hurt(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
     may_hurt.then_some(touched)
 }
 
+/// Every write that a statement may cause, including the updates of upserts.
+pub(crate) fn reached(schema: &Schema, stmt: &Stmt) -> Vec<Reached> {
+    let Some(statement) = written(schema, stmt) else {
+        return Vec::new();
+    };
+    let own = match stmt {
+        Stmt::Update(update) => vec![Write {
+            gives_key: assigns_key(schema, &statement.table, &update.sets),
+            ..statement
+        }],
+        Stmt::Insert {
+            body: InsertBody::Select(_, Some(upsert)),
+            ..
+        } => [upserted(schema, &statement.table, upsert), vec![statement]].concat(),
+        _ => vec![statement],
+    };
+    reached_from(schema, own)
+}
+
+/// The same for deleting the rows of a table.
+pub(crate) fn reached_by_delete(schema: &Schema, table: &str) -> Vec<Reached> {
+    reached_from(schema, vec![Write::new(table, Deed::Delete)])
+}
+
+fn reached_from(schema: &Schema, mut found: Vec<Write>) -> Vec<Reached> {
+    let mut writes = Vec::new();
+    while !found.is_empty() {
+        writes = with_consequences(schema, [writes, found].concat());
+        let triggers = writes.iter().flat_map(|write| {
+            let triggers = schema.get_triggers_for_table(MAIN, &write.table);
+            triggers.filter(|trigger| write.sets_off(trigger))
+        });
+        let commands = triggers.flat_map(|trigger| &trigger.commands);
+        let updates = commands.flat_map(|command| match command {
+            TriggerCmd::Insert {
+                tbl_name,
+                upsert: Some(upsert),
+                ..
+            } => upserted(schema, tbl_name.as_str(), upsert),
+            _ => Vec::new(),
+        });
+        found = updates.filter(|update| !writes.contains(update)).collect();
+    }
+    let reached = writes.into_iter().map(|write| Reached {
+        updates: write.deed == Deed::Update,
+        removes_keys: write.replaces
+            || write.deed == Deed::Delete
+            || write.deed == Deed::Update && write.gives_key,
+        table: write.table,
+    });
+    reached.collect()
+}
+
+/// The updates that the DO UPDATE clauses of an upsert make.
+fn upserted(schema: &Schema, table: &str, upsert: &Upsert) -> Vec<Write> {
+    let clauses = std::iter::successors(Some(upsert), |upsert| upsert.next.as_deref());
+    let updates = clauses.filter_map(|upsert| match &upsert.do_clause {
+        UpsertDo::Set { sets, .. } => Some(Write {
+            gives_key: assigns_key(schema, table, sets),
+            ..Write::new(table, Deed::Update)
+        }),
+        UpsertDo::Nothing => None,
+    });
+    updates.map(|update| complete(schema, update)).collect()
+}
+
+fn assigns_key(schema: &Schema, table: &str, sets: &[Set]) -> bool {
+    let columns = sets.iter().flat_map(|set| &set.col_names);
+    is_key(schema, table, columns.map(Name::as_str))
+}
+
 /// What the statement itself writes to.
 fn written(schema: &Schema, stmt: &Stmt) -> Option<Write> {
     let (table, deed, or_conflict) = match stmt {
@@ -361,8 +443,7 @@ fn command(schema: &Schema, command: &TriggerCmd, says: Option<ResolveType>) -> 
             sets,
             ..
         } => {
-            let set = sets.iter().flat_map(|set| &set.col_names);
-            let gives_key = is_key(schema, tbl_name.as_str(), set.map(Name::as_str));
+            let gives_key = assigns_key(schema, tbl_name.as_str(), sets);
             Some(Write {
                 gives_key,
                 replaces: replaces(or_conflict) || replaces(&says) && gives_key,

@@ -2,35 +2,126 @@
 //!
 //! With `legacy_alter_table`, views and what triggers do keep the old name of a table, and so do foreign keys unless they are enforced.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, LimboError};
-use turso_parser::ast::{AlterTable, AlterTableBody, ColumnConstraint, Expr, Literal};
+use turso_parser::ast::{
+    AlterTable, AlterTableBody, ColumnConstraint, Expr, Literal, QualifiedName,
+};
 
-use super::rows::{Row, nested, put, read_again, rows, text_value};
-use super::{MAIN, Result, automatic_name, texts};
+use super::qualifiers::{self, is_named};
+use super::rows::{Row, all_rows, nested, put, read_again, rows, text_value};
+use super::{MAIN, Result, automatic_name, dependents, steps, temporary, texts, undone_on_error};
 use crate::dialect::{self, Client, text};
+use crate::error::Error;
 use crate::pragma::known;
+use crate::session::Step;
 
 #[derive(Debug)]
 pub(crate) struct Alteration {
     sql: String,
-    table: String,
+    name: QualifiedName,
     change: AlterTableBody,
+}
+
+/// The schema before the change.
+struct Before<'a> {
+    rows: &'a [Row],
+    /// The row of the altered table.
+    target: &'a Row,
+    schema: &'a Schema,
 }
 
 impl Alteration {
     pub(super) fn new(alter: &AlterTable, sql: &str) -> Self {
         Self {
             sql: sql.to_owned(),
-            table: alter.name.name.as_str().to_owned(),
+            name: alter.name.clone(),
             change: alter.body.clone(),
         }
     }
 
+    fn table(&self) -> &str {
+        self.name.name.as_str()
+    }
+
+    /// SQLite's name for the change in error messages.
+    fn description(&self) -> &'static str {
+        match self.change {
+            AlterTableBody::RenameTo(_) | AlterTableBody::RenameColumn { .. } => "rename",
+            AlterTableBody::AddColumn(_) => "add column",
+            AlterTableBody::DropColumn(_) => "drop column",
+            AlterTableBody::AlterColumn { .. } => "alter column",
+        }
+    }
+
+    fn is_legacy_rename(&self, client: &Client) -> bool {
+        matches!(self.change, AlterTableBody::RenameTo(_))
+            && client.is_on(known::LEGACY_ALTER_TABLE)
+    }
+
+    /// Makes the change in the open transaction. `act` runs the engine's statement.
+    pub(super) fn run(
+        &self,
+        client: &Arc<Client>,
+        act: impl FnOnce() -> std::result::Result<Step, Error>,
+    ) -> std::result::Result<Step, Error> {
+        let connection = &client.connection;
+        let rows = all_rows(connection)?;
+        let database = self.name.namespace.as_ref();
+        let Some(target) = temporary::find_table(&rows, database, &self.name.name) else {
+            // The table has been dropped since the statement was prepared, which the engine reports.
+            return act();
+        };
+        self.check(connection, target)?;
+        self.check_temporary_triggers(&rows)?;
+        let spares_views = self.is_legacy_rename(client)
+            || match &self.change {
+                AlterTableBody::RenameColumn { new, .. } => new.as_str() == steps::MEANWHILE,
+                other => matches!(other, AlterTableBody::AddColumn(_)),
+            };
+        let views = match spares_views {
+            true => Vec::new(),
+            false => dependents::valid_views(client, &rows, self.table()),
+        };
+        let schema = connection.current_schema();
+        let before = Before {
+            rows: &rows,
+            target,
+            schema: &schema,
+        };
+        undone_on_error(connection, || {
+            dialect::before_change(client)?;
+            let done = act()?;
+            self.put(client, &before)?;
+            dependents::check_views(client, &views, self.description())?;
+            Ok(done)
+        })
+    }
+
+    /// The engine does not notice that a temporary trigger on a permanent table reads a dropped column.
+    fn check_temporary_triggers(&self, rows: &[Row]) -> Result {
+        let AlterTableBody::DropColumn(column) = &self.change else {
+            return Ok(());
+        };
+        let temporary = rows
+            .iter()
+            .filter(|row| row.is_temporary && row.kind == "trigger");
+        for trigger in temporary.filter(|row| row.table.eq_ignore_ascii_case(self.table())) {
+            let paths = qualifiers::paths(trigger.sql.as_deref().unwrap_or_default());
+            if let Some(path) = paths.iter().find(|it| it.is_of_row(column.as_str())) {
+                let reason = format!("no such column: {}.{}", path.table.text, path.column.text);
+                let error = LimboError::ParseError(reason);
+                return Err(dependents::broken(trigger, self.description(), error));
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses what SQLite refuses: rows that there are already would have a parent of which nobody knows whether it exists.
-    pub(super) fn check(&self, connection: &Arc<Connection>) -> Result {
+    fn check(&self, connection: &Arc<Connection>, target: &Row) -> Result {
         let AlterTableBody::AddColumn(column) = &self.change else {
             return Ok(());
         };
@@ -44,8 +135,8 @@ impl Alteration {
         if !has_parent || !has_value || !connection.foreign_keys_enabled() {
             return Ok(());
         }
-        let table = self.table.replace('"', "\"\"");
-        let look = format!("SELECT 1 FROM main.\"{table}\" LIMIT 1");
+        let table = text::quoted(&target.name);
+        let look = format!("SELECT 1 FROM {}.{table} LIMIT 1", target.database());
         if connection.prepare(look)?.run_collect_rows()?.is_empty() {
             return Ok(());
         }
@@ -54,31 +145,100 @@ impl Alteration {
         ))
     }
 
-    /// Gives the rows of the schema their names and texts after the engine has changed them. `before` are those that there were,
-    /// and `schema` what they meant.
-    pub(super) fn put(&self, client: &Client, before: &[Row], schema: &Schema) -> Result {
+    /// Gives the rows of both schemas their names and texts after the engine has changed them.
+    fn put(&self, client: &Arc<Client>, before: &Before<'_>) -> std::result::Result<(), Error> {
         let connection = &client.connection;
-        let now = rows(connection, 0)?;
-        let now_of = |row: &Row| now.iter().find(|now| now.rowid == row.rowid);
-        let is_table =
-            |row: &&Row| row.kind == "table" && row.name.eq_ignore_ascii_case(&self.table);
-        let target = before.iter().find(is_table);
-        // A temporary table may have the same name.
-        if target.is_none_or(|row| now_of(row).is_none_or(|now| now.sql == row.sql)) {
-            return Ok(());
-        }
-        for row in before {
-            if let Some(now) = now_of(row) {
-                put(connection, now, &self.wanted(client, row, now, schema))?;
+        let now = all_rows(connection)?;
+        let now: HashMap<_, _> = now
+            .iter()
+            .map(|it| ((it.is_temporary, it.rowid), it))
+            .collect();
+        let mut recreated = Vec::new();
+        // Permanent objects cannot refer to a temporary table.
+        let rows = before.rows.iter();
+        for row in rows.filter(|row| row.is_temporary || !before.target.is_temporary) {
+            let Some(now) = now.get(&(row.is_temporary, row.rowid)) else {
+                continue;
+            };
+            let mut wanted = match row.is_temporary {
+                true => self.wanted_temporary(row, now),
+                false => self.wanted(client, row, now, before.schema),
+            };
+            let completed = self.completed(client, row, &wanted, before);
+            if row.is_temporary && row.kind != "table" && completed != wanted.sql {
+                recreated.extend(completed.map(|sql| (wanted, sql)));
+                continue;
             }
+            wanted.sql = completed;
+            dependents::check_text(row, &wanted, self.description())?;
+            put(connection, now, &wanted)?;
         }
+        if !before.target.is_temporary {
+            self.reload(client, before.schema)?;
+        }
+        for (row, sql) in recreated {
+            steps::run(client, &temporary::drop_statement(&row))?;
+            steps::run(client, &temporary::create_statement(&row, &sql))?;
+        }
+        Ok(())
+    }
+
+    /// The text of `wanted` with the references that the engine has not renamed. `row` is what it was before.
+    fn completed(
+        &self,
+        client: &Client,
+        row: &Row,
+        wanted: &Row,
+        before: &Before<'_>,
+    ) -> Option<String> {
+        let mut sql = wanted.sql.clone()?;
+        let (table, database) = (self.table(), before.target.database());
+        let is_its_index = row.kind == "index"
+            && row.is_temporary == before.target.is_temporary
+            && row.table.eq_ignore_ascii_case(table);
+        if self.is_legacy_rename(client) && !is_its_index {
+            return Some(sql);
+        }
+        if let AlterTableBody::RenameTo(new) = &self.change
+            && row.is_temporary
+            && !before.target.is_temporary
+            && row.kind == "view"
+            && row.mentions(table)
+        {
+            let is_hidden = before.rows.iter().any(|it| {
+                it.is_temporary
+                    && matches!(it.kind.as_str(), "table" | "view")
+                    && it.name.eq_ignore_ascii_case(table)
+            });
+            sql = texts::of_view(&sql, table, new, is_hidden).unwrap_or(sql);
+        }
+        let paths = qualifiers::paths(&sql).into_iter().filter(|path| {
+            let is_in_database = path.database.is_some_and(|it| is_named(&it, database));
+            is_named(&path.table, table) && (is_its_index || is_in_database)
+        });
+        Some(match &self.change {
+            AlterTableBody::RenameTo(new) => {
+                qualifiers::replaced(&sql, paths.map(|path| path.table), new, true)
+            }
+            AlterTableBody::RenameColumn { old, new } => {
+                let columns = paths.map(|path| path.column);
+                let columns = columns.filter(|column| is_named(column, old.as_str()));
+                qualifiers::replaced(&sql, columns, new, false)
+            }
+            _ => sql.clone(),
+        })
+    }
+
+    /// Has the engine read the main schema again. `schema` is what it was before.
+    fn reload(&self, client: &Client, schema: &Schema) -> Result {
+        let connection = &client.connection;
         if let AlterTableBody::RenameTo(name) = &self.change
             && schema.has_table(MAIN, "sqlite_sequence")
         {
             let rename = "UPDATE sqlite_sequence SET name = ?1 \
                           WHERE name = ?1 COLLATE NOCASE OR name = ?2 COLLATE NOCASE";
             let name = client.spelled(name.as_str());
-            let names = [text_value(&name), text_value(&self.table)];
+            let names = [text_value(&name), text_value(self.table())];
             nested(connection, rename, &names)?;
         }
         // The engine has made words of its own for what it remembers.
@@ -89,10 +249,20 @@ impl Alteration {
         dialect::remember_views(connection, texts)
     }
 
+    fn wanted_temporary(&self, row: &Row, now: &Row) -> Row {
+        let mut wanted = now.clone();
+        if now.sql != row.sql
+            && let (Some(written), Some(engines)) = (&row.sql, &now.sql)
+        {
+            wanted.sql = Some(texts::altered(written, engines, &self.sql, &self.change));
+        }
+        wanted
+    }
+
     fn wanted(&self, client: &Client, row: &Row, now: &Row, schema: &Schema) -> Row {
         let mut wanted = row.clone();
         if let AlterTableBody::RenameTo(new) = &self.change
-            && row.table.eq_ignore_ascii_case(&self.table)
+            && row.table.eq_ignore_ascii_case(self.table())
             && row.kind != "view"
         {
             wanted.table = client.spelled(new.as_str());
@@ -112,7 +282,7 @@ impl Alteration {
             && client.is_on(known::LEGACY_ALTER_TABLE)
             && !(row.kind == "table" && client.connection.foreign_keys_enabled())
         {
-            let is_its = row.table.eq_ignore_ascii_case(&self.table) && row.kind != "view";
+            let is_its = row.table.eq_ignore_ascii_case(self.table()) && row.kind != "view";
             if is_its && let Some(text) = &row.sql {
                 wanted.sql = text::with_table(text, new.as_str());
             }

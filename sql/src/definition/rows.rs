@@ -6,6 +6,7 @@ use std::sync::Arc;
 use limbo_core::{Connection, NamespaceId, Numeric, Value};
 
 use super::Result;
+use crate::dialect::text;
 use crate::transaction::Nested;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -13,11 +14,36 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 /// A row of `sqlite_schema`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Row {
+    /// It is a row of `sqlite_temp_schema`.
+    pub(super) is_temporary: bool,
     pub(super) rowid: i64,
     pub(super) kind: String,
     pub(super) name: String,
     pub(super) table: String,
     pub(super) sql: Option<String>,
+}
+
+impl Row {
+    pub(super) fn database(&self) -> &'static str {
+        database(self.is_temporary)
+    }
+
+    /// Whether the text contains this name or word.
+    pub(super) fn mentions(&self, name: &str) -> bool {
+        self.sql
+            .as_deref()
+            .is_some_and(|sql| text::mentions(sql, name))
+    }
+}
+
+fn database(is_temporary: bool) -> &'static str {
+    if is_temporary { "temp" } else { "main" }
+}
+
+/// Whether the connection has a temporary database. Querying its schema would create one.
+pub(crate) fn has_temporary_schema(connection: &Connection) -> bool {
+    let mut databases = connection.list_all_databases().into_iter();
+    databases.any(|(_, name, _)| name == database(true))
 }
 
 pub(super) fn text_value(text: &str) -> Value {
@@ -36,10 +62,16 @@ pub(crate) fn nested(connection: &Arc<Connection>, sql: &str, values: &[Value]) 
     statement.run_ignore_rows()
 }
 
-pub(super) fn last_row(connection: &Arc<Connection>) -> Result<i64> {
-    let rows = connection
-        .prepare("SELECT max(rowid) FROM sqlite_schema")?
-        .run_collect_rows()?;
+/// The last rowid of the main or the temporary schema.
+pub(super) fn last_row(connection: &Arc<Connection>, is_temporary: bool) -> Result<i64> {
+    if is_temporary && !has_temporary_schema(connection) {
+        return Ok(0);
+    }
+    let select = format!(
+        "SELECT max(rowid) FROM {}.sqlite_schema",
+        database(is_temporary)
+    );
+    let rows = connection.prepare(select)?.run_collect_rows()?;
     Ok(rows
         .first()
         .and_then(|row| row.first()?.as_int())
@@ -48,8 +80,26 @@ pub(super) fn last_row(connection: &Arc<Connection>) -> Result<i64> {
 
 /// The rows of the schema behind `last`.
 pub(super) fn rows(connection: &Arc<Connection>, last: i64) -> Result<Vec<Row>> {
+    read(connection, false, last)
+}
+
+/// The same for the temporary schema.
+pub(super) fn temporary_rows(connection: &Arc<Connection>, last: i64) -> Result<Vec<Row>> {
+    match has_temporary_schema(connection) {
+        true => read(connection, true, last),
+        false => Ok(Vec::new()),
+    }
+}
+
+/// The rows of both schemas.
+pub(super) fn all_rows(connection: &Arc<Connection>) -> Result<Vec<Row>> {
+    Ok([rows(connection, 0)?, temporary_rows(connection, 0)?].concat())
+}
+
+fn read(connection: &Arc<Connection>, is_temporary: bool, last: i64) -> Result<Vec<Row>> {
     let select = format!(
-        "SELECT rowid, type, name, tbl_name, sql FROM sqlite_schema WHERE rowid > {last} ORDER BY rowid"
+        "SELECT rowid, type, name, tbl_name, sql FROM {}.sqlite_schema WHERE rowid > {last} ORDER BY rowid",
+        database(is_temporary)
     );
     let rows = connection.prepare(select)?.run_collect_rows()?;
     let text = |value: &Value| match value {
@@ -64,6 +114,7 @@ pub(super) fn rows(connection: &Arc<Connection>, last: i64) -> Result<Vec<Row>> 
             table,
             sql,
         ] => Some(Row {
+            is_temporary,
             rowid: *rowid,
             kind: text(kind)?,
             name: text(name)?,
@@ -93,14 +144,17 @@ pub(super) fn put(connection: &Arc<Connection>, now: &Row, wanted: &Row) -> Resu
         return Ok(());
     }
     let sql = wanted.sql.as_deref().map_or(Value::Null, text_value);
-    let update = "UPDATE sqlite_schema SET name = ?1, tbl_name = ?2, sql = ?3 WHERE rowid = ?4";
+    let update = format!(
+        "UPDATE {}.sqlite_schema SET name = ?1, tbl_name = ?2, sql = ?3 WHERE rowid = ?4",
+        now.database()
+    );
     let values = [
         text_value(&wanted.name),
         text_value(&wanted.table),
         sql,
         Value::from_i64(now.rowid),
     ];
-    nested(connection, update, &values)
+    nested(connection, &update, &values)
 }
 
 /// Removes the row of a view or trigger that is no more. The engine looks for its name in lower case.

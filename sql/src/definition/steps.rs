@@ -4,28 +4,32 @@
 //! - A column that refers to a parent forgets it before it is dropped.
 //! - Triggers are set aside where the engine would look into them in vain: before a column is dropped those that ask views, of which
 //!   it does not know the columns, and before a table gets another name all of them, if `legacy_alter_table` says that they do not
-//!   matter.
+//!   matter. So are triggers that the engine [cannot analyse](is_opaque), unless they name the column that changes.
+//! - Temporary triggers are dropped before a column is renamed, and created again.
 
 use std::sync::Arc;
 
 use limbo_core::schema::{ForeignKey, Schema, Trigger};
 use limbo_core::{Connection, LimboError, SqliteDialect};
 use turso_parser::ast::{
-    AlterTable, AlterTableBody, Cmd, CreateTableBody, Name, Stmt, TableConstraint,
+    AlterTable, AlterTableBody, Cmd, CreateTableBody, Name, QualifiedName, Stmt, TableConstraint,
+    TriggerTime,
 };
 
-use super::MAIN;
-use super::rows::{Row, rows};
+use super::rows::{Row, rows, temporary_rows};
+use super::{MAIN, qualifiers, temporary, undone_on_error};
 use crate::dialect::{self, Client, text};
 use crate::error::Error;
 use crate::pragma::known;
 use crate::session::Step;
 
 /// What a column is called in between.
-const MEANWHILE: &str = "ferrolite_renamed";
+pub(super) const MEANWHILE: &str = "ferrolite_renamed";
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Steps {
+    /// Why the change cannot be made.
+    refusal: Option<String>,
     /// A table, and its column that is to forget its parent.
     forgets: Option<(String, String)>,
     /// Triggers that are set aside.
@@ -42,68 +46,117 @@ impl Steps {
         schema: &Schema,
     ) -> Option<Self> {
         let AlterTable { name, body } = alter;
-        let table = schema.get_btree_table(MAIN, name.name.as_str())?;
+        // If they cannot be read, the change itself reports that.
+        let temporary = temporary_rows(&client.connection, 0).ok()?;
+        let is_temporary =
+            temporary::find_table(&temporary, name.namespace.as_ref(), &name.name).is_some();
+        let table = schema
+            .get_btree_table(MAIN, name.name.as_str())
+            .filter(|_| !is_temporary);
+        if table.is_none() && !is_temporary {
+            return None;
+        }
+        let aside = |is_such: &dyn Fn(&Trigger) -> bool| match is_temporary {
+            true => Vec::new(),
+            false => triggers(schema, is_such),
+        };
+        let temporary = temporary.iter().filter(|row| row.kind == "trigger");
+        let mut steps = Self {
+            sql: vec![sql.to_owned()],
+            ..Self::default()
+        };
         match body {
             AlterTableBody::RenameColumn { old, new } => {
                 let (from, to) = (old.as_str(), new.as_str());
-                if from == to || !from.eq_ignore_ascii_case(to) {
-                    return None;
+                if from != to && from.eq_ignore_ascii_case(to) {
+                    return Some(Self::through_other_name(name, old, new));
                 }
-                let rename = |from: &str, to: &str| {
-                    format!(
-                        "ALTER TABLE {} RENAME COLUMN {from} TO {to}",
-                        quoted(&name.name)
-                    )
-                };
-                let new = match new.quoted() {
-                    true => quoted(new),
-                    false => to.to_owned(),
-                };
-                Some(Self {
-                    forgets: None,
-                    aside: Vec::new(),
-                    sql: vec![rename(&quoted(old), MEANWHILE), rename(MEANWHILE, &new)],
-                })
+                let is_quoted = text::begins_with_quote(to);
+                let names_it = |trigger: &Trigger| text::mentions(&trigger.sql, from);
+                steps.aside = aside(&|it| !names_it(it) && (is_quoted || is_opaque(it, schema)));
+                if is_quoted
+                    && (!aside(&names_it).is_empty()
+                        || temporary.clone().any(|it| it.mentions(from)))
+                {
+                    steps.refusal = Some(quote_refusal(to));
+                }
+                for trigger in temporary {
+                    steps.recreate(trigger, &name.name, old, new);
+                }
             }
             AlterTableBody::DropColumn(column) => {
                 let column = column.as_str();
-                let mut keys = table.foreign_keys.iter();
-                let has_parent = keys.any(|key| {
-                    let mut columns = key.child_columns.iter();
-                    columns.any(|child| child.eq_ignore_ascii_case(column))
+                steps.forgets = table.and_then(|table| {
+                    let mut children = table.foreign_keys.iter().flat_map(|key| &key.child_columns);
+                    let has_parent = children.any(|child| child.eq_ignore_ascii_case(column));
+                    has_parent.then(|| (table.name.clone(), column.to_owned()))
                 });
-                let aside = triggers(schema, |trigger| asks_view(trigger, schema));
-                (has_parent || !aside.is_empty()).then(|| Self {
-                    forgets: has_parent.then(|| (table.name.clone(), column.to_owned())),
-                    aside,
-                    sql: vec![sql.to_owned()],
-                })
+                steps.aside = aside(&|it| {
+                    asks_view(it, schema)
+                        || is_opaque(it, schema) && !text::mentions(&it.sql, column)
+                });
             }
-            AlterTableBody::RenameTo(_) if client.is_on(known::LEGACY_ALTER_TABLE) => {
-                let aside = triggers(schema, |_| true);
-                (!aside.is_empty()).then(|| Self {
-                    forgets: None,
-                    aside,
-                    sql: vec![sql.to_owned()],
-                })
+            AlterTableBody::RenameTo(new) => {
+                let (from, to) = (name.name.as_str(), new.as_str());
+                let are_all =
+                    client.is_on(known::LEGACY_ALTER_TABLE) || text::begins_with_quote(to);
+                steps.aside = aside(&|it| are_all || is_opaque(it, schema));
+                let mut names = temporary.flat_map(|it| {
+                    let is_its = it.table.eq_ignore_ascii_case(from);
+                    [it.name.as_str(), if is_its { to } else { &it.table }]
+                });
+                steps.refusal = names
+                    .find(|it| text::begins_with_quote(it))
+                    .map(quote_refusal);
             }
-            _ => None,
+            AlterTableBody::AddColumn(_) | AlterTableBody::AlterColumn { .. } => {}
+        }
+        let is_needed = steps.refusal.is_some()
+            || steps.forgets.is_some()
+            || !steps.aside.is_empty()
+            || steps.sql.len() > 1;
+        is_needed.then_some(steps)
+    }
+
+    /// Renames a column to a name that differs only in case.
+    fn through_other_name(table: &QualifiedName, old: &Name, new: &Name) -> Self {
+        let rename =
+            |from: &str, to: &str| format!("ALTER TABLE {table} RENAME COLUMN {from} TO {to}");
+        let new = match new.quoted() {
+            true => text::quoted(new.as_str()),
+            false => new.as_str().to_owned(),
+        };
+        Self {
+            sql: vec![
+                rename(&text::quoted(old.as_str()), MEANWHILE),
+                rename(MEANWHILE, &new),
+            ],
+            ..Self::default()
+        }
+    }
+
+    /// Takes a temporary trigger out of the way of RENAME COLUMN, if it names the column only after NEW and OLD, or not at all.
+    fn recreate(&mut self, trigger: &Row, table: &Name, old: &Name, new: &Name) {
+        let sql = trigger.sql.as_deref().unwrap_or_default();
+        let is_its = trigger.table.eq_ignore_ascii_case(table.as_str());
+        let paths = qualifiers::paths(sql).into_iter();
+        let paths = paths.filter(|path| is_its && path.is_of_row(old.as_str()));
+        let sql = qualifiers::replaced(sql, paths.map(|path| path.column), new, false);
+        if !text::mentions(&sql, old.as_str()) || !text::mentions(&sql, table.as_str()) {
+            self.sql.insert(0, temporary::drop_statement(trigger));
+            self.sql.push(temporary::create_statement(trigger, &sql));
         }
     }
 
     pub(super) fn run(&self, client: &Arc<Client>) -> std::result::Result<Step, Error> {
+        if let Some(refusal) = &self.refusal {
+            return Err(LimboError::ParseError(refusal.clone()).into());
+        }
         let connection = &client.connection;
-        connection.execute("SAVEPOINT ferrolite_steps")?;
-        let done = match &self.forgets {
+        let done = undone_on_error(connection, || match &self.forgets {
             Some((table, column)) => forget(connection, table, column, || self.run_all(client)),
             None => self.run_all(client),
-        };
-        if !connection.get_auto_commit() {
-            if done.is_err() {
-                connection.execute("ROLLBACK TO ferrolite_steps")?;
-            }
-            connection.execute("RELEASE ferrolite_steps")?;
-        }
+        });
         done.map(|()| Step::Done)
     }
 
@@ -138,12 +191,28 @@ fn asks_view(trigger: &Trigger, schema: &Schema) -> bool {
     words.any(|word| schema.get_view(MAIN, &word.value()).is_some())
 }
 
-fn quoted(name: &Name) -> String {
-    format!("\"{}\"", name.as_str().replace('"', "\"\""))
+/// Whether the engine's ALTER TABLE fails or panics on a valid trigger: one on a view, one with WITH or a table-valued function, or
+/// one with a name that begins with a quote character.
+fn is_opaque(trigger: &Trigger, schema: &Schema) -> bool {
+    let is_function = |name: &str| {
+        schema
+            .get_table(MAIN, name)
+            .is_some_and(|it| it.btree().is_none())
+    };
+    trigger.time == TriggerTime::InsteadOf
+        || text::begins_with_quote(&trigger.name)
+        || text::begins_with_quote(&trigger.table_name)
+        || text::tokens(&trigger.sql).any(|word| word.is("with") || is_function(&word.value()))
+}
+
+fn quote_refusal(name: &str) -> String {
+    format!(
+        "cannot rename while a trigger is affected and the name {name} begins with a quote character; drop the trigger first"
+    )
 }
 
 /// Runs a change as if the client had sent it.
-fn run(client: &Arc<Client>, sql: &str) -> std::result::Result<(), Error> {
+pub(super) fn run(client: &Arc<Client>, sql: &str) -> std::result::Result<(), Error> {
     let parse = || client.connection.consume_stmt(sql);
     let (prepared, findings) = client.on_behalf(sql.as_ptr().addr(), parse);
     let Some((mut statement, _)) = prepared? else {

@@ -28,11 +28,28 @@ pub(super) fn with_texts(written: &str, schema: &Schema) -> Option<String> {
         return Some(written.to_owned());
     }
     let mut stmt = parsed(written)?;
-    let before = stmt.to_string();
     dialect::with_texts(&mut stmt, schema).ok()?;
-    let is_other = |old: &text::Token<'_>, new: &text::Token<'_>| old.text != new.text;
+    with_texts_of(written, &stmt.to_string())
+}
+
+/// The text with the strings that `engines` has in place of words in double quotes. None if the two differ in more than single words.
+pub(super) fn with_texts_of(written: &str, engines: &str) -> Option<String> {
+    let is_other = |old: &text::Token<'_>, new: &text::Token<'_>| {
+        old.text != new.text && new.text.starts_with('\'')
+    };
     let word = |_: &text::Token<'_>, new: &text::Token<'_>| new.text.to_owned();
-    text::carried(written, &before, &stmt.to_string(), is_other, word)
+    let (before, after) = (in_engines_words(written)?, in_engines_words(engines)?);
+    text::carried(written, &before, &after, is_other, word)
+}
+
+/// The text of a view after a table of the main schema has been renamed; see [`dialect::rename_table`].
+pub(super) fn of_view(written: &str, old: &str, new: &Name, is_hidden: bool) -> Option<String> {
+    let mut stmt = parsed(written)?;
+    if let Stmt::CreateView { select, .. } = &mut stmt {
+        dialect::rename_table(select, old, new, is_hidden).ok()?;
+    }
+    let change = AlterTableBody::RenameTo(new.clone());
+    Some(altered(written, &stmt.to_string(), "", &change))
 }
 
 /// The text after a change that the engine has made to it in its own words; `sql` is the ALTER TABLE.
@@ -43,7 +60,7 @@ pub(super) fn altered(written: &str, engines: &str, sql: &str, change: &AlterTab
 }
 
 fn edited(written: &str, engines: &str, sql: &str, change: &AlterTableBody) -> Option<String> {
-    let quoted = |name: &Name| format!("\"{}\"", name.as_str().replace('"', "\"\""));
+    let quoted = |name: &Name| text::quoted(name.as_str());
     let renamed = |name: &Name, word: &dyn Fn(&text::Token<'_>) -> String| {
         let (before, after) = (in_engines_words(written)?, in_engines_words(engines)?);
         // The engine writes some names in small letters, and not all with the same quotes.
@@ -73,21 +90,42 @@ fn parsed(text: &str) -> Option<Stmt> {
     let Some(Cmd::Stmt(mut stmt)) = cmd else {
         return None;
     };
-    match &mut stmt {
+    // The engine keeps these words, and SQLite does not.
+    let (if_not_exists, name) = match &mut stmt {
         Stmt::CreateTable {
+            temporary,
             if_not_exists,
+            tbl_name,
             body,
+        } => {
+            without_sources(body);
+            *temporary = false;
+            (if_not_exists, tbl_name)
+        }
+        Stmt::CreateIndex {
+            if_not_exists,
+            idx_name,
+            ..
+        } => (if_not_exists, idx_name),
+        Stmt::CreateView {
+            temporary,
+            if_not_exists,
+            view_name: name,
+            ..
+        }
+        | Stmt::CreateTrigger {
+            temporary,
+            if_not_exists,
+            trigger_name: name,
             ..
         } => {
-            *if_not_exists = false;
-            without_sources(body);
+            *temporary = false;
+            (if_not_exists, name)
         }
-        // The engine keeps these words in its memory.
-        Stmt::CreateIndex { if_not_exists, .. }
-        | Stmt::CreateView { if_not_exists, .. }
-        | Stmt::CreateTrigger { if_not_exists, .. } => *if_not_exists = false,
         _ => return None,
-    }
+    };
+    *if_not_exists = false;
+    name.namespace = None;
     Some(stmt)
 }
 

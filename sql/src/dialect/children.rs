@@ -12,17 +12,22 @@
 //! So a trigger of ours, of which only the engine's tree of the schema knows, writes their keys as the parent has its own, just
 //! before. What is then done to them, or because of them, is the engine's part. There is no trigger where the types are such that
 //! both compare alike. Rows that REPLACE deletes set off no triggers, so for them the trigger is one of the row that comes, and is
-//! there for such statements alone.
+//! there for such statements alone. A generated key cannot be written, so a child that the engine would miss fails the statement.
+
+pub(super) mod hazards;
+pub(super) mod partial;
+pub(super) mod quoted_names;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use limbo_core::schema::{ForeignKey, ResolvedFkRef, Schema, Trigger};
+use limbo_core::schema::{Column, ForeignKey, ResolvedFkRef, Schema, Trigger};
 use limbo_core::{Connection, Dialect as _, LimboError, NamespaceId, SqliteDialect};
 use turso_parser::ast::{Cmd, Stmt};
 
 use super::asked::Client;
 use super::in_the_way::{self, Unique};
+pub(super) use super::text::quoted;
 use super::walk::Result;
 use super::{left, owed};
 use crate::replacement::{self, Replacing};
@@ -59,6 +64,8 @@ struct Key {
     child: String,
     parent: String,
     pairs: Vec<Pair>,
+    /// A column of the child key is generated, so it cannot be written.
+    is_generated: bool,
 }
 
 /// A column of the child, and the one that it refers to.
@@ -209,7 +216,12 @@ impl Key {
         });
         let pairs: Vec<Pair> = pairs.collect();
         let is_alike = pairs.iter().all(|pair| pair.compared == Compared::Alike);
+        let mut columns = key
+            .child_pos
+            .iter()
+            .map(|nth| key.child_table.columns().get(*nth));
         (!is_alike).then(|| Self {
+            is_generated: columns.any(|column| column.is_some_and(Column::is_generated)),
             name: format!("{PREFIX}{}_{}", key.child_table.name, key.fk.decl_order),
             child: quoted(&key.child_table.name),
             parent: quoted(&key.fk.parent_table),
@@ -246,9 +258,13 @@ impl Key {
             _ => String::new(),
         };
         let name = format!("{}_{name}", self.name);
+        let command = match self.is_generated {
+            true => format!("SELECT RAISE(ABORT, 'FOREIGN KEY constraint failed') FROM {child}"),
+            false => format!("UPDATE {child} SET {sets}"),
+        };
         let sql = format!(
             "CREATE TRIGGER {} BEFORE {event} ON {parent} WHEN {ENFORCED}() AND ({when}) BEGIN \
-             UPDATE {child} SET {sets} WHERE {same}{texts_only} AND NOT ({found}); END",
+             {command} WHERE {same}{texts_only} AND NOT ({found}); END",
             quoted(&name)
         );
         parsed(&name, sql)
@@ -315,8 +331,4 @@ pub(super) fn parsed(name: &str, sql: String) -> Result<Trigger> {
         false,
         None,
     ))
-}
-
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }

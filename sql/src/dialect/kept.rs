@@ -11,19 +11,24 @@
 //!
 //! ALTER TABLE makes the text of some triggers from the trees in memory. It finds them as they are written.
 
+mod renamed;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, NamespaceId, SqliteDialect};
-use turso_parser::ast::{Name, QualifiedName, SortedColumn, Stmt};
+use turso_parser::ast::{CreateTableBody, Name, QualifiedName, SortedColumn, Stmt};
 
 use super::asked::Client;
 use super::children;
 use super::names::Scope;
 use super::quoted_text::QuotedText;
+use super::refused;
 use super::triggers;
 use super::walk::{self, Result};
+
+pub(crate) use renamed::rename_table;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -73,6 +78,14 @@ pub(super) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {
         Ok(stmt) => understood_table(stmt, root_page),
         Err(_) => SqliteDialect.parse_table_sql(sql, root_page),
     }
+}
+
+/// Whether the engine can read a table's text, and finds the same rowid in it as in the tree that it builds the table from. The two
+/// differ when VACUUM copies a table whose type a client's statement would [have respelled](super::written_table).
+pub(super) fn fits(sql: &str, name: &QualifiedName, body: &CreateTableBody) -> bool {
+    let rowid = |table: BTreeTable| table.get_rowid_alias_column().map(|(nth, _)| nth);
+    let built = BTreeTable::from_create_table_ast(name, body, 1, false);
+    table(sql, 1).is_ok_and(|read| built.ok().is_none_or(|built| rowid(built) == rowid(read)))
 }
 
 /// The table that a CREATE TABLE makes.
@@ -144,10 +157,14 @@ pub(crate) fn after_change(client: &Client) -> Result {
 }
 
 /// Before a statement is compiled.
-pub(super) fn before(client: &Client, stmt: &Stmt) -> Result {
+pub(super) fn before(client: &Client, stmt: &mut Stmt) -> Result {
     match stmt {
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client),
-        Stmt::AlterTable(_) => before_change(client),
+        Stmt::AlterTable(alter) => {
+            refused::altered(alter, &client.connection)?;
+            before_change(client)
+        }
+        Stmt::CreateIndex { .. } => children::partial::on_temporary_table(&client.connection, stmt),
         _ => Ok(()),
     }
 }

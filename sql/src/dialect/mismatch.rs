@@ -9,13 +9,14 @@
 //! SQLite says so where a child or such columns of a parent are changed. The engine does for children; a parent it would change without a
 //! look at them. DROP TABLE pays no heed to such keys in SQLite. The engine refuses it, so it does not see them meanwhile.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::Arc;
 
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
 use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{InsertBody, OneSelect, RefAct, ResolveType, Stmt, TriggerEvent};
 
 use super::asked::Client;
+use super::children::hazards::{self, Hazards, PerSchema};
 use super::walk::Result;
 use super::{children, deferred};
 use crate::pragma::known;
@@ -25,9 +26,12 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 /// Before the name of a parent that the engine is not to find.
 const HIDDEN: char = '\0';
 
-/// The keys of a schema that lead nowhere. That is found out once.
+/// What a session knows of the foreign keys that need special handling.
 #[derive(Default)]
-pub(super) struct Found(Mutex<(Weak<Schema>, Arc<[Mismatch]>)>);
+pub(super) struct Found {
+    mismatches: PerSchema<Vec<Mismatch>>,
+    pub(super) hazards: Hazards,
+}
 
 /// A key that leads to no key of a table that is there.
 struct Mismatch {
@@ -39,12 +43,8 @@ struct Mismatch {
 }
 
 impl Found {
-    fn of(&self, schema: &Arc<Schema>) -> Arc<[Mismatch]> {
-        let mut found = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if Weak::as_ptr(&found.0) != Arc::as_ptr(schema) {
-            *found = (Arc::downgrade(schema), all(schema).collect());
-        }
-        Arc::clone(&found.1)
+    fn of(&self, schema: &Arc<Schema>) -> Arc<Vec<Mismatch>> {
+        self.mismatches.get(schema, |schema| all(schema).collect())
     }
 }
 
@@ -110,6 +110,7 @@ pub(crate) fn leads_to_key(schema: &Schema, parent: &BTreeTable, key: &ForeignKe
 
 /// Refuses what SQLite refuses, before the engine compiles a statement.
 pub(super) fn check(client: &Client, stmt: &Stmt) -> Result {
+    hazards::prepare(client, stmt)?;
     let is_concerned = matches!(
         stmt,
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } | Stmt::DropTable { .. }
@@ -185,8 +186,9 @@ pub(crate) fn is_one_row(body: &InsertBody) -> bool {
     }
 }
 
-/// Has the engine not see the keys that lead to a table and to none of its keys.
+/// Prepares for dropping a table: the engine does not see the keys that lead to it and to none of its keys.
 pub(crate) fn hide(client: &Client, table: &str) -> Result {
+    hazards::before_drop(client, table)?;
     let schema = client.connection.current_schema();
     let Some(parent) = schema.get_btree_table(MAIN, table) else {
         return Ok(());

@@ -1,53 +1,118 @@
-//! Definitions that SQLite refuses, and the engine would keep. Stock `sqlite3` could not read the schema again.
+//! Definitions that SQLite refuses and the engine would store. Stock `sqlite3` could not open or check the file afterwards.
 //!
 //! ```sql
 //! CREATE VIEW v AS SELECT ?                            -- parameters are not allowed in views
 //! CREATE TABLE t(a INT PRIMARY KEY AUTOINCREMENT)      -- AUTOINCREMENT is only allowed on an INTEGER PRIMARY KEY
+//! CREATE INDEX i ON t(a NULLS LAST)                    -- unsupported use of NULLS LAST
 //! ```
+//!
+//! A client's statement is checked before it is compiled, and each text that a schema change stores is checked before the change
+//! commits. Loading a schema checks nothing, so a database that already has such a definition opens, and the object can be dropped.
+
+mod expressions;
+mod functions;
+mod syntax;
+mod tables;
 
 use limbo_core::LimboError;
-use turso_parser::ast::{
-    ColumnConstraint, ColumnDefinition, CreateTableBody, Expr, Name, NamedTableConstraint, Stmt,
-    TableConstraint,
-};
+use turso_parser::ast::{CreateTableBody, QualifiedName, SortedColumn, Stmt};
 
-use super::text;
+use super::children::quoted_names;
 use super::walk::Result;
+use super::{definition, text};
 
-/// Looks at a statement with the text `sql`.
+/// SQLite's limit on the columns of a table or an index.
+const MAX_COLUMNS: usize = 2000;
+
+/// Checks a client's statement, whose text is `sql`.
 pub(super) fn check(stmt: &Stmt, sql: &str) -> Result {
-    let refuse = |words: String| Err(LimboError::ParseError(words));
+    match stmt {
+        // An INSTEAD OF trigger has been replaced by this placeholder.
+        Stmt::Begin { .. } if text::kept(sql).is_some() => check_stored(sql, false),
+        Stmt::AlterTable(_) => syntax::tokens(sql),
+        Stmt::CreateView {
+            temporary,
+            view_name: name,
+            ..
+        }
+        | Stmt::CreateTable {
+            temporary,
+            tbl_name: name,
+            ..
+        } => check_definition(stmt, sql, *temporary || is_in_temp(name)),
+        // These are temporary if their table is, which the text does not show.
+        Stmt::CreateTrigger { .. } | Stmt::CreateIndex { .. } => check_definition(stmt, sql, true),
+        _ => Ok(()),
+    }
+}
+
+/// Checks the text of a row of the main or the temporary schema.
+pub(crate) fn check_stored(sql: &str, is_temporary: bool) -> Result {
+    definition(sql).map_or(Ok(()), |stmt| check_definition(&stmt, sql, is_temporary))
+}
+
+fn check_definition(stmt: &Stmt, sql: &str, is_temporary: bool) -> Result {
     match stmt {
         Stmt::CreateView { .. } if has_parameter(sql) => {
-            refuse("parameters are not allowed in views".to_owned())
+            return refuse("parameters are not allowed in views");
         }
         Stmt::CreateTrigger { .. } if has_parameter(sql) => {
-            refuse("trigger cannot use variables".to_owned())
+            return refuse("trigger cannot use variables");
         }
         Stmt::CreateTable {
+            body: CreateTableBody::AsSelect(_),
+            ..
+        } => return Ok(()),
+        _ => {}
+    }
+    syntax::tokens(sql)?;
+    syntax::tree(stmt, is_temporary)?;
+    match stmt {
+        Stmt::CreateTable {
+            tbl_name,
             body:
                 CreateTableBody::ColumnsAndConstraints {
                     columns,
                     constraints,
-                    ..
+                    options,
                 },
             ..
         } => {
-            if counts_otherwise(columns, constraints) {
-                return refuse(
-                    "AUTOINCREMENT is only allowed on an INTEGER PRIMARY KEY".to_owned(),
-                );
+            let table = tables::Table {
+                name: &tbl_name.name,
+                columns,
+                constraints,
+                is_strict: options.contains_strict(),
+            };
+            table.check()?;
+            if is_temporary {
+                quoted_names::check_temporary(stmt)?;
             }
-            match unknown_child(columns, constraints) {
-                Some(name) => refuse(format!(
-                    "unknown column \"{}\" in foreign key definition",
-                    name.as_str()
-                )),
-                None => Ok(()),
+            Ok(())
+        }
+        Stmt::CreateIndex {
+            tbl_name,
+            columns,
+            where_clause,
+            ..
+        } => {
+            if columns.len() > MAX_COLUMNS {
+                return refuse("too many columns in index");
             }
+            without_nulls_order(columns)?;
+            expressions::index(tbl_name, columns, where_clause.as_deref())
         }
         _ => Ok(()),
     }
+}
+
+fn refuse<T>(message: impl Into<String>) -> Result<T> {
+    Err(LimboError::ParseError(message.into()))
+}
+
+fn is_in_temp(name: &QualifiedName) -> bool {
+    let namespace = name.namespace.as_ref();
+    namespace.is_some_and(|namespace| namespace.as_str().eq_ignore_ascii_case("temp"))
 }
 
 fn has_parameter(sql: &str) -> bool {
@@ -55,51 +120,10 @@ fn has_parameter(sql: &str) -> bool {
         .any(|token| matches!(token.text, "?" | ":" | "@") || token.text.starts_with('$'))
 }
 
-/// Whether AUTOINCREMENT stands at a column that is no rowid.
-fn counts_otherwise(columns: &[ColumnDefinition], constraints: &[NamedTableConstraint]) -> bool {
-    let is_integer = |column: &ColumnDefinition| {
-        let declared = column.col_type.as_ref();
-        declared.is_some_and(|declared| declared.name.eq_ignore_ascii_case("integer"))
-    };
-    let of_columns = columns.iter().any(|column| {
-        let mut own = column.constraints.iter();
-        let counts = own.any(|own| match own.constraint {
-            ColumnConstraint::PrimaryKey { auto_increment, .. } => auto_increment,
-            _ => false,
-        });
-        counts && !is_integer(column)
-    });
-    let of_table = constraints.iter().any(|own| match &own.constraint {
-        TableConstraint::PrimaryKey {
-            auto_increment: true,
-            columns: key,
-            ..
-        } => {
-            let named = key.first().and_then(|column| match &*column.expr {
-                Expr::Id(name) | Expr::Name(name) => find(columns, name),
-                _ => None,
-            });
-            key.len() != 1 || !named.is_some_and(is_integer)
-        }
-        _ => false,
-    });
-    of_columns || of_table
-}
-
-fn find<'a>(columns: &'a [ColumnDefinition], name: &Name) -> Option<&'a ColumnDefinition> {
-    let mut columns = columns.iter();
-    columns.find(|column| column.col_name.as_str().eq_ignore_ascii_case(name.as_str()))
-}
-
-/// A name in FOREIGN KEY that no column has.
-fn unknown_child<'a>(
-    columns: &[ColumnDefinition],
-    constraints: &'a [NamedTableConstraint],
-) -> Option<&'a Name> {
-    let keys = constraints.iter().filter_map(|own| match &own.constraint {
-        TableConstraint::ForeignKey { columns, .. } => Some(columns),
-        _ => None,
-    });
-    let mut names = keys.flatten().map(|column| &column.col_name);
-    names.find(|name| find(columns, name).is_none())
+/// NULLS FIRST and NULLS LAST are only valid in ORDER BY.
+fn without_nulls_order(columns: &[SortedColumn]) -> Result {
+    match columns.iter().find_map(|column| column.nulls) {
+        Some(order) => refuse(format!("unsupported use of {order}")),
+        None => Ok(()),
+    }
 }

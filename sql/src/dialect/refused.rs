@@ -18,6 +18,7 @@ use super::functions::Collation;
 use super::names::Scope;
 use super::shape;
 use super::walk::{self, Result, Rewrite, Way};
+use crate::definition;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -168,6 +169,33 @@ pub(super) fn table(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
     Err(LimboError::ParseError(format!(
         "no such table: main.{table}"
     )))
+}
+
+/// The engine would panic on renaming a table-valued function, and leave the index of a redefined key column behind.
+pub(super) fn altered(alter: &AlterTable, connection: &Arc<Connection>) -> Result {
+    let name = &alter.name;
+    let schema = connection.current_schema();
+    let Some(table) = schema.get_table(MAIN, name.name.as_str()) else {
+        return Ok(());
+    };
+    let refusal = match (table.btree(), &alter.body) {
+        (None, _) => format!("table {} may not be altered", table.get_name()),
+        (Some(table), AlterTableBody::AlterColumn { old, .. }) => {
+            let column = table.get_column(old.as_str());
+            if !column.is_some_and(|(_, column)| column.primary_key() || column.unique()) {
+                return Ok(());
+            }
+            format!(
+                "cannot alter column \"{}\": PRIMARY KEY or UNIQUE",
+                old.as_str()
+            )
+        }
+        _ => return Ok(()),
+    };
+    match definition::temporary_table(connection, name.namespace.as_ref(), &name.name)? {
+        Some(_) => Ok(()),
+        None => Err(LimboError::ParseError(refusal)),
+    }
 }
 
 /// What a new column refers to has to be there for the rows that the table has already.

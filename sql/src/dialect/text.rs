@@ -37,7 +37,7 @@ impl<'t> Token<'t> {
 
     /// Whether it stands in quotes or brackets.
     pub(crate) fn is_quoted(&self) -> bool {
-        self.text.starts_with(['"', '\'', '`', '['])
+        begins_with_quote(self.text)
     }
 
     /// What it says, without quotes.
@@ -109,6 +109,21 @@ fn len_of_token(text: &str) -> Option<usize> {
     })
 }
 
+/// Whether a text contains a name or word, in any spelling.
+pub(crate) fn mentions(sql: &str, name: &str) -> bool {
+    tokens(sql).any(|token| token.value().eq_ignore_ascii_case(name))
+}
+
+/// A name in double quotes.
+pub(crate) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Whether a name begins with a quote character. In some places the engine unquotes such a name again, or panics.
+pub(crate) fn begins_with_quote(name: &str) -> bool {
+    name.starts_with(['"', '\'', '`', '['])
+}
+
 /// The name that a CREATE statement of the schema gives.
 pub(crate) fn name(sql: &str) -> Option<String> {
     let mut tokens = tokens(sql).skip(1).peekable();
@@ -129,9 +144,8 @@ pub(crate) fn with_table(sql: &str, table: &str) -> Option<String> {
         tokens.find(|token| token.is("on"))?;
         name = tokens.next()?;
     }
-    let table = table.replace('"', "\"\"");
     let (before, behind) = (sql.get(..name.start)?, sql.get(name.end()..)?);
-    Some(format!("{before}\"{table}\"{behind}"))
+    Some(format!("{before}{}{behind}", quoted(table)))
 }
 
 /// What SQLite keeps of a CREATE statement. None of others, nor where a query says what the table is.

@@ -4,6 +4,8 @@
 //! asks for one with the same rows and the same constraints, and that text is compiled and kept. All that need not change stays as it
 //! was written: comments, blanks and names.
 
+mod rowid_type;
+
 use std::ops::Range;
 
 use super::walk::Result;
@@ -25,7 +27,7 @@ pub(crate) fn kept(sql: &str) -> Result<Option<Kept>> {
     // Few statements need more than this look.
     let mut words = Words::of(sql);
     let begins = words.next().is_some_and(|word| word.is("create"));
-    let changing = ["without", "stored", "references"];
+    let changing = ["without", "stored", "references", "primary"];
     if !begins || !changing.iter().any(|word| has_word(sql, word)) {
         return Ok(None);
     }
@@ -61,6 +63,7 @@ fn edits(table: &WrittenTable<'_>) -> Result<Edits> {
     let mut edits = Edits::default();
     without_rowid::edit(table, &mut edits)?;
     stored_columns::edit(table, &mut edits);
+    rowid_type::edit(table, &mut edits);
     Ok(edits)
 }
 

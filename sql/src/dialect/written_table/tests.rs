@@ -26,7 +26,7 @@ fn a_table_without_rowid_is_kept_as_an_ordinary_one() {
         ),
         (
             "CREATE TABLE t(a INTEGER(8) PRIMARY KEY NOT NULL) -- why\n WITHOUT ROWID",
-            r#"CREATE TABLE t(a INTEGER(8) CONSTRAINT "without rowid" PRIMARY KEY NOT NULL)"#,
+            r#"CREATE TABLE t(a INT(8) CONSTRAINT "without rowid" PRIMARY KEY NOT NULL)"#,
         ),
         (
             "CREATE TABLE without(rowid PRIMARY KEY, stored)",

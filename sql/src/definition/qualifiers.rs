@@ -1,0 +1,78 @@
+//! Qualified column names that the engine misses when it renames a table or a column.
+//!
+//! ```sql
+//! CREATE INDEX waiting ON job(id) WHERE job.done = 0
+//! CREATE VIEW open AS SELECT main.job.id FROM job
+//! ```
+
+use turso_parser::ast::Name;
+
+use crate::dialect::text::{self, Token};
+
+/// A qualified name: `[database.]table.column`.
+pub(super) struct Path<'t> {
+    pub(super) database: Option<Token<'t>>,
+    pub(super) table: Token<'t>,
+    pub(super) column: Token<'t>,
+}
+
+impl Path<'_> {
+    /// Whether it names this column of a trigger's NEW or OLD row.
+    pub(super) fn is_of_row(&self, column: &str) -> bool {
+        self.database.is_none()
+            && (is_named(&self.table, "new") || is_named(&self.table, "old"))
+            && is_named(&self.column, column)
+    }
+}
+
+/// All qualified names of a text. A table after its database has the form of one, too.
+pub(super) fn paths(sql: &str) -> Vec<Path<'_>> {
+    let all: Vec<Token<'_>> = text::tokens(sql).collect();
+    let (mut rest, mut found) = (all.as_slice(), Vec::new());
+    loop {
+        let (database, table, column) = match rest {
+            [database, dot, table, second, column, after @ ..] if dot.is(".") && second.is(".") => {
+                rest = after;
+                (Some(*database), *table, *column)
+            }
+            [table, dot, column, after @ ..] if dot.is(".") => {
+                rest = after;
+                (None, *table, *column)
+            }
+            [_, after @ ..] => {
+                rest = after;
+                continue;
+            }
+            [] => return found,
+        };
+        found.push(Path {
+            database,
+            table,
+            column,
+        });
+    }
+}
+
+pub(super) fn is_named(token: &Token<'_>, name: &str) -> bool {
+    token.value().eq_ignore_ascii_case(name)
+}
+
+/// The text with `name` in place of some of its tokens, which are given in order. It is quoted where SQLite would quote it.
+pub(super) fn replaced<'t>(
+    sql: &str,
+    tokens: impl Iterator<Item = Token<'t>>,
+    name: &Name,
+    is_table: bool,
+) -> String {
+    let (mut changed, mut at) = (String::with_capacity(sql.len()), 0);
+    for token in tokens {
+        changed.push_str(sql.get(at..token.start).unwrap_or_default());
+        if is_table || name.quoted() || token.is_quoted() {
+            changed.push_str(&text::quoted(name.as_str()));
+        } else {
+            changed.push_str(name.as_str());
+        }
+        at = token.end();
+    }
+    changed + sql.get(at..).unwrap_or_default()
+}

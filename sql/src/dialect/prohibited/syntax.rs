@@ -1,0 +1,311 @@
+//! Syntax that the engine's parser accepts and SQLite's parser rejects. SQLite parses every view and trigger when it opens a file.
+
+use turso_parser::ast::{
+    Distinctness, Expr, FrameBound, FromClause, FunctionTail, InsertBody, OneSelect, Over,
+    QualifiedName, Select, SelectTable, Set, Stmt, UpsertDo, Window, WindowDef,
+};
+
+use super::{refuse, without_nulls_order};
+use crate::dialect::kept::NOTHING;
+use crate::dialect::names::Scope;
+use crate::dialect::text::{self, Token};
+use crate::dialect::walk::{self, Result, Rewrite, Way};
+use crate::dialect::{shape, triggers};
+
+/// SQLite's limits.
+const MAX_ARGUMENTS: usize = 1000;
+const MAX_FROM_TERMS: usize = 200;
+
+fn near(token: &str) -> Result {
+    refuse(format!("near \"{token}\": syntax error"))
+}
+
+/// Checks for syntax that leaves no trace in the tree.
+pub(super) fn tokens(sql: &str) -> Result {
+    let all: Vec<Token<'_>> = text::tokens(sql).collect();
+    let mut rest = all.as_slice();
+    while let [first, following @ ..] = rest {
+        let is_operator = first.is("union") || first.is("except") || first.is("intersect");
+        let begins_query =
+            |next: &Token<'_>| next.is("all") || next.is("select") || next.is("values");
+        match following {
+            [] if first.is(",") => return refuse("incomplete input"),
+            [next, ..] if first.is(",") && matches!(next.text, "," | ")" | ";") => {
+                return near(next.text);
+            }
+            [next, ..] if first.is("&") && next.is("&") => return near("&"),
+            [next, ..] if first.is("@") && next.is(">") => {
+                return refuse("unrecognized token: \"@\"");
+            }
+            _ if is_operator && !following.first().is_some_and(begins_query) => {
+                return near(first.text);
+            }
+            // RAISE without an action, and not a table of that name.
+            [raise, open, message, ..]
+                if raise.is("raise")
+                    && open.is("(")
+                    && message.text.starts_with('\'')
+                    && !(first.is("table") || first.is("into") || first.is("on")) =>
+            {
+                return near(message.text);
+            }
+            [dot, word, ..] if runs_into_word(first, dot, word) => {
+                return refuse(format!(
+                    "unrecognized token: \"{}.{}\"",
+                    first.text, word.text
+                ));
+            }
+            _ => {}
+        }
+        rest = following;
+    }
+    Ok(())
+}
+
+/// Whether a word other than an exponent directly follows a number's decimal point, as in `1.a`.
+fn runs_into_word(number: &Token<'_>, dot: &Token<'_>, word: &Token<'_>) -> bool {
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    is_digits(number.text)
+        && dot.is(".")
+        && word.start == dot.end()
+        && word
+            .text
+            .starts_with(|c: char| c.is_alphabetic() || c == '_')
+        && !word.text.strip_prefix(['e', 'E']).is_some_and(is_digits)
+}
+
+/// Checks the tree of a definition. Only a temporary object may name a database other than `main`.
+pub(super) fn tree(stmt: &Stmt, is_temporary: bool) -> Result {
+    let scope = Scope::of(&NOTHING);
+    let syntax = |kind: &str, name: &QualifiedName| Syntax {
+        confined: (!is_temporary).then(|| format!("{kind} {}", name.name.as_str())),
+    };
+    match stmt.clone() {
+        Stmt::CreateView {
+            view_name,
+            mut select,
+            ..
+        } => walk::select(&mut select, &scope, &mut syntax("view", &view_name)),
+        Stmt::CreateTrigger {
+            trigger_name,
+            when_clause,
+            commands,
+            ..
+        } => {
+            let mut syntax = syntax("trigger", &trigger_name);
+            if let Some(mut when) = when_clause {
+                walk::expr(&mut when, &scope, &mut syntax)?;
+            }
+            commands.into_iter().try_for_each(|command| {
+                let mut checked = Ok(());
+                triggers::as_statement(command, |stmt| {
+                    checked = syntax.command(stmt, &scope);
+                    Ok(())
+                });
+                checked
+            })
+        }
+        mut other => walk::statement(&mut other, &scope, &mut Syntax { confined: None }),
+    }
+}
+
+struct Syntax {
+    /// The kind and name of the object, if it may only refer to the main database.
+    confined: Option<String>,
+}
+
+impl Syntax {
+    fn command(&mut self, stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+        match stmt {
+            Stmt::Update(update) => {
+                assignments(&update.sets)?;
+                update.from.iter().try_for_each(|from| self.from(from))?;
+            }
+            Stmt::Insert {
+                body: InsertBody::Select(_, upsert),
+                ..
+            } => {
+                for upsert in std::iter::successors(upsert.as_deref(), |it| it.next.as_deref()) {
+                    if let Some(index) = &upsert.index {
+                        without_nulls_order(&index.targets)?;
+                    }
+                    if let UpsertDo::Set { sets, .. } = &upsert.do_clause {
+                        assignments(sets)?;
+                    }
+                }
+            }
+            _ => {}
+        }
+        walk::statement(stmt, scope, self)
+    }
+
+    fn from(&self, from: &FromClause) -> Result {
+        if from.joins.len() >= MAX_FROM_TERMS {
+            return refuse(format!("too many FROM clause terms, max: {MAX_FROM_TERMS}"));
+        }
+        let joined = from.joins.iter().map(|join| &join.table);
+        let mut tables = std::iter::once(&from.select).chain(joined);
+        tables.try_for_each(|table| match &**table {
+            SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) => self.table(name),
+            SelectTable::Select { lateral: true, .. } => near("SELECT"),
+            SelectTable::Select { .. } => Ok(()),
+            SelectTable::Sub(inner, _) => self.from(inner),
+        })
+    }
+
+    fn table(&self, name: &QualifiedName) -> Result {
+        match (&self.confined, &name.namespace) {
+            (Some(object), Some(database)) if !database.as_str().eq_ignore_ascii_case("main") => {
+                refuse(format!(
+                    "{object} cannot reference objects in database {}",
+                    database.as_str()
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Rewrite for Syntax {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Way> {
+        match &*expr {
+            Expr::Default => near("DEFAULT")?,
+            Expr::InTable { rhs, .. } => self.table(rhs)?,
+            Expr::InList { lhs, rhs, .. } => list(lhs, rhs)?,
+            Expr::FunctionCallStar { filter_over, .. } => over(filter_over)?,
+            Expr::FunctionCall {
+                name,
+                distinctness,
+                args,
+                order_by,
+                within_group,
+                filter_over,
+            } => {
+                let (name, is_window) = (name.as_str(), filter_over.over_clause.is_some());
+                if args.len() > MAX_ARGUMENTS {
+                    return refuse(format!("too many arguments on function {name}"));
+                }
+                if !within_group.is_empty() {
+                    near("(")?;
+                }
+                if is_window && *distinctness == Some(Distinctness::Distinct) {
+                    return refuse("DISTINCT is not supported for window functions");
+                }
+                if is_window && !order_by.is_empty() {
+                    return refuse(format!(
+                        "ORDER BY may not be used with non-aggregate {name}()"
+                    ));
+                }
+                over(filter_over)?;
+            }
+            _ => {}
+        }
+        Ok(Way::Into)
+    }
+
+    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        let mut ends_with_values = false;
+        for member in shape::members(select) {
+            ends_with_values = matches!(member, OneSelect::Values(_));
+            if let OneSelect::Select {
+                from,
+                window_clause,
+                ..
+            } = member
+            {
+                from.iter().try_for_each(|from| self.from(from))?;
+                windows(window_clause)?;
+            }
+        }
+        match ends_with_values {
+            true if !select.order_by.is_empty() => near("ORDER"),
+            true if select.limit.is_some() => near("LIMIT"),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The number of values in a row value; 1 for any other expression. None for a subquery, whose columns are counted later.
+pub(super) fn width(expr: &Expr) -> Option<usize> {
+    match expr {
+        Expr::Parenthesized(values) => match values.as_slice() {
+            [only] => width(only),
+            _ => Some(values.len()),
+        },
+        Expr::Subquery(_) => None,
+        _ => Some(1),
+    }
+}
+
+fn assignments(sets: &[Set]) -> Result {
+    for set in sets {
+        let columns = set.col_names.len();
+        if let Some(values) = width(&set.expr).filter(|values| columns > 1 && *values != columns) {
+            return refuse(format!("{columns} columns assigned {values} values"));
+        }
+    }
+    Ok(())
+}
+
+fn list(lhs: &Expr, elements: &[Box<Expr>]) -> Result {
+    let Some(expected) = width(lhs).filter(|terms| *terms > 1) else {
+        return Ok(());
+    };
+    let mut widths = elements.iter().map(|element| width(element).unwrap_or(1));
+    match widths.find(|terms| *terms != expected) {
+        Some(terms) => refuse(format!(
+            "IN(...) element has {terms} term{} - expected {expected}",
+            if terms == 1 { "" } else { "s" }
+        )),
+        None => Ok(()),
+    }
+}
+
+fn over(tail: &FunctionTail) -> Result {
+    match tail.over_clause.as_deref() {
+        Some(Over::Window(window)) => frame(window),
+        _ => Ok(()),
+    }
+}
+
+/// A frame may not start after its end.
+fn frame(window: &Window) -> Result {
+    let Some(frame) = &window.frame_clause else {
+        return Ok(());
+    };
+    match (&frame.start, &frame.end) {
+        (FrameBound::CurrentRow | FrameBound::Following(_), Some(FrameBound::Preceding(_)))
+        | (FrameBound::Following(_), None | Some(FrameBound::CurrentRow)) => {
+            refuse("unsupported frame specification")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks a WINDOW clause. SQLite's parser resolves the base of every window but the first.
+fn windows(definitions: &[WindowDef]) -> Result {
+    for (nth, WindowDef { window, .. }) in definitions.iter().enumerate() {
+        frame(window)?;
+        let Some(name) = window.base.as_ref().filter(|_| nth > 0) else {
+            continue;
+        };
+        let name = name.as_str();
+        let mut earlier = definitions.iter().take(nth);
+        let Some(base) = earlier.find(|it| it.name.as_str().eq_ignore_ascii_case(name)) else {
+            return refuse(format!("no such window: {name}"));
+        };
+        let overridden = if !window.partition_by.is_empty() {
+            "PARTITION clause"
+        } else if !window.order_by.is_empty() && !base.window.order_by.is_empty() {
+            "ORDER BY clause"
+        } else if base.window.frame_clause.is_some() {
+            "frame specification"
+        } else {
+            continue;
+        };
+        return refuse(format!("cannot override {overridden} of window: {name}"));
+    }
+    Ok(())
+}

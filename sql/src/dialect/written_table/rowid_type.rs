@@ -1,0 +1,69 @@
+//! A primary key is the rowid exactly where it is in SQLite.
+//!
+//! ```sql
+//! CREATE TABLE t(id INTEGER(11) PRIMARY KEY)      CREATE TABLE t(id "INTEGER" PRIMARY KEY)
+//! CREATE TABLE t(id INT(11) PRIMARY KEY)          CREATE TABLE t(id INTEGER PRIMARY KEY)
+//! ```
+//!
+//! SQLite ignores quotes around the type, and takes a type with a length for another one. The engine does the opposite in both cases,
+//! so the two would disagree on whether the key has an index. The stored spelling means the same to both.
+
+use super::{Edits, Part, Word, WrittenTable};
+
+pub(super) fn edit(table: &WrittenTable<'_>, edits: &mut Edits) {
+    let mut options = table.options.iter().flat_map(Part::outer);
+    let has_rowid = !options.any(|word| word.is("without"));
+    let Some(column) = only_key_column(table) else {
+        return;
+    };
+    let mut words = column.outer().skip(1);
+    let Some(kind) = words
+        .next()
+        .filter(|it| it.name().eq_ignore_ascii_case("integer"))
+    else {
+        return;
+    };
+    let is_strict = table
+        .options
+        .iter()
+        .flat_map(Part::outer)
+        .any(|word| word.is("strict"));
+    if words.next().is_some_and(|next| next.is("(")) {
+        // A STRICT table is refused for the length, with the type as it was written.
+        if !is_strict {
+            edits.replace(kind.start..kind.end(), "INT");
+        }
+    } else if has_rowid && kind.text.starts_with(['"', '\'', '`']) {
+        edits.replace(kind.start..kind.end(), bare(table, kind));
+    }
+}
+
+/// The word without its quotes, separated from its neighbours.
+fn bare(table: &WrittenTable<'_>, word: &Word<'_>) -> String {
+    let gap = |neighbour: &str| match neighbour.starts_with(super::is_part_of_name) {
+        true => " ",
+        false => "",
+    };
+    let before = table.text(word.start.saturating_sub(1)..word.start);
+    let after = table.text(word.end()..word.end() + 1);
+    format!("{}{}{}", gap(before), word.name(), gap(after))
+}
+
+/// The column of a primary key that has only one.
+fn only_key_column<'w, 't>(table: &'w WrittenTable<'t>) -> Option<&'w Part<'t>> {
+    let primary = |part: &'w Part<'t>| part.outer().find(|word| word.is("primary"));
+    let mut columns = table.columns.iter();
+    if let Some(column) = columns.clone().find(|column| primary(column).is_some()) {
+        return Some(column);
+    }
+    let mut constraints = table.constraints.iter();
+    let (key, word) = constraints.find_map(|part| Some((part, primary(part)?)))?;
+    let names: Vec<&Word<'_>> = key.inner_lists(word.start).collect();
+    let [name] = names.as_slice() else {
+        return None;
+    };
+    columns.find(|column| {
+        let first = column.outer().next();
+        first.is_some_and(|first| first.name().eq_ignore_ascii_case(&name.name()))
+    })
+}
