@@ -29,7 +29,7 @@ use crate::error::Error;
 use crate::session::Step;
 
 pub(crate) use rows::{has_temporary_schema, nested, remove};
-pub(crate) use temporary::table as temporary_table;
+pub(crate) use temporary::{table as temporary_table, tables as temporary_tables};
 pub(crate) use texts::means_the_same_but;
 
 use altered::Alteration;

@@ -3,6 +3,9 @@
 
 mod support;
 
+#[path = "children/partial.rs"]
+mod partial;
+
 use support::play;
 
 /// A type of a parent's key and one of a child's, and ways to write the key 1 that belong together by them.

@@ -3,6 +3,11 @@
 
 mod support;
 
+#[path = "definitions/portable.rs"]
+mod portable;
+#[path = "definitions/temporary.rs"]
+mod temporary;
+
 use support::{open, opened, play, reopened, run};
 
 /// Protects: programs that look for their own words in the schema.

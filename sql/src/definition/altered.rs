@@ -221,7 +221,12 @@ impl Alteration {
                 qualifiers::replaced(&sql, paths.map(|path| path.table), new, true)
             }
             AlterTableBody::RenameColumn { old, new } => {
-                let columns = paths.map(|path| path.column);
+                let mut columns: Vec<_> = paths.map(|path| path.column).collect();
+                if is_its_index || row == before.target {
+                    columns.extend(qualifiers::key_strings(&sql, is_its_index));
+                    columns.sort_by_key(|column| column.start);
+                }
+                let columns = columns.into_iter();
                 let columns = columns.filter(|column| is_named(column, old.as_str()));
                 qualifiers::replaced(&sql, columns, new, false)
             }

@@ -1,8 +1,9 @@
-//! Qualified column names that the engine misses when it renames a table or a column.
+//! References that the engine misses when it renames a table or a column.
 //!
 //! ```sql
 //! CREATE INDEX waiting ON job(id) WHERE job.done = 0
 //! CREATE VIEW open AS SELECT main.job.id FROM job
+//! CREATE INDEX by_id ON job('id')
 //! ```
 
 use turso_parser::ast::Name;
@@ -51,6 +52,33 @@ pub(super) fn paths(sql: &str) -> Vec<Path<'_>> {
             column,
         });
     }
+}
+
+/// The columns of a table's keys or of an index that are named in single quotes, as in `PRIMARY KEY ('id')`.
+pub(super) fn key_strings(sql: &str, is_index: bool) -> Vec<Token<'_>> {
+    let all: Vec<Token<'_>> = text::tokens(sql).collect();
+    // For each open parenthesis, whether it encloses the columns of a key.
+    let mut open: Vec<bool> = Vec::new();
+    let mut is_first = true;
+    let mut found = Vec::new();
+    for window in all.windows(3) {
+        let [before, token, after] = window else {
+            continue;
+        };
+        let is_whole = (before.is("(") || before.is(","))
+            && [",", ")", "asc", "desc", "collate", "autoincrement"]
+                .iter()
+                .any(|it| after.is(it));
+        if token.is("(") {
+            open.push(is_index && is_first || before.is("key") || before.is("unique"));
+            is_first = false;
+        } else if token.is(")") {
+            open.pop();
+        } else if token.text.starts_with('\'') && is_whole && open.last() == Some(&true) {
+            found.push(*token);
+        }
+    }
+    found
 }
 
 pub(super) fn is_named(token: &Token<'_>, name: &str) -> bool {

@@ -6,11 +6,12 @@
 use std::sync::Arc;
 
 use limbo_core::Connection;
+use limbo_core::schema::BTreeTable;
 use turso_parser::ast::Name;
 
 use super::rows::{Row, put, temporary_rows};
 use super::{Result, texts};
-use crate::dialect::text;
+use crate::dialect::{self, text};
 
 /// Stores the client's text for the object `name`, if a CREATE has added its row after the row `last`.
 pub(super) fn put_new(
@@ -48,6 +49,16 @@ pub(crate) fn table(
 ) -> Result<Option<String>> {
     let rows = temporary_rows(connection, 0)?;
     Ok(find_table(&rows, database, name).and_then(|row| row.sql.clone()))
+}
+
+/// The session's temporary tables.
+pub(crate) fn tables(connection: &Arc<Connection>) -> Result<Vec<BTreeTable>> {
+    let rows = temporary_rows(connection, 0)?;
+    let tables = rows.iter().filter(|row| row.kind == "table");
+    let definitions = tables.filter_map(|row| dialect::definition(row.sql.as_deref()?));
+    definitions
+        .map(|stmt| dialect::understood_table(stmt, 0))
+        .collect()
 }
 
 /// The table among `rows` that a name refers to. A temporary table hides a permanent one.

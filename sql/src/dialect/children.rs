@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use limbo_core::schema::{Column, ForeignKey, ResolvedFkRef, Schema, Trigger};
 use limbo_core::{Connection, Dialect as _, LimboError, NamespaceId, SqliteDialect};
-use turso_parser::ast::{Cmd, Stmt};
+use turso_parser::ast::{Cmd, RefAct, Stmt};
 
 use super::asked::Client;
 use super::in_the_way::{self, Unique};
@@ -53,8 +53,16 @@ pub(crate) fn is_ours(trigger: &Trigger) -> bool {
     trigger.name.starts_with(PREFIX)
 }
 
-/// Whether rows may refer to those of a table in a way that the engine does not see.
+/// Whether the engine's DROP TABLE may leave children behind: it does not see them, or gives them a default key whose parent is
+/// dropped as well.
 pub(crate) fn may_miss_children(schema: &Schema, parent: &str) -> bool {
+    let referring = schema.resolved_fks_referencing(MAIN, parent);
+    let mut referring = referring.iter().flatten();
+    referring.any(|key| key.fk.on_delete == RefAct::SetDefault) || differ_in_type(schema, parent)
+}
+
+/// Whether rows may refer to those of a table in a way that the engine does not see.
+pub(super) fn differ_in_type(schema: &Schema, parent: &str) -> bool {
     keys(schema, Some(parent)).next().is_some()
 }
 

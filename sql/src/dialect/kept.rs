@@ -159,14 +159,17 @@ pub(crate) fn after_change(client: &Client) -> Result {
 /// Before a statement is compiled.
 pub(super) fn before(client: &Client, stmt: &mut Stmt) -> Result {
     match stmt {
-        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client),
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client)?,
         Stmt::AlterTable(alter) => {
             refused::altered(alter, &client.connection)?;
-            before_change(client)
+            before_change(client)?;
         }
-        Stmt::CreateIndex { .. } => children::partial::on_temporary_table(&client.connection, stmt),
-        _ => Ok(()),
+        Stmt::CreateIndex { .. } => {
+            children::partial::on_temporary_table(&client.connection, stmt)?
+        }
+        _ => {}
     }
+    children::hazards::prepare(client, stmt)
 }
 
 /// Exchanges what is to be another in the schema that a connection has. Answers whether anything was.

@@ -110,7 +110,6 @@ pub(crate) fn leads_to_key(schema: &Schema, parent: &BTreeTable, key: &ForeignKe
 
 /// Refuses what SQLite refuses, before the engine compiles a statement.
 pub(super) fn check(client: &Client, stmt: &Stmt) -> Result {
-    hazards::prepare(client, stmt)?;
     let is_concerned = matches!(
         stmt,
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } | Stmt::DropTable { .. }

@@ -99,6 +99,7 @@ fn check_definition(stmt: &Stmt, sql: &str, is_temporary: bool) -> Result {
             if columns.len() > MAX_COLUMNS {
                 return refuse("too many columns in index");
             }
+            syntax::index_options(sql)?;
             without_nulls_order(columns)?;
             expressions::index(tbl_name, columns, where_clause.as_deref())
         }

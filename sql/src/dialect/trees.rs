@@ -93,7 +93,7 @@ impl Tree {
             condition.is_some_and(|condition| finds_one_row(condition, schema, &known))
         };
         if is_looked_through && finds_one()
-            || children::may_miss_children(schema, table)
+            || children::differ_in_type(schema, table)
             || replacement::leads_back(schema, stmt)
         {
             return None;

@@ -13,7 +13,9 @@ use limbo_core::{Connection, LimboError, NamespaceId, Statement, StepResult, Val
 
 use super::names::{Kind, Names, References};
 use super::tables::{Asked, Rows, quoted};
+use crate::definition::temporary_tables;
 use crate::dialect::{has_rowid, leads_to_key};
+use crate::transaction::Nested;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -21,6 +23,59 @@ type Result<T> = std::result::Result<T, LimboError>;
 
 /// The rows of all tables, or of the one that is asked for.
 pub(super) fn find(connection: &Arc<Connection>, asked: &Asked) -> Result<Orphans> {
+    let queries = match of_temporary(connection, asked)? {
+        Some(queries) => queries,
+        None => of_main(connection, asked)?,
+    };
+    Ok(Orphans {
+        connection: Arc::clone(connection),
+        queries: queries.into_iter(),
+        running: None,
+    })
+}
+
+/// The foreign keys of a table with their numbers. SQLite numbers them from the last one.
+fn numbered(child: &BTreeTable) -> impl Iterator<Item = (&Arc<ForeignKey>, u32)> {
+    let mut keys: Vec<_> = child.foreign_keys.iter().collect();
+    keys.sort_by_key(|key| std::cmp::Reverse(key.decl_order));
+    keys.into_iter().zip(0..)
+}
+
+/// The queries for the temporary schema, if it or one of its tables is asked for.
+fn of_temporary(connection: &Arc<Connection>, asked: &Asked) -> Result<Option<Vec<Query>>> {
+    let is_named = match &asked.schema {
+        Some(schema) if schema.eq_ignore_ascii_case("temp") => true,
+        None if asked.about.is_some() => false,
+        _ => return Ok(None),
+    };
+    let tables = {
+        let _nested = Nested::part(connection);
+        temporary_tables(connection)?
+    };
+    let is_asked = |table: &&BTreeTable| {
+        let name = asked.about.as_ref();
+        name.is_none_or(|name| name.eq_ignore_ascii_case(&table.name))
+    };
+    let children: Vec<&BTreeTable> = tables.iter().filter(is_asked).collect();
+    if !is_named && children.is_empty() {
+        return Ok(None);
+    }
+    let mut queries = Vec::new();
+    for child in children {
+        for (key, number) in numbered(child) {
+            queries.push(Query {
+                sql: temporary_orphans(&tables, child, key)?,
+                tells_rowid: has_rowid(child),
+                child: child.name.clone(),
+                parent: key.parent_table.clone(),
+                number: number.into(),
+            });
+        }
+    }
+    Ok(Some(queries))
+}
+
+fn of_main(connection: &Arc<Connection>, asked: &Asked) -> Result<Vec<Query>> {
     let schema = connection.current_schema();
     let is_main = |schema: &String| schema.eq_ignore_ascii_case("main");
     let mut children = Vec::new();
@@ -41,10 +96,7 @@ pub(super) fn find(connection: &Arc<Connection>, asked: &Asked) -> Result<Orphan
     let mut queries = Vec::new();
     for child in children {
         let references = References::of(&child.name, connection)?;
-        let mut keys: Vec<_> = child.foreign_keys.iter().collect();
-        // SQLite numbers them from the last one.
-        keys.sort_by_key(|key| std::cmp::Reverse(key.decl_order));
-        for (key, number) in keys.into_iter().zip(0_u32..) {
+        for (key, number) in numbered(&child) {
             let written = references.get(number as usize);
             queries.push(Query {
                 sql: orphans_of(&schema, &child, key)?,
@@ -55,11 +107,7 @@ pub(super) fn find(connection: &Arc<Connection>, asked: &Asked) -> Result<Orphan
             });
         }
     }
-    Ok(Orphans {
-        connection: Arc::clone(connection),
-        queries: queries.into_iter(),
-        running: None,
-    })
+    Ok(queries)
 }
 
 /// How many rows have no parent by those foreign keys of tables that are asked for. A key that leads to none is none.
@@ -68,27 +116,62 @@ pub(crate) fn count(
     is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
 ) -> Result<i64> {
     let schema = connection.current_schema();
-    let mut count = 0;
+    let mut queries = Vec::new();
     for child in schema.tables(MAIN).filter_map(|table| table.btree()) {
-        for key in child
+        let keys = child
             .foreign_keys
             .iter()
-            .filter(|key| is_asked(&child, key))
-        {
-            let Ok(orphans) = orphans_of(&schema, &child, key) else {
-                continue;
-            };
-            let counted = format!("SELECT count(*) FROM ({orphans})");
-            let rows = connection.prepare(counted)?.run_collect_rows()?;
-            let number = rows.first().and_then(|row| row.first()?.as_int());
-            count += number.unwrap_or_default();
-        }
+            .filter(|key| is_asked(&child, key));
+        queries.extend(keys.filter_map(|key| orphans_of(&schema, &child, key).ok()));
+    }
+    let temporary = temporary_tables(connection)?;
+    for child in &temporary {
+        let keys = child.foreign_keys.iter().filter(|key| is_asked(child, key));
+        queries.extend(keys.filter_map(|key| temporary_orphans(&temporary, child, key).ok()));
+    }
+    let mut count = 0;
+    for orphans in queries {
+        let counted = format!("SELECT count(*) FROM ({orphans})");
+        let rows = connection.prepare(counted)?.run_collect_rows()?;
+        let number = rows.first().and_then(|row| row.first()?.as_int());
+        count += number.unwrap_or_default();
     }
     Ok(count)
 }
 
 /// The query for the rows that have no parent by a key.
 pub(crate) fn orphans_of(schema: &Schema, child: &BTreeTable, key: &ForeignKey) -> Result<String> {
+    match schema.get_btree_table(key.parent_namespace, &key.parent_table) {
+        Some(parent) if !leads_to_key(schema, &parent, key) => Err(mismatch(child, &parent)),
+        parent => query("main", child, key, parent.as_deref()),
+    }
+}
+
+/// The same for one of the temporary `tables`.
+fn temporary_orphans(
+    tables: &[BTreeTable],
+    child: &BTreeTable,
+    key: &ForeignKey,
+) -> Result<String> {
+    let parent = tables
+        .iter()
+        .find(|table| table.name.eq_ignore_ascii_case(&key.parent_table));
+    query("temp", child, key, parent)
+}
+
+fn mismatch(child: &BTreeTable, parent: &BTreeTable) -> LimboError {
+    LimboError::ForeignKeyConstraint(format!(
+        "foreign key mismatch - \"{}\" referencing \"{}\"",
+        child.name, parent.name
+    ))
+}
+
+fn query(
+    database: &str,
+    child: &BTreeTable,
+    key: &ForeignKey,
+    parent: Option<&BTreeTable>,
+) -> Result<String> {
     let rowid = if child.has_rowid { "rowid" } else { "NULL" };
     let name = quoted(&child.name);
     let own = |column: &String| format!("child.{}", quoted(column));
@@ -97,10 +180,10 @@ pub(crate) fn orphans_of(schema: &Schema, child: &BTreeTable, key: &ForeignKey) 
         .map(|column| format!("{} IS NOT NULL", own(column)))
         .collect();
     let mut sql = format!(
-        "SELECT {rowid} FROM main.{name} AS child WHERE {}",
+        "SELECT {rowid} FROM {database}.{name} AS child WHERE {}",
         given.join(" AND ")
     );
-    let Some(parent) = schema.get_btree_table(key.parent_namespace, &key.parent_table) else {
+    let Some(parent) = parent else {
         return Ok(sql);
     };
     let columns: Vec<&str> = if key.parent_columns.is_empty() {
@@ -109,11 +192,8 @@ pub(crate) fn orphans_of(schema: &Schema, child: &BTreeTable, key: &ForeignKey) 
     } else {
         key.parent_columns.iter().map(String::as_str).collect()
     };
-    if !leads_to_key(schema, &parent, key) {
-        return Err(LimboError::ForeignKeyConstraint(format!(
-            "foreign key mismatch - \"{}\" referencing \"{}\"",
-            child.name, parent.name
-        )));
+    if columns.len() != key.child_columns.len() {
+        return Err(mismatch(child, parent));
     }
     let pairs = columns.iter().zip(key.child_columns.iter());
     // What a function gives has no type, so that only the parent's counts.
@@ -121,7 +201,7 @@ pub(crate) fn orphans_of(schema: &Schema, child: &BTreeTable, key: &ForeignKey) 
         .map(|(column, child)| format!("parent.{} = ifnull({}, NULL)", quoted(column), own(child)))
         .collect();
     sql.push_str(&format!(
-        " AND NOT EXISTS (SELECT 1 FROM main.{} AS parent WHERE {})",
+        " AND NOT EXISTS (SELECT 1 FROM {database}.{} AS parent WHERE {})",
         quoted(&parent.name),
         same.join(" AND ")
     ));

@@ -7,6 +7,7 @@ use turso_parser::ast::{
 use super::functions::{self, Call};
 use super::refuse;
 use super::syntax::width;
+use crate::dialect;
 use crate::dialect::kept::NOTHING;
 use crate::dialect::names::{Scope, is_rowid};
 use crate::dialect::walk::{self, Result, Rewrite, Way};
@@ -97,6 +98,16 @@ impl Row<'_> {
     fn call(&self, name: &str, arguments: &[Box<Expr>], tail: &FunctionTail) -> Result {
         let is_window = tail.over_clause.is_some();
         match functions::classify(name, arguments.len()) {
+            Call::Unknown
+                if matches!(
+                    dialect::functions::resolve(name, arguments.len()),
+                    Ok(Some(_))
+                ) =>
+            {
+                return self.prohibited(&format!(
+                    "functions that SQLite lacks, such as {name}(), are"
+                ));
+            }
             Call::Unknown => return refuse(format!("no such function: {name}")),
             Call::WrongArguments => {
                 return refuse(format!("wrong number of arguments to function {name}()"));

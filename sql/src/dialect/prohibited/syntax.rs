@@ -1,7 +1,7 @@
 //! Syntax that the engine's parser accepts and SQLite's parser rejects. SQLite parses every view and trigger when it opens a file.
 
 use turso_parser::ast::{
-    Distinctness, Expr, FrameBound, FromClause, FunctionTail, InsertBody, OneSelect, Over,
+    Distinctness, Expr, FrameBound, FromClause, FunctionTail, InsertBody, Name, OneSelect, Over,
     QualifiedName, Select, SelectTable, Set, Stmt, UpsertDo, Window, WindowDef,
 };
 
@@ -62,6 +62,15 @@ pub(super) fn tokens(sql: &str) -> Result {
     Ok(())
 }
 
+/// Checks for the engine's WITH clause after the columns of an index.
+pub(super) fn index_options(sql: &str) -> Result {
+    let mut pairs = text::tokens(sql).zip(text::tokens(sql).skip(1));
+    match pairs.find(|(close, word)| close.is(")") && word.is("with")) {
+        Some((_, word)) => near(word.text),
+        None => Ok(()),
+    }
+}
+
 /// Whether a word other than an exponent directly follows a number's decimal point, as in `1.a`.
 fn runs_into_word(number: &Token<'_>, dot: &Token<'_>, word: &Token<'_>) -> bool {
     let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
@@ -74,11 +83,12 @@ fn runs_into_word(number: &Token<'_>, dot: &Token<'_>, word: &Token<'_>) -> bool
         && !word.text.strip_prefix(['e', 'E']).is_some_and(is_digits)
 }
 
-/// Checks the tree of a definition. Only a temporary object may name a database other than `main`.
+/// Checks the tree of a definition. Only a temporary object may name the database `temp`.
 pub(super) fn tree(stmt: &Stmt, is_temporary: bool) -> Result {
     let scope = Scope::of(&NOTHING);
     let syntax = |kind: &str, name: &QualifiedName| Syntax {
-        confined: (!is_temporary).then(|| format!("{kind} {}", name.name.as_str())),
+        object: format!("{kind} {}", name.name.as_str()),
+        is_temporary,
     };
     match stmt.clone() {
         Stmt::CreateView {
@@ -105,13 +115,15 @@ pub(super) fn tree(stmt: &Stmt, is_temporary: bool) -> Result {
                 checked
             })
         }
-        mut other => walk::statement(&mut other, &scope, &mut Syntax { confined: None }),
+        mut other => walk::statement(&mut other, &scope, &mut Syntax::default()),
     }
 }
 
+#[derive(Default)]
 struct Syntax {
-    /// The kind and name of the object, if it may only refer to the main database.
-    confined: Option<String>,
+    /// The kind and name of a view or trigger. Empty for other objects, which may have no subqueries at all.
+    object: String,
+    is_temporary: bool,
 }
 
 impl Syntax {
@@ -122,9 +134,13 @@ impl Syntax {
                 update.from.iter().try_for_each(|from| self.from(from))?;
             }
             Stmt::Insert {
-                body: InsertBody::Select(_, upsert),
+                body: InsertBody::Select(select, upsert),
                 ..
             } => {
+                // SQLite would read ON CONFLICT as the start of a join condition.
+                if upsert.is_some() && ends_with_table(select) {
+                    return near("DO");
+                }
                 for upsert in std::iter::successors(upsert.as_deref(), |it| it.next.as_deref()) {
                     if let Some(index) = &upsert.index {
                         without_nulls_order(&index.targets)?;
@@ -154,15 +170,15 @@ impl Syntax {
     }
 
     fn table(&self, name: &QualifiedName) -> Result {
-        match (&self.confined, &name.namespace) {
-            (Some(object), Some(database)) if !database.as_str().eq_ignore_ascii_case("main") => {
-                refuse(format!(
-                    "{object} cannot reference objects in database {}",
-                    database.as_str()
-                ))
-            }
-            _ => Ok(()),
+        let database = name.namespace.as_ref().map_or("main", Name::as_str);
+        let is = |name: &str| database.eq_ignore_ascii_case(name);
+        if is("main") || self.is_temporary && is("temp") || self.object.is_empty() {
+            return Ok(());
         }
+        refuse(format!(
+            "{} cannot reference objects in database {database}",
+            self.object
+        ))
     }
 }
 
@@ -237,6 +253,27 @@ pub(super) fn width(expr: &Expr) -> Option<usize> {
         Expr::Subquery(_) => None,
         _ => Some(1),
     }
+}
+
+fn ends_with_table(select: &Select) -> bool {
+    let last = select.body.compounds.last();
+    let OneSelect::Select {
+        from: Some(from),
+        where_clause: None,
+        group_by: None,
+        window_clause,
+        ..
+    } = last.map_or(&select.body.select, |part| &part.select)
+    else {
+        return false;
+    };
+    window_clause.is_empty()
+        && select.order_by.is_empty()
+        && select.limit.is_none()
+        && from
+            .joins
+            .last()
+            .is_none_or(|join| join.constraint.is_none())
 }
 
 fn assignments(sets: &[Set]) -> Result {
