@@ -170,7 +170,12 @@ impl Alteration {
                 continue;
             }
             wanted.sql = completed;
-            dependents::check_text(row, &wanted, self.description())?;
+            match &self.change {
+                AlterTableBody::DropColumn(column) if row == before.target => {
+                    dependents::check_dropped(row, &wanted, column.as_str())?;
+                }
+                _ => dependents::check_text(row, &wanted, self.description())?,
+            }
             put(connection, now, &wanted)?;
         }
         if !before.target.is_temporary {

@@ -48,6 +48,25 @@ pub(super) fn check_text(before: &Row, after: &Row, change: &str) -> Result {
     }
 }
 
+/// Fails if an expression of the table still names a dropped column in double quotes, which would be read as a string from now on.
+pub(super) fn check_dropped(before: &Row, after: &Row, column: &str) -> Result {
+    let sql = after.sql.as_deref().unwrap_or_default();
+    let as_name = format!("`{}`", column.replace('`', "``"));
+    let quoted = text::tokens(sql).filter(|word| word.text.starts_with('"'));
+    let (mut strict, mut at) = (String::new(), 0);
+    for word in quoted.filter(|word| word.value().eq_ignore_ascii_case(column)) {
+        strict.push_str(sql.get(at..word.start).unwrap_or_default());
+        strict.push_str(&as_name);
+        at = word.end();
+    }
+    strict.push_str(sql.get(at..).unwrap_or_default());
+    let after = Row {
+        sql: Some(strict),
+        ..after.clone()
+    };
+    check_text(before, &after, "drop column")
+}
+
 fn compile(client: &Arc<Client>, view: &Row) -> Result {
     let sql = format!(
         "SELECT * FROM {}.{}",

@@ -190,6 +190,8 @@ fn columns_keys_and_commands() {
 fn alter_table_breaks_nothing() {
     play(
         "CREATE TABLE t(a, b CHECK (b > a), c)
+        CREATE TABLE quoted(a, b CHECK (b > \"a\"))
+        ALTER TABLE quoted DROP a => !error in table quoted after drop column: no such column: a
         CREATE TABLE other(d)
         CREATE VIEW joined AS SELECT d FROM t, other
         BEGIN
