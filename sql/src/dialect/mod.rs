@@ -100,13 +100,14 @@ pub(crate) use deferred::{
     without as without_deferred_keys,
 };
 pub(crate) use kept::{
-    Understood, after_change, before_change, on_opening, understood_table, with_texts,
+    Understood, after_change, before_change, on_opening, rename_table, understood_table, with_texts,
 };
 pub(crate) use mismatch::{
     drop_own as drop_own_foreign_keys, has_mismatch, hide as hide_foreign_keys, is_one_row,
     leads_to_key, show as show_foreign_keys,
 };
 pub(crate) use owed::has_deferred_actions;
+pub(crate) use prohibited::check_stored;
 pub use rewriter::Rewriter;
 pub(crate) use trees::Orphans;
 pub(crate) use view_trigger::ViewTriggers;
@@ -381,7 +382,7 @@ impl limbo_core::Dialect for Dialect {
         // words.
         let kept = text::kept(input).filter(|_| !is_without_rowid(body));
         let kept = kept.and_then(|text| written_table::kept_as(&text, None).ok()?);
-        let kept = kept.filter(|text| self.parse_table_sql(text, 1).is_ok());
+        let kept = kept.filter(|text| kept::fits(text, name, body));
         kept.map_or_else(|| self.in_engines_words(input, name, body), Ok)
     }
 
