@@ -50,7 +50,7 @@ impl Counter {
         }
         let name = Value::build_text(self.table.clone());
         if !has_name(connection, &name)? {
-            let rename = "UPDATE sqlite_sequence SET name = ?1 WHERE name = ?1 COLLATE NOCASE";
+            let rename = "UPDATE main.sqlite_sequence SET name = ?1 WHERE name = ?1 COLLATE NOCASE";
             begun(connection, "BEGIN IMMEDIATE", || {
                 Ok(nested(connection, rename, &[name])?)
             })?;
@@ -61,7 +61,7 @@ impl Counter {
 }
 
 fn has_name(connection: &Arc<Connection>, name: &Value) -> Result<bool, LimboError> {
-    let mut select = connection.prepare("SELECT 1 FROM sqlite_sequence WHERE name = ?1")?;
+    let mut select = connection.prepare("SELECT 1 FROM main.sqlite_sequence WHERE name = ?1")?;
     select.bind_at(NonZero::<usize>::MIN, name.clone())?;
     Ok(!select.run_collect_rows()?.is_empty())
 }

@@ -13,6 +13,10 @@ mod groups;
 mod replaced;
 #[path = "as_sqlite/rowids.rs"]
 mod rowids;
+#[path = "as_sqlite/temporary.rs"]
+mod temporary;
+#[path = "as_sqlite/unfolding.rs"]
+mod unfolding;
 #[path = "as_sqlite/views.rs"]
 mod views;
 

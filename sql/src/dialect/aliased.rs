@@ -27,7 +27,7 @@ impl Rewrite for Aliased {
         let (Expr::Id(name) | Expr::Name(name)) = &*expr else {
             return Ok(Way::Into);
         };
-        if scope.find(None, name.as_str()).is_some() {
+        if !scope.lacks(name.as_str()) {
             return Ok(Way::Past);
         }
         if let Some((around, named)) = scope.aliased(name.as_str())
@@ -71,7 +71,7 @@ impl Rewrite for Own<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Way> {
         if let Expr::Id(name) | Expr::Name(name) = &*expr
             && std::ptr::eq(scope, self.0)
-            && scope.find(None, name.as_str()).is_none()
+            && scope.lacks(name.as_str())
             && let Some((around, named)) = scope.aliased(name.as_str())
             && std::ptr::eq(around, scope)
             && put(expr, named, around, scope)?

@@ -18,11 +18,12 @@ use super::kept::Understood;
 use super::last_rowid::LastRowid;
 use super::mismatch;
 use super::owed::Owed;
+use super::temporary::Temporary;
 use super::trees::Tree;
 use super::view_trigger::ViewTriggers;
 use crate::counter::Counter;
 use crate::definition::Definition;
-use crate::pragma::{Change, Settings};
+use crate::pragma::{Change, Settings, known};
 
 thread_local! {
     static ASKED: RefCell<Option<Asked>> = const { RefCell::new(None) };
@@ -35,8 +36,7 @@ pub(crate) struct Client {
     /// The last schema of which the session knows that it is one of them.
     last: Mutex<Weak<Schema>>,
     pub(crate) last_rowid: LastRowid,
-    /// It has spoken of temporary tables. They hide others, and are in no schema that a dialect sees.
-    has_temporary: AtomicBool,
+    pub(crate) temporary: Temporary,
     settings: Mutex<Settings>,
     /// Statements do something else for what it has set.
     settings_matter: AtomicBool,
@@ -100,7 +100,7 @@ impl Client {
             understood,
             last: Mutex::default(),
             last_rowid: LastRowid::default(),
-            has_temporary: AtomicBool::new(false),
+            temporary: Temporary::default(),
             settings: Mutex::default(),
             settings_matter: AtomicBool::new(false),
             deferred: LastSchema::default(),
@@ -136,6 +136,11 @@ impl Client {
         self.settings_matter.load(Ordering::Relaxed) && self.settings().is_on(setting)
     }
 
+    /// Whether the rewrites that only save time are applied to the client's statements.
+    pub(super) fn optimizes(&self) -> bool {
+        !self.settings_matter.load(Ordering::Relaxed) || self.settings().is_on(known::OPTIMIZER)
+    }
+
     /// Does something during which the engine may parse the text at address `text` for this client. If it has, what was found out
     /// comes with it.
     pub(crate) fn on_behalf<T>(
@@ -153,11 +158,6 @@ impl Client {
         let result = act();
         let findings = ASKED.with_borrow_mut(|asked| asked.as_mut()?.findings.take());
         (result, findings)
-    }
-
-    /// Takes note that names may be those of temporary tables from now on.
-    pub(crate) fn note_temporary(&self) {
-        self.has_temporary.store(true, Ordering::Relaxed);
     }
 
     /// Whether the trees of this schema are known to be exchanged; see [`kept`](super::kept).
@@ -208,14 +208,6 @@ pub(super) fn client(text: &str) -> Option<Arc<Client>> {
 /// For whom the engine is at work on this thread.
 pub(crate) fn running() -> Option<Arc<Client>> {
     ASKED.with_borrow(|asked| Some(Arc::clone(&asked.as_ref()?.client)))
-}
-
-/// Whether a name in the client's statement may be that of a temporary table.
-pub(super) fn has_temporary() -> bool {
-    ASKED.with_borrow(|asked| {
-        let asked = asked.as_ref();
-        asked.is_some_and(|asked| asked.client.has_temporary.load(Ordering::Relaxed))
-    })
 }
 
 /// Leaves what was found out for the session.

@@ -56,7 +56,11 @@ impl Target {
         further: Option<FromClause>,
         filter: Option<Box<Expr>>,
     ) -> Select {
-        let name = QualifiedName::single(Name::exact(self.view.name.clone()));
+        // A temporary table may have the same name.
+        let name = QualifiedName::fullname(
+            Name::exact("main".to_owned()),
+            Name::exact(self.view.name.clone()),
+        );
         let mut from = FromClause {
             select: Box::new(SelectTable::Table(
                 name,

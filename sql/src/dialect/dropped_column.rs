@@ -9,12 +9,13 @@
 
 use std::sync::Arc;
 
-use limbo_core::{LimboError, NamespaceId};
+use limbo_core::LimboError;
+use limbo_core::schema::Table;
 use turso_parser::ast::{AlterTable, AlterTableBody, Expr, Name, Stmt};
 
-use super::Client;
 use super::names::{Origin, Scope};
 use super::walk::{self, Result, Rewrite, Way};
+use super::{Client, temporary};
 
 pub(super) fn check(stmt: &Stmt, client: &Arc<Client>) -> Result {
     let Stmt::AlterTable(AlterTable {
@@ -24,33 +25,42 @@ pub(super) fn check(stmt: &Stmt, client: &Arc<Client>) -> Result {
     else {
         return Ok(());
     };
-    let schema = client.connection.current_schema();
-    let table = schema.get_table(NamespaceId::ROOT, name.name.as_str());
+    let schemas = client.temporary.over(client.connection.current_schema())?;
+    let schema = schemas.visible();
+    let table = temporary::table(schema, name, false);
     let Some(dropped) = table.and_then(|table| {
         let columns = table.columns();
         let column = columns
             .iter()
             .position(|it| is_called(it.name.as_deref(), column));
         column.map(|column| Dropped {
-            table: name.name.as_str().to_ascii_lowercase(),
+            table: Arc::clone(&table),
             column,
             found: false,
         })
     }) else {
         return Ok(());
     };
-    for (view, definition) in schema.views(NamespaceId::ROOT) {
-        let words = format!("SELECT 1 FROM {}", Name::exact(view.to_owned()).as_ident());
+    let of_temporary = client.temporary.is_target(stmt);
+    for name in temporary::view_names(schema) {
+        let Some((definition, is_permanent)) = temporary::view(schema, &name, false) else {
+            continue;
+        };
+        if is_permanent && of_temporary {
+            continue;
+        }
+        let view = name.name.as_str();
+        let words = format!("SELECT 1 FROM {name}");
         let look = || client.connection.prepare(&words);
-        if let (Err(error), _) = client.on_behalf(words.as_ptr().addr(), look) {
-            return refuse(&format!("error in view {view}: {error}"));
+        match client.on_behalf(words.as_ptr().addr(), look).0 {
+            Ok(_) => {}
+            Err(LimboError::Interrupt) => return Err(LimboError::Interrupt),
+            Err(error) => return refuse(&format!("error in view {view}: {error}")),
         }
         let mut dropped = dropped.clone();
-        walk::select(
-            &mut definition.select_stmt.clone(),
-            &Scope::of(&schema),
-            &mut dropped,
-        )?;
+        let scope = Scope::of(schema);
+        let scope = Scope::for_view(&scope, is_permanent);
+        walk::select(&mut definition.select_stmt.clone(), &scope, &mut dropped)?;
         if dropped.found {
             let column = column.as_str();
             return refuse(&format!(
@@ -72,7 +82,7 @@ fn refuse(words: &str) -> Result {
 /// Looks for the column in what a view says.
 #[derive(Clone)]
 struct Dropped {
-    table: String,
+    table: Arc<Table>,
     column: usize,
     found: bool,
 }
@@ -85,7 +95,7 @@ impl Rewrite for Dropped {
         }
         let origin = scope.column(expr).and_then(|found| found.origin());
         self.found |= origin.is_some_and(|Origin { table, column }| {
-            column == Some(self.column) && table.get_name().eq_ignore_ascii_case(&self.table)
+            column == Some(self.column) && Arc::ptr_eq(&table, &self.table)
         });
         Ok(Way::Into)
     }

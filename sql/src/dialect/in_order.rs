@@ -20,14 +20,14 @@ use limbo_core::schema::Schema;
 use super::names::{Found, Scope};
 use super::shape::{self, MAIN};
 use super::walk::Result;
-use super::{asked, in_time, sought};
+use super::{in_time, sought};
 
 /// Has the engine ask the tables of such a join in their order.
 pub(super) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     let Stmt::Select(select) = stmt else {
         return Ok(());
     };
-    if asked::has_temporary() || !may_gain(select, schema)? {
+    if !may_gain(select, schema)? {
         return Ok(());
     }
     if let OneSelect::Select {

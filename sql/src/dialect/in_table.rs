@@ -44,7 +44,8 @@ impl Rewrite for InTable {
     }
 }
 
-fn all_of(table: SelectTable) -> Select {
+/// `SELECT * FROM table`.
+pub(super) fn all_of(table: SelectTable) -> Select {
     Select {
         with: None,
         body: SelectBody {

@@ -42,7 +42,7 @@ pub(super) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     let Stmt::Select(select) = stmt else {
         return Ok(());
     };
-    if asked::has_temporary() || !select.body.compounds.is_empty() {
+    if !select.body.compounds.is_empty() {
         return Ok(());
     }
     let Some((key, noted)) = find(select, schema)? else {

@@ -6,10 +6,11 @@
 //!
 //! Each rewrite is a file of its own. It begins with the rule of SQLite that it keeps, the smallest statement before and after, and
 //! what it must leave alone. Rewrites find their way with [`walk`], learn from [`names`] what a name means, and are spared what
-//! they do not concern by the [`survey`]. They run in the order of [`rewrite`]; each takes what the ones before it leave.
+//! they do not concern by the [`survey`]. They run in the order of the [`pipeline`]; each takes what the ones before it leave.
 //!
 //! Whose session a statement belongs to is known from [`asked`]. What the engine parses for itself is left as it is. Of triggers,
-//! indexes and tables it keeps trees, which go the same way: see [`kept`].
+//! indexes and tables it keeps trees, which go the same way: see [`kept`]. The session's
+//! [`temporary`] objects hide permanent ones. Before anything is expanded, [`unfolding`] checks the size of the result.
 
 mod aliased;
 mod asked;
@@ -25,6 +26,7 @@ mod declared;
 mod deep;
 mod deferred;
 mod dropped_column;
+mod effort;
 mod extremes;
 mod first_rows;
 mod flatten;
@@ -52,6 +54,7 @@ mod mismatch;
 mod names;
 mod once;
 mod owed;
+mod pipeline;
 mod plain;
 mod printf;
 mod prohibited;
@@ -70,10 +73,12 @@ mod sought;
 mod spread;
 mod stored_columns;
 mod survey;
+mod temporary;
 pub(crate) mod text;
 mod together;
 mod trees;
 mod triggers;
+mod unfolding;
 mod unnamed;
 mod unused_join;
 mod upserts;
@@ -109,14 +114,15 @@ pub(crate) use owed::has_deferred_actions;
 pub use rewriter::Rewriter;
 pub(crate) use trees::Orphans;
 pub(crate) use view_trigger::ViewTriggers;
-pub(crate) use views::{columns as columns_of_view, remember as remember_views};
+pub(crate) use views::{
+    check_size as check_view_size, columns as columns_of_view, remember as remember_views,
+};
 pub(crate) use without_rowid::has_rowid;
 
 use crate::definition::Definition;
 use crate::pragma::{known, tables};
 use crate::replacement;
-use names::Scope;
-use survey::Survey;
+use pipeline::rewrite;
 
 type Result<T> = std::result::Result<T, LimboError>;
 
@@ -133,112 +139,12 @@ pub(crate) fn kept_table(sql: &str, name: Option<&str>) -> Result<String> {
 /// SQLite's own dialect for the engine. It stands between the two; see the [module](self).
 pub(crate) struct Dialect;
 
-/// Gives a statement the tree that means to the engine what it means to SQLite. `scope` is what is in sight around it: the
-/// schema, and in a trigger NEW and OLD.
-fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Findings> {
-    changed_view::rewrite(stmt, scope.schema)?;
-    let mut survey = Survey::of(stmt, scope)?;
-    // Before views are subqueries, too.
-    if survey.starred && survey.subqueries {
-        walk::statement(stmt, scope, &mut called::Called)?;
-    }
-    if survey.views {
-        walk::statement(stmt, scope, &mut views::Views::default())?;
-        survey = Survey::of(stmt, scope)?;
-    }
-    if survey.unnamed {
-        walk::statement(stmt, scope, &mut unnamed::Unnamed::default())?;
-    }
-    if survey.in_table {
-        walk::statement(stmt, scope, &mut in_table::InTable)?;
-    }
-    if survey.quoted {
-        walk::statement(stmt, scope, &mut quoted_text::QuotedText)?;
-    }
-    if survey.cases {
-        walk::statement(stmt, scope, &mut cases::Cases)?;
-    }
-    if survey.aliased {
-        walk::statement(stmt, scope, &mut aliased::Aliased)?;
-    }
-    if survey.later {
-        later_table::rewrite(stmt, scope)?;
-    }
-    if survey.fails {
-        guarded::rewrite(stmt, scope)?;
-    }
-    if upserts::may_concern(stmt) {
-        replacing_target::rewrite(stmt, scope.schema)?;
-        upserts::rewrite(stmt, scope)?;
-    }
-    replacing_key::rewrite(stmt, scope.schema)?;
-    stored_columns::check(stmt)?;
-    refused::deleted_row(stmt, scope.schema)?;
-    refused::reindexed(stmt, scope.schema)?;
-    without_rowid::check_target(stmt, scope.schema)?;
-    if survey.rowid {
-        walk::statement(stmt, scope, &mut without_rowid::NoRowid)?;
-    }
-    // Before queries are put together: it is the text that says what a column is.
-    let declared = (survey.indirect || survey.extremes)
-        .then(|| declared::types(stmt, scope))
-        .flatten();
-    // The text of a definition is made of its tree, and stays as it was written.
-    let defines = matches!(stmt, Stmt::CreateTable { .. } | Stmt::CreateIndex { .. });
-    if survey.rowid && !defines {
-        walk::statement(stmt, scope, &mut rowid_alias::RowidAlias)?;
-    }
-    if survey.joins_blobs && !defines {
-        walk::statement(
-            stmt,
-            scope,
-            &mut joined_blobs::JoinedBlobs::new(scope.schema)?,
-        )?;
-    }
-    if survey.extremes {
-        walk::statement(stmt, scope, &mut extremes::Extremes)?;
-    }
-    if survey.sorted_by {
-        walk::statement(stmt, scope, &mut sorted_by::SortedBy)?;
-    }
-    if survey.having {
-        walk::statement(stmt, scope, &mut having::Having)?;
-    }
-    if survey.subqueries && !stay_apart() {
-        together::rewrite(stmt, scope);
-    }
-    // A view may have brought the condition.
-    if survey.sorted || survey.subqueries {
-        walk::statement(stmt, scope, &mut sought::Sought)?;
-    }
-    if survey.carried {
-        carried::rewrite(stmt, scope)?;
-    }
-    without_rowid::order(stmt, scope.schema);
-    Ok(Findings {
-        declared,
-        keeps_rowid: without_rowid::is_target(stmt, scope.schema),
-        triggers: None,
-        definition: None,
-        acts: false,
-        tree: None,
-        counter: autoincrement::counter(stmt, scope.schema),
-        changes_counters: autoincrement::changes_counters(stmt),
-    })
-}
-
-/// Whether queries stay as they are, which changes nothing but how long they take. Tests compare the two.
-fn stay_apart() -> bool {
-    #[cfg(test)]
-    return tests::APART.get();
-    #[cfg(not(test))]
-    false
-}
-
 /// The tables to which a client's statement may write, if by its foreign keys it [may have failed too early](replacement::may_mend).
 pub(crate) fn may_mend(client: &Client, sql: &str) -> Option<Vec<String>> {
     match chains::parse(sql).ok()?.0? {
-        Cmd::Stmt(stmt) => replacement::may_mend(&client.connection.current_schema(), &stmt),
+        Cmd::Stmt(stmt) if !client.temporary.is_target(&stmt) => {
+            replacement::may_mend(&client.connection.current_schema(), &stmt)
+        }
         _ => None,
     }
 }
@@ -246,7 +152,9 @@ pub(crate) fn may_mend(client: &Client, sql: &str) -> Option<Vec<String>> {
 /// The tables to which a client's statement may write, if it [may hurt](replacement::may_hurt) foreign keys there.
 pub(crate) fn may_hurt(client: &Client, sql: &str) -> Option<Vec<String>> {
     match chains::parse(sql).ok()?.0? {
-        Cmd::Stmt(stmt) => replacement::may_hurt(&client.connection.current_schema(), &stmt),
+        Cmd::Stmt(stmt) if !client.temporary.is_target(&stmt) => {
+            replacement::may_hurt(&client.connection.current_schema(), &stmt)
+        }
         _ => None,
     }
 }
@@ -315,34 +223,47 @@ impl limbo_core::Dialect for Dialect {
             &mut cmd
             && let Some(client) = client
         {
+            temporary::check_schema_table(stmt)?;
+            client.temporary.refresh(&client.connection, stmt)?;
+            let on_temporary = client.temporary.is_target(stmt);
             dropped_column::check(stmt, &client)?;
             kept::before(&client, stmt)?;
             instead_of::prepare(&client, stmt)?;
             refused::table(stmt, &client.connection)?;
             refused::added_reference(stmt, &client.connection)?;
-            children::before_replace(&client, stmt)?;
-            deferred::see_to(&client)?;
-            mismatch::check(&client, stmt)?;
-            let schema = client.connection.current_schema();
-            replacement::check(&schema, stmt)?;
-            if client.is_on(known::RECURSIVE_TRIGGERS) {
-                replacement::check_recursion(&schema, stmt)?;
+            if !on_temporary {
+                children::before_replace(&client, stmt)?;
             }
-            let acts = replacement::acts_on_deferred(&schema, stmt);
-            let tree = trees::of(stmt, &schema);
-            let triggers = view_trigger::take(stmt, &sql[..end], &schema)?;
+            deferred::see_to(&client)?;
+            if !on_temporary {
+                mismatch::check(&client, stmt)?;
+            }
+            let schemas = client.temporary.over(client.connection.current_schema())?;
+            let schema = schemas.of_target(stmt);
+            replacement::check(schema, stmt)?;
+            if client.is_on(known::RECURSIVE_TRIGGERS) {
+                replacement::check_recursion(schema, stmt)?;
+            }
+            // The session checks foreign keys of the main schema only.
+            let acts = !on_temporary && replacement::acts_on_deferred(schema, stmt);
+            let tree = trees::of(stmt, schema).filter(|_| !on_temporary);
+            let triggers = view_trigger::take(stmt, &sql[..end], schemas.main(), on_temporary)?;
             prohibited::check(stmt, &sql[..end])?;
-            let definition = Definition::of(stmt, written, &client, &schema).filter(|_| is_run);
+            // A permanent table of the same name is not the statement's.
+            let permanent = if on_temporary {
+                &kept::NOTHING
+            } else {
+                schemas.main()
+            };
+            let definition = Definition::of(stmt, written, &client, permanent).filter(|_| is_run);
             if definition.as_ref().is_some_and(Definition::is_in_steps) {
                 *stmt = view_trigger::nothing();
             }
             autoincrement::take(stmt)?;
-            let findings = rewrite(stmt, &Scope::of(&schema))?;
-            if client.is_on(known::CASE_SENSITIVE_LIKE) {
-                walk::statement(stmt, &Scope::of(&schema), &mut like::CaseSensitive)?;
+            if temporary::creates_trigger(stmt, on_temporary) {
+                pipeline::temporary_trigger(stmt, &schemas)?;
             }
-            in_order::rewrite(stmt, &schema)?;
-            in_time::rewrite(stmt, &schema)?;
+            let findings = effort::interruptible(|| pipeline::for_client(stmt, &client, &schemas))?;
             asked::tell(Findings {
                 triggers,
                 definition: definition.map(Arc::new),

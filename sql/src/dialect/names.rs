@@ -2,23 +2,34 @@
 //!
 //! SQLite looks a column up in the tables of its own query, then in those of the query around it, and so on. In ORDER BY,
 //! GROUP BY, HAVING and WHERE the names that the result gives its columns count as well.
+//!
+//! The columns of a table can be unknown: it does not exist yet, or a WITH defines it further down. A name that is not
+//! [found](Scope::find) may then still be a column. Only [`Scope::lacks`] says that it is not.
 
+mod source;
+
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use limbo_core::NamespaceId;
-use limbo_core::schema::{Schema, Table};
+use limbo_core::schema::{Schema, Table, View};
 
-use super::{functions, without_rowid};
+use super::unfolding::MAX_COLUMNS;
+use super::{functions, temporary};
 use turso_parser::ast::{
-    As, CommonTableExpr, Expr, FromClause, IndexedColumn, JoinConstraint, JoinOperator, JoinType,
+    As, Expr, FromClause, IndexedColumn, JoinConstraint, JoinOperator, JoinType, JoinedSelectTable,
     Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable, With,
 };
 
-const MAIN: NamespaceId = NamespaceId::ROOT;
+pub(super) use source::{Found, Origin, Output, Source};
+
+use source::Columns;
+
+/// The columns of a view that is nested deeper than this in other views are unknown.
+const MAX_VIEW_DEPTH: usize = 400;
 
 /// Names of the rowid that no column need have.
-const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
+pub(super) const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
 
 /// Whether a name means the rowid where no column has it.
 pub(super) fn is_rowid(name: &str) -> bool {
@@ -45,61 +56,13 @@ pub(super) struct Scope<'a> {
     pub(super) sources: Vec<Source>,
     /// The result, where the names count that it gives its columns.
     results: &'a [ResultColumn],
-}
-
-/// A table of a query.
-pub(super) struct Source {
-    /// Its alias, or else its name.
-    pub(super) name: String,
-    columns: Columns,
-    /// Its columns are only meant where its name stands in front of them, as with NEW, OLD and `excluded`.
-    is_row: bool,
-    /// Columns that USING or NATURAL has made one with those of a table further left; `*` leaves them out.
-    merged: Vec<String>,
-}
-
-enum Columns {
-    /// Those of a table in the schema.
-    Of(Arc<Table>),
-    /// Those of a query's result.
-    Made(Rc<[Output]>),
-}
-
-/// A column of a query's result.
-#[derive(Debug, Clone)]
-pub(super) struct Output {
-    pub(super) name: String,
-    /// The column of a table that it shows as it is.
-    pub(super) origin: Option<Origin>,
-    /// It shows what a function has taken from the row of a [`max()`](super::extremes).
-    is_beside: bool,
-}
-
-impl Output {
-    fn named(name: String) -> Self {
-        Self {
-            name,
-            origin: None,
-            is_beside: false,
-        }
-    }
-}
-
-/// A column of a table in the schema.
-#[derive(Debug, Clone)]
-pub(super) struct Origin {
-    pub(super) table: Arc<Table>,
-    /// Its number; none for the rowid.
-    pub(super) column: Option<usize>,
-}
-
-/// A column that a name means.
-pub(super) struct Found<'s> {
-    /// How many queries further out it stands; 0 in the same.
-    pub(super) depth: usize,
-    pub(super) source: &'s Source,
-    /// Its number; none for the rowid.
-    pub(super) column: Option<usize>,
+    /// Unqualified names are those of the main schema, as in a permanent view.
+    main_only: bool,
+    /// The outermost scope, if this is another. It caches the columns of views.
+    root: Option<&'a Scope<'a>>,
+    views: RefCell<Vec<(Arc<View>, Rc<[Output]>)>>,
+    /// How many views this scope is inside of.
+    view_depth: usize,
 }
 
 impl<'a> Scope<'a> {
@@ -111,6 +74,10 @@ impl<'a> Scope<'a> {
             defined: Vec::new(),
             sources: Vec::new(),
             results: &[],
+            main_only: false,
+            root: None,
+            views: RefCell::default(),
+            view_depth: 0,
         }
     }
 
@@ -118,37 +85,52 @@ impl<'a> Scope<'a> {
     pub(super) fn within(outer: &'a Scope<'a>) -> Self {
         Self {
             outer: Some(outer),
+            main_only: outer.main_only,
+            root: outer.root.or(Some(outer)),
+            view_depth: outer.view_depth,
             ..Self::of(outer.schema)
         }
     }
 
-    /// Adds the tables that a WITH defines. One that is recursive sees itself.
-    pub(super) fn define(&mut self, with: &With) {
-        for table in &with.ctes {
-            let outputs = self.defined_outputs(table, with.recursive);
-            let name = table.tbl_name.as_str().to_owned();
-            self.defined.push((name, outputs));
+    /// For the query of a view that is used in `user`: nothing is in scope but the schema.
+    pub(super) fn for_view(user: &'a Scope<'a>, is_permanent: bool) -> Self {
+        Self {
+            outer: None,
+            main_only: is_permanent,
+            view_depth: user.view_depth + 1,
+            ..Self::within(user)
         }
     }
 
-    fn defined_outputs(&self, table: &CommonTableExpr, recursive: bool) -> Rc<[Output]> {
-        let mut inner = Scope::within(self);
-        if recursive {
-            // Its first part, which does not refer to itself, says what the columns are.
-            let none: Rc<[Output]> = Rc::new([]);
-            inner
-                .defined
-                .push((table.tbl_name.as_str().to_owned(), none));
+    /// Adds the tables that a WITH defines. Each can name itself and the later ones, whose columns are then unknown.
+    pub(super) fn define(&mut self, with: &With) {
+        let first = self.defined.len();
+        let unknown = Output::unknown();
+        let names = with
+            .ctes
+            .iter()
+            .map(|table| table.tbl_name.as_str().to_owned());
+        self.defined
+            .extend(names.map(|name| (name, Rc::clone(&unknown))));
+        for (at, table) in (first..).zip(&with.ctes) {
+            let outputs = renamed(self.outputs(&table.select), &table.columns);
+            if let Some((_, known)) = self.defined.get_mut(at) {
+                *known = outputs;
+            }
         }
-        renamed(inner.outputs(&table.select), &table.columns)
     }
 
     /// Adds the tables of a FROM.
     pub(super) fn add_from(&mut self, from: &FromClause) {
-        self.add_table(&from.select, Vec::new());
+        let first = self.sources.len();
+        self.add_table(&from.select);
         for join in &from.joins {
-            let merged = self.merged(&join.operator, join.constraint.as_ref(), &join.table);
-            self.add_table(&join.table, merged);
+            let right = self.sources.len();
+            self.add_table(&join.table);
+            let sources = self.sources.get_mut(first..).unwrap_or_default();
+            if let Some((left, right)) = sources.split_at_mut_checked(right - first) {
+                merge(left, right, join);
+            }
         }
     }
 
@@ -185,9 +167,20 @@ impl<'a> Scope<'a> {
 
     /// Adds the table that a statement changes.
     pub(super) fn add_target(&mut self, name: &QualifiedName) {
-        if let Some(table) = self.schema.get_table(MAIN, name.name.as_str()) {
-            self.add(&name.identifier(), table);
+        match temporary::table(self.schema, name, self.main_only) {
+            Some(table) => self.add(&name.identifier(), table),
+            None => self.add_unknown(&name.identifier()),
         }
+    }
+
+    /// Adds a table that may have any columns.
+    pub(super) fn add_unknown(&mut self, name: &str) {
+        self.sources.push(Source {
+            name: name.to_owned(),
+            columns: Columns::Made(Output::unknown()),
+            is_row: false,
+            merged: Vec::new(),
+        });
     }
 
     /// Adds the names that a result gives its columns.
@@ -195,36 +188,7 @@ impl<'a> Scope<'a> {
         self.results = columns;
     }
 
-    fn merged(
-        &self,
-        operator: &JoinOperator,
-        constraint: Option<&JoinConstraint>,
-        table: &SelectTable,
-    ) -> Vec<String> {
-        if let Some(JoinConstraint::Using(columns)) = constraint {
-            return columns
-                .iter()
-                .map(|name| name.as_str().to_owned())
-                .collect();
-        }
-        let is_natural = matches!(operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
-        if !is_natural {
-            return Vec::new();
-        }
-        let mut right = Scope::within(self);
-        right.add_table(table, Vec::new());
-        let names = right.sources.iter().flat_map(Source::names);
-        names
-            .filter(|name| {
-                self.sources
-                    .iter()
-                    .any(|left| left.position(name).is_some())
-            })
-            .map(str::to_owned)
-            .collect()
-    }
-
-    fn add_table(&mut self, table: &SelectTable, merged: Vec<String>) {
+    fn add_table(&mut self, table: &SelectTable) {
         let (name, alias) = match table {
             SelectTable::Table(name, alias, _) | SelectTable::TableCall(name, _, alias) => {
                 (name.name.as_str(), alias.as_ref())
@@ -248,7 +212,7 @@ impl<'a> Scope<'a> {
             name: alias.map_or(name, |alias| alias.name().as_str()).to_owned(),
             columns,
             is_row: false,
-            merged,
+            merged: Vec::new(),
         });
     }
 
@@ -259,13 +223,47 @@ impl<'a> Scope<'a> {
         {
             return Columns::Made(outputs);
         }
-        if let Some(table) = self.schema.get_table(MAIN, called) {
+        if let Some(table) = temporary::table(self.schema, name, self.main_only) {
             return Columns::Of(table);
         }
-        let view = self.schema.get_view(MAIN, called);
-        let columns = view.iter().flat_map(|view| &view.columns);
-        let outputs = columns.map(|column| Output::named(column.name.clone().unwrap_or_default()));
-        Columns::Made(outputs.collect())
+        Columns::Made(match temporary::view(self.schema, name, self.main_only) {
+            Some((view, is_permanent)) => self.view_outputs(view, is_permanent),
+            None => Output::unknown(),
+        })
+    }
+
+    /// The columns of a view. The engine's list is incomplete for VALUES, and for a view that was created before its tables.
+    fn view_outputs(&self, view: Arc<View>, is_permanent: bool) -> Rc<[Output]> {
+        if !view.explicit_columns.is_empty() {
+            return view
+                .explicit_columns
+                .iter()
+                .cloned()
+                .map(Output::named)
+                .collect();
+        }
+        if self.view_depth >= MAX_VIEW_DEPTH {
+            return Output::unknown();
+        }
+        let cache = &self.root.unwrap_or(self).views;
+        if let Some((_, outputs)) = cache.borrow().iter().find(|(it, _)| Arc::ptr_eq(it, &view)) {
+            return Rc::clone(outputs);
+        }
+        // A circular view finds this entry.
+        let at = cache.borrow().len();
+        cache
+            .borrow_mut()
+            .push((Arc::clone(&view), Output::unknown()));
+        let outputs = Scope::for_view(self, is_permanent).outputs(&view.select_stmt);
+        let names = outputs.iter().map(|output| Output {
+            origin: None,
+            ..output.clone()
+        });
+        let outputs: Rc<[Output]> = names.collect();
+        if let Some((_, known)) = cache.borrow_mut().get_mut(at) {
+            *known = Rc::clone(&outputs);
+        }
+        outputs
     }
 
     /// Whether a WITH has defined anything that is in sight.
@@ -273,8 +271,13 @@ impl<'a> Scope<'a> {
         !self.defined.is_empty() || self.outer.is_some_and(Scope::defines)
     }
 
+    /// Whether a WITH has defined a table of this name.
+    pub(super) fn is_defined(&self, name: &str) -> bool {
+        self.defined(name).is_some()
+    }
+
     /// What a WITH has defined under this name.
-    pub(super) fn defined(&self, name: &str) -> Option<Rc<[Output]>> {
+    fn defined(&self, name: &str) -> Option<Rc<[Output]>> {
         let here = self.defined.iter().rev();
         let mut here = here.filter(|(defined, _)| defined.eq_ignore_ascii_case(name));
         match here.next() {
@@ -304,7 +307,11 @@ impl<'a> Scope<'a> {
                     ResultColumn::TableStar(table) => inner.star_of(table),
                     ResultColumn::Expr(expr, alias) => vec![inner.output(expr, alias.as_ref())],
                 });
-                outputs.collect()
+                let outputs: Rc<[Output]> = outputs.take(MAX_COLUMNS + 1).collect();
+                if outputs.len() > MAX_COLUMNS {
+                    return Output::unknown();
+                }
+                outputs
             }
         }
     }
@@ -331,6 +338,7 @@ impl<'a> Scope<'a> {
             name,
             origin,
             is_beside,
+            is_unknown: false,
         }
     }
 
@@ -341,7 +349,10 @@ impl<'a> Scope<'a> {
     fn star_of(&self, table: &Name) -> Vec<Output> {
         let mut sources = self.sources.iter();
         let source = sources.find(|source| source.name.eq_ignore_ascii_case(table.as_str()));
-        source.map_or_else(Vec::new, |source| source.outputs(false))
+        source.map_or_else(
+            || Output::unknown().to_vec(),
+            |source| source.outputs(false),
+        )
     }
 
     /// The column that an expression is, if it is nothing more.
@@ -366,6 +377,7 @@ impl<'a> Scope<'a> {
             None => !source.is_row,
         };
         let here = self.sources.iter().filter(is_asked);
+        let is_open = || here.clone().any(|source| source.may_have(column));
         let found = here.clone().find_map(|source| {
             let column = Some(source.position(column)?);
             Some(Found {
@@ -376,7 +388,7 @@ impl<'a> Scope<'a> {
         });
         let rowid = || {
             let is_rowid = is_rowid(column);
-            let mut here = here.filter(|source| is_rowid && source.has_rowid());
+            let mut here = here.clone().filter(|source| is_rowid && source.has_rowid());
             here.next().map(|source| Found {
                 depth: 0,
                 source,
@@ -384,12 +396,20 @@ impl<'a> Scope<'a> {
             })
         };
         found.or_else(rowid).or_else(|| {
-            let found = self.outer?.find(table, column)?;
+            let found = self.outer.filter(|_| !is_open())?.find(table, column)?;
             Some(Found {
                 depth: found.depth + 1,
                 ..found
             })
         })
+    }
+
+    /// Whether it is certain that no table in scope has a column of this name.
+    pub(super) fn lacks(&self, column: &str) -> bool {
+        let scopes = std::iter::successors(Some(self), |scope| scope.outer);
+        let mut sources = scopes.flat_map(|scope| &scope.sources);
+        self.find(None, column).is_none()
+            && !sources.any(|source| !source.is_row && source.may_have(column))
     }
 
     /// Whether it is a table that is in sight here, or further out.
@@ -429,6 +449,29 @@ impl<'a> Scope<'a> {
     }
 }
 
+/// Notes the columns that USING or NATURAL merges with those of the tables on the left.
+fn merge(left: &[Source], right: &mut [Source], join: &JoinedSelectTable) {
+    let is_natural = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
+    for source in right {
+        let merged: Vec<String> = match &join.constraint {
+            Some(JoinConstraint::Using(columns)) => columns
+                .iter()
+                .map(|name| name.as_str().to_owned())
+                .collect(),
+            _ if is_natural => {
+                let is_shared = |name: &&str| left.iter().any(|left| left.position(name).is_some());
+                source
+                    .names()
+                    .filter(is_shared)
+                    .map(str::to_owned)
+                    .collect()
+            }
+            _ => return,
+        };
+        source.merged.extend(merged);
+    }
+}
+
 /// The columns, under the names that stand behind the table's own.
 fn renamed(outputs: Rc<[Output]>, names: &[IndexedColumn]) -> Rc<[Output]> {
     if names.is_empty() {
@@ -441,120 +484,10 @@ fn renamed(outputs: Rc<[Output]>, names: &[IndexedColumn]) -> Rc<[Output]> {
     let renamed = names.zip(known).map(|(name, output)| match output {
         Some(output) => Output {
             name,
+            is_unknown: false,
             ..output.clone()
         },
         None => Output::named(name),
     });
     renamed.collect()
-}
-
-impl Source {
-    /// The table of the schema that it is.
-    pub(super) fn table(&self) -> Option<&Arc<Table>> {
-        match &self.columns {
-            Columns::Of(table) => Some(table),
-            Columns::Made(_) => None,
-        }
-    }
-
-    fn has_rowid(&self) -> bool {
-        let table = self.table().and_then(|table| table.btree());
-        table.is_some_and(|table| without_rowid::has_rowid(&table))
-    }
-
-    fn names(&self) -> Box<dyn Iterator<Item = &str> + '_> {
-        match &self.columns {
-            Columns::Of(table) => Box::new(
-                table
-                    .columns()
-                    .iter()
-                    .map(|column| column.name.as_deref().unwrap_or_default()),
-            ),
-            Columns::Made(outputs) => Box::new(outputs.iter().map(|output| output.name.as_str())),
-        }
-    }
-
-    /// The number of the column of this name.
-    pub(super) fn position(&self, name: &str) -> Option<usize> {
-        self.names()
-            .position(|column| column.eq_ignore_ascii_case(name))
-    }
-
-    /// All columns that `*` shows; without those that USING has merged, if they are `shared`.
-    pub(super) fn outputs(&self, shared: bool) -> Vec<Output> {
-        let is_shown = |column: &usize| match &self.columns {
-            Columns::Of(table) => table
-                .columns()
-                .get(*column)
-                .is_some_and(|column| !column.hidden()),
-            Columns::Made(_) => true,
-        };
-        let is_merged = |name: &str| {
-            shared
-                && self
-                    .merged
-                    .iter()
-                    .any(|merged| merged.eq_ignore_ascii_case(name))
-        };
-        let columns = self.names().enumerate();
-        columns
-            .filter(|(column, name)| is_shown(column) && !is_merged(name))
-            .map(|(column, name)| Output {
-                name: name.to_owned(),
-                origin: self.origin(Some(column)),
-                is_beside: self.is_beside(Some(column)),
-            })
-            .collect()
-    }
-
-    fn is_beside(&self, column: Option<usize>) -> bool {
-        match &self.columns {
-            Columns::Of(_) => false,
-            Columns::Made(outputs) => column
-                .and_then(|column| outputs.get(column))
-                .is_some_and(|output| output.is_beside),
-        }
-    }
-
-    fn origin(&self, column: Option<usize>) -> Option<Origin> {
-        match &self.columns {
-            Columns::Of(table) => Some(Origin {
-                table: Arc::clone(table),
-                column,
-            }),
-            Columns::Made(outputs) => outputs.get(column?)?.origin.clone(),
-        }
-    }
-}
-
-impl Found<'_> {
-    /// The column's name, as its table has it.
-    pub(super) fn name(&self) -> &str {
-        let column = self
-            .column
-            .and_then(|column| self.source.names().nth(column));
-        column.unwrap_or("rowid")
-    }
-
-    /// The column of the schema that it shows.
-    pub(super) fn origin(&self) -> Option<Origin> {
-        self.source.origin(self.column)
-    }
-
-    /// Whether it shows that column by way of a function, which does not compare as the column does.
-    pub(super) fn is_beside(&self) -> bool {
-        self.source.is_beside(self.column)
-    }
-}
-
-impl Origin {
-    /// The type that the schema declares for it.
-    pub(super) fn declared(&self) -> Option<&str> {
-        let Some(column) = self.column else {
-            return Some("INTEGER");
-        };
-        let column = self.table.columns().get(column)?;
-        let declared = column.ty_str.as_str();
-        (!declared.is_empty()).then_some(declared)
-    }
 }

@@ -34,6 +34,9 @@ use super::shape::{self, Look, nothing};
 use super::views;
 use super::walk::{self, Result, Rewrite, Way};
 
+/// By how many operators, names and values a condition may grow when it moves one level down.
+const MOST_GROWTH: usize = 2_000;
+
 /// Moves conditions into subqueries.
 pub(super) struct PushDown<'s> {
     pub(super) schema: &'s Schema,
@@ -269,8 +272,10 @@ impl PushDown<'_> {
         let mut used = Used {
             called,
             columns: Vec::new(),
+            count: 0,
         };
         walk::expr(&mut condition.clone(), &Scope::of(self.schema), &mut used)?;
+        let uses = used.count;
         let used: Option<Vec<usize>> = used
             .columns
             .iter()
@@ -306,6 +311,13 @@ impl PushDown<'_> {
             } else {
                 let found = columns.iter().map(|column| self.tables.kind(column));
                 kinds.push(found.collect());
+            }
+            let mut largest = 0;
+            for column in &mut columns {
+                largest = largest.max(Look::at([column], self.schema)?.size);
+            }
+            if uses * largest.saturating_sub(1) > MOST_GROWTH {
+                return Ok(None);
             }
             let mut moved = condition.clone();
             let mut put = PutIn {
@@ -438,6 +450,8 @@ pub(super) fn names(one: &OneSelect) -> Option<Vec<String>> {
 struct Used<'c> {
     called: &'c str,
     columns: Vec<String>,
+    /// All references to them.
+    count: usize,
 }
 
 impl Rewrite for Used<'_> {
@@ -446,9 +460,11 @@ impl Rewrite for Used<'_> {
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Way> {
         if let Expr::Qualified(table, column) = expr
             && table.as_str() == self.called
-            && !self.columns.iter().any(|known| known == column.as_str())
         {
-            self.columns.push(column.as_str().to_owned());
+            self.count += 1;
+            if !self.columns.iter().any(|known| known == column.as_str()) {
+                self.columns.push(column.as_str().to_owned());
+            }
         }
         Ok(Way::Into)
     }

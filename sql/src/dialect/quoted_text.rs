@@ -6,7 +6,8 @@
 //! ```
 //!
 //! SQLite's rule is that such a word is a name first: that of a column in sight, of the result's columns where these count, or of
-//! the rowid. Names in backquotes and brackets stay names, and so does what has a table in front.
+//! the rowid. Names in backquotes and brackets stay names, and so does what has a table in front. So does every word where a
+//! table in scope has unknown columns.
 
 use turso_parser::ast::{Expr, Literal};
 
@@ -16,10 +17,12 @@ use super::walk::{Result, Rewrite, Way};
 pub(super) struct QuotedText;
 
 impl Rewrite for QuotedText {
+    const ALIASES_IN_ON: bool = true;
+
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Way> {
         if let Expr::Id(name) | Expr::Name(name) = expr
             && name.quoted_with('"')
-            && scope.find(None, name.as_str()).is_none()
+            && scope.lacks(name.as_str())
             && !scope.is_alias(name.as_str())
         {
             *expr = Expr::Literal(Literal::String(name.as_literal()));

@@ -110,7 +110,9 @@ impl Rewrite for Look {
                 ..
             } => {
                 let mut of = HashSet::new();
-                if self.depth > 0 && !args.is_empty() {
+                let function = || super::Dialect.resolve_function(name.as_str(), args.len());
+                // Only an aggregate needs them, and each nested look doubles the work.
+                if self.depth > 0 && matches!(function(), Ok(Some(Func::Agg(_)))) {
                     let args = args.iter_mut().map(|arg| &mut **arg);
                     of = Self::at(args, scope.schema)?.tables;
                 }

@@ -1,6 +1,5 @@
 //! What there is in a statement at all. One look at it spares most statements the rewrites, which ask what names mean.
 
-use limbo_core::NamespaceId;
 use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
 
 use super::extremes;
@@ -51,7 +50,8 @@ pub(super) struct Survey {
     /// A CASE that compares its value with columns.
     pub(super) cases: bool,
     queries: usize,
-    has_with: bool,
+    /// A WITH.
+    pub(super) has_with: bool,
     has_having: bool,
     has_aliases: bool,
     has_queries: bool,
@@ -73,6 +73,9 @@ impl Survey {
         }) = stmt
         {
             found.later = later_table::may_concern(from, scope)?;
+            views::tables(from, &mut |table| {
+                found.views |= views::is_view(table, scope.schema)
+            });
         }
         walk::statement(stmt, scope, &mut found)?;
         Ok(found)
@@ -110,7 +113,6 @@ impl Rewrite for Survey {
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let has_views = outer.schema.views(NamespaceId::ROOT).next().is_some();
         self.indirect |= self.queries > 0;
         self.queries += 1;
         self.has_having |= having::may_concern(select);
@@ -123,12 +125,9 @@ impl Rewrite for Survey {
         refused::having(select, outer)?;
         for from in views::froms(select) {
             self.later |= later_table::may_concern(from, outer)?;
-            views::tables(from, &mut |table| match table {
-                SelectTable::Table(name, ..) => {
-                    self.views |= has_views && views::view(outer.schema, name).is_some();
-                }
-                SelectTable::Select { .. } => self.subqueries = true,
-                SelectTable::TableCall(..) | SelectTable::Sub(..) => {}
+            views::tables(from, &mut |table| {
+                self.views |= views::is_view(table, outer.schema);
+                self.subqueries |= matches!(table, SelectTable::Select { .. });
             });
         }
         Ok(())

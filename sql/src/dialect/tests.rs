@@ -3,21 +3,24 @@
 //! Whether the engine then answers as SQLite does is what the cases of `tests/sql` are for.
 #![allow(clippy::unwrap_used)]
 
-use std::cell::Cell;
 use std::sync::Arc;
 
 use limbo_core::{Connection, MemoryIO};
 use turso_parser::ast::Cmd;
 
 use crate::database::{connect, open_engine};
+use crate::pragma::{Change, known};
 
 mod flatten;
 mod joins;
 mod same;
 
-thread_local! {
-    /// Queries are not put together on this thread, for comparison.
-    pub(super) static APART: Cell<bool> = const { Cell::new(false) };
+/// Sets `PRAGMA ferrolite_optimizer` for a client.
+pub(super) fn set_optimizer(client: &super::Client, is_on: bool) {
+    client.set(Change {
+        name: known::OPTIMIZER,
+        value: i64::from(is_on),
+    });
 }
 
 /// An empty database in memory, with this schema.

@@ -6,25 +6,39 @@
 //! [values that are worked out](super::looked_up) ask an index. At last joins get [their order](super::join_order), and what has to be
 //! built is built [once](super::once).
 
+use limbo_core::LimboError;
 use turso_parser::ast::Stmt;
 
 use super::names::Scope;
+use super::unfolding::Measured;
 use super::walk::{self, Result};
 use super::{
-    asked, flatten, in_query, join_order, kinds, looked_up, once, plain, push_down, spread,
+    effort, flatten, in_query, join_order, kinds, looked_up, once, plain, push_down, spread,
     unused_join,
 };
 
-/// Puts the queries of a statement together. One that has nothing to gain stays as it is.
-pub(super) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) {
-    if asked::has_temporary() {
-        return;
-    }
+/// The [steps](effort) that these rewrites may take: a fixed number, and some per term of the statement.
+const STEPS: u64 = 2_000_000;
+const STEPS_PER_TERM: u64 = 20;
+
+/// Puts the queries of a statement together. The statement stays as it is if it has nothing to gain, if a name is not certain, or
+/// if the result would be too large.
+pub(super) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, measured: Measured) -> Result {
     let mut changed = stmt.clone();
-    // What is not certain is the engine's to say.
-    if matches!(put(&mut changed, scope), Ok(1..)) {
-        *stmt = changed;
+    let steps = STEPS + STEPS_PER_TERM * measured.terms;
+    let gains = effort::limited(steps, || {
+        let gains = put(&mut changed, scope)? > 0;
+        if gains {
+            measured.check_rewritten(&changed, scope.schema)?;
+        }
+        Ok(gains)
+    });
+    match gains {
+        Ok(true) => *stmt = changed,
+        Err(LimboError::Interrupt) => return Err(LimboError::Interrupt),
+        Ok(false) | Err(_) => {}
     }
+    Ok(())
 }
 
 /// How many things it has changed is the result.

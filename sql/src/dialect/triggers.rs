@@ -49,11 +49,10 @@ pub(super) fn as_written(trigger: &Trigger) -> Option<Trigger> {
 pub(super) fn understood(trigger: &Trigger, schema: &Schema) -> Option<Trigger> {
     let written = as_written(trigger)?;
     let scope = scope(schema, &trigger.table_name, &trigger.event);
+    let rewrite = |stmt: &mut Stmt| super::rewrite(stmt, &scope).map(drop);
     let commands = written.commands.iter().cloned();
-    let commands: Option<Vec<_>> = commands
-        .map(|one| as_statement(one, |stmt| super::rewrite(stmt, &scope).map(drop)))
-        .collect();
-    let when_clause = written.when_clause.clone().map(|one| when(one, &scope));
+    let commands: Option<Vec<_>> = commands.map(|one| as_statement(one, rewrite)).collect();
+    let when_clause = written.when_clause.clone().map(|one| when(one, rewrite));
     Some(match (commands, when_clause) {
         (Some(commands), None) => Trigger {
             commands,
@@ -183,7 +182,8 @@ pub(super) fn as_statement(
     }
 }
 
-fn when(condition: Expr, scope: &Scope<'_>) -> Option<Expr> {
+/// The condition of a trigger after what is done to it as a statement; none if that fails.
+pub(super) fn when(condition: Expr, act: impl FnOnce(&mut Stmt) -> Result) -> Option<Expr> {
     let one = Expr::Literal(Literal::Numeric("1".to_owned()));
     let case = Expr::Case {
         base: None,
@@ -206,7 +206,7 @@ fn when(condition: Expr, scope: &Scope<'_>) -> Option<Expr> {
         order_by: Vec::new(),
         limit: None,
     });
-    super::rewrite(&mut stmt, scope).ok()?;
+    act(&mut stmt).ok()?;
     let Stmt::Select(Select { body, .. }) = stmt else {
         return None;
     };

@@ -22,9 +22,10 @@ use turso_parser::ast::{
     SelectBody, Stmt, Upsert, UpsertDo, Variable,
 };
 
-use super::asked;
 use super::names::Scope;
+use super::views::Qualified;
 use super::walk::{self, Result, Rewrite, Way};
+use super::{asked, unfolding};
 
 const FUNCTION: &str = "ferrolite_query";
 
@@ -44,7 +45,8 @@ pub(super) fn may_concern(stmt: &Stmt) -> bool {
     )
 }
 
-pub(super) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+/// With `main_only` the statement belongs to a permanent trigger, and its queries must not read temporary tables.
+pub(super) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Result {
     let Stmt::Insert {
         tbl_name,
         body: InsertBody::Select(_, upsert),
@@ -69,6 +71,17 @@ pub(super) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         if let UpsertDo::Set { sets, where_clause } = do_clause {
             let sets = sets.iter_mut().map(|set| &mut *set.expr);
             for expr in sets.chain(where_clause.as_deref_mut()) {
+                if main_only {
+                    let is_taken = |_: &str| true;
+                    walk::expr(
+                        expr,
+                        &row,
+                        &mut Qualified {
+                            is_taken,
+                            main_only,
+                        },
+                    )?;
+                }
                 walk::expr(expr, &row, &mut Queries)?;
             }
         }
@@ -213,7 +226,13 @@ fn first_value(connection: &Connection, arguments: &[Value]) -> Result<Value> {
     let client = client.ok_or_else(unknown)?;
     // Programs could call it, too. A query by itself can do no harm; one in a query in a query might never end.
     let (parsed, _) = SqliteDialect.parse(query.as_str())?;
-    if !matches!(parsed, Some(Cmd::Stmt(Stmt::Select(_)))) || IS_ASKING.replace(true) {
+    let Some(Cmd::Stmt(stmt @ Stmt::Select(_))) = parsed else {
+        return Err(unknown());
+    };
+    let schemas = client.temporary.over(connection.current_schema())?;
+    let measured = unfolding::check(&stmt, schemas.visible())?;
+    measured.check_rewritten(&stmt, schemas.visible())?;
+    if IS_ASKING.replace(true) {
         return Err(unknown());
     }
     let _asking = Asking;

@@ -33,11 +33,18 @@ pub(crate) enum ViewTriggers {
     Drop { view: String, triggers: Vec<String> },
 }
 
-/// Takes the statement, if it is one of these, and leaves the engine another, which is never run.
-pub(super) fn take(stmt: &mut Stmt, sql: &str, schema: &Schema) -> Result<Option<ViewTriggers>> {
+/// Takes the statement, if it is one of these, and leaves the engine another, which is never run. `schema` is the main schema;
+/// `on_temporary` says that the statement's view is a temporary one.
+pub(super) fn take(
+    stmt: &mut Stmt,
+    sql: &str,
+    schema: &Schema,
+    on_temporary: bool,
+) -> Result<Option<ViewTriggers>> {
     if let Stmt::DropView { view_name, .. } = stmt
         && let Some(view) = schema.get_view(MAIN, view_name.name.as_str())
         && !is_elsewhere(view_name)
+        && !on_temporary
     {
         let triggers = schema.get_triggers_for_table(MAIN, &view.name);
         let triggers: Vec<String> = triggers.map(|trigger| trigger.name.clone()).collect();
@@ -61,7 +68,7 @@ pub(super) fn take(stmt: &mut Stmt, sql: &str, schema: &Schema) -> Result<Option
     else {
         return Ok(None);
     };
-    if *temporary || is_elsewhere(trigger_name) || is_elsewhere(tbl_name) {
+    if *temporary || on_temporary || is_elsewhere(trigger_name) || is_elsewhere(tbl_name) {
         return Err(LimboError::ParseError(
             "temporary INSTEAD OF triggers are not supported".to_owned(),
         ));
@@ -144,10 +151,10 @@ impl ViewTriggers {
             Self::Drop { view, triggers } => {
                 let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
                 for trigger in triggers {
-                    connection.execute(format!("DROP TRIGGER {}", quoted(trigger)))?;
+                    connection.execute(format!("DROP TRIGGER main.{}", quoted(trigger)))?;
                     definition::remove(connection, "trigger", trigger)?;
                 }
-                connection.execute(format!("DROP VIEW {}", quoted(view)))?;
+                connection.execute(format!("DROP VIEW main.{}", quoted(view)))?;
                 definition::remove(connection, "view", view)
             }
         }

@@ -6,40 +6,76 @@
 //! ```
 //!
 //! So all other rewrites reach what a view says. Its words mean what they meant where it was made: a table that the statement's own
-//! WITH defines is not in its sight. A view that a statement changes stays a name; one that leads back to itself is refused.
+//! WITH defines is not in its sight, and a permanent view reads no temporary table.
+//! A view that a statement changes stays a name; one that leads back to itself is refused.
 
 use limbo_core::schema::{Schema, View};
 use limbo_core::{Connection, Dialect, LimboError, NamespaceId, SqliteDialect};
+use std::collections::HashSet;
 use std::sync::Arc;
 use turso_parser::ast::{
     As, Cmd, Expr, FromClause, Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable,
-    Stmt,
+    Stmt, Update,
 };
 
-use super::names::Scope;
-use super::shape;
-use super::walk::{self, Result, Rewrite};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
+use super::in_table::{self, InTable};
+use super::names::{self, Scope};
+use super::walk::{self, Result, Rewrite, Way};
+use super::{shape, temporary, unfolding};
 
 #[derive(Default)]
-pub(super) struct Views {
+struct Views {
     /// The views whose text is being read.
-    inside: Vec<String>,
+    inside: Vec<Arc<View>>,
 }
 
-/// The view that a table in a FROM is.
-pub(super) fn view(schema: &Schema, name: &QualifiedName) -> Option<std::sync::Arc<View>> {
-    let is_main = |schema: &Name| schema.as_str().eq_ignore_ascii_case("main");
-    if !name.namespace.as_ref().is_none_or(is_main) {
-        return None;
+/// Whether a table in a FROM has the name of a view.
+pub(super) fn is_view(table: &SelectTable, schema: &Schema) -> bool {
+    let has_views =
+        || schema.views(NamespaceId::ROOT).next().is_some() || temporary::has_any(schema);
+    matches!(table, SelectTable::Table(name, ..) if has_views() && temporary::view(schema, name, false).is_some())
+}
+
+/// Replaces the views of a statement with their queries.
+pub(super) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let mut views = Views::default();
+    walk::statement(stmt, scope, &mut views)?;
+    let Stmt::Update(Update {
+        with,
+        from: Some(from),
+        ..
+    }) = stmt
+    else {
+        return Ok(());
+    };
+    let mut scope = Scope::within(scope);
+    if let Some(with) = with {
+        scope.define(with);
     }
-    schema.get_view(MAIN, name.name.as_str())
+    views.expand_all(from, &scope)
+}
+
+/// Refuses a view that is too large to compile. Other names pass.
+pub(crate) fn check_size(
+    connection: &Arc<Connection>,
+    qualifier: Option<&str>,
+    view: &str,
+) -> Result {
+    let name = QualifiedName {
+        namespace: qualifier.map(|qualifier| Name::exact(qualifier.to_owned())),
+        ..QualifiedName::single(Name::exact(view.to_owned()))
+    };
+    let main = connection.current_schema();
+    match super::running() {
+        Some(client) => unfolding::check_view(client.temporary.over(main)?.visible(), &name),
+        None => unfolding::check_view(&main, &name),
+    }
 }
 
 /// What the columns of a view are called in its rows.
 pub(crate) fn columns(schema: &Schema, view: &str) -> Option<Vec<String>> {
     let name = QualifiedName::single(Name::exact(view.to_owned()));
+    unfolding::check_view(schema, &name).ok()?;
     let nothing = Scope::of(schema);
     let mut table = SelectTable::Table(name, None, None);
     Views::default().expand(&mut table, &nothing).ok()?;
@@ -78,45 +114,78 @@ impl Rewrite for Views {
         if let Some(with) = &select.with {
             scope.define(with);
         }
-        let mut done = Ok(());
-        for from in froms(select) {
-            tables(from, &mut |table| {
-                if done.is_ok() {
-                    done = self.expand(table, &scope);
-                }
-            });
-        }
-        done
+        froms(select).try_for_each(|from| self.expand_all(from, &scope))
+    }
+
+    /// The table after an IN may be a view too.
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Way> {
+        InTable.expr(expr, scope)
     }
 }
 
 impl Views {
+    fn expand_all(&mut self, from: &mut FromClause, scope: &Scope<'_>) -> Result {
+        let mut done = Ok(());
+        tables(from, &mut |table| {
+            if done.is_ok() {
+                done = self.expand(table, scope);
+            }
+        });
+        done
+    }
+
     fn expand(&mut self, table: &mut SelectTable, scope: &Scope<'_>) -> Result {
         let SelectTable::Table(name, alias, _) = table else {
             return Ok(());
         };
-        if name.namespace.is_none() && scope.defined(name.name.as_str()).is_some() {
+        if name.namespace.is_none() && scope.is_defined(name.name.as_str()) {
             return Ok(());
         }
-        let Some(view) = view(scope.schema, name) else {
+        let Some((view, is_permanent)) = temporary::view(scope.schema, name, false) else {
             return Ok(());
         };
-        if self.inside.contains(&view.name) {
+        if self.inside.iter().any(|outer| Arc::ptr_eq(outer, &view)) {
             let words = format!("view {} is circularly defined", view.name);
             return Err(LimboError::ParseError(words));
         }
         let mut select = view.select_stmt.clone();
         // Where the view was made there was nothing in sight but the schema.
         let nothing = Scope::of(scope.schema);
-        self.inside.push(view.name.clone());
+        if is_permanent && temporary::has_any(scope.schema) {
+            let is_taken = |table: &str| temporary::is_temporary(scope.schema, table);
+            walk::select(
+                &mut select,
+                &nothing,
+                &mut Qualified {
+                    is_taken,
+                    main_only: true,
+                },
+            )?;
+        }
+        self.inside.push(Arc::clone(&view));
         let read = walk::select(&mut select, &nothing, self);
         self.inside.pop();
         read?;
         if !view.explicit_columns.is_empty() {
+            let outputs = nothing.outputs(&select);
+            let (wanted, given) = (view.explicit_columns.len(), outputs.len());
+            if wanted != given && !outputs.iter().any(|output| output.is_unknown) {
+                let name = &view.name;
+                let message = format!("expected {wanted} columns for '{name}' but got {given}");
+                return Err(LimboError::ParseError(message));
+            }
             name_columns(&mut select, &view.explicit_columns, &nothing);
         }
         if scope.defines() {
-            walk::select(&mut select, &nothing, &mut OfTheSchema { around: scope })?;
+            let is_taken = |table: &str| scope.is_defined(table);
+            walk::select(
+                &mut select,
+                &nothing,
+                &mut Qualified {
+                    is_taken,
+                    main_only: false,
+                },
+            )?;
         }
         let alias = alias.take().or_else(|| Some(As::As(name.name.clone())));
         *table = SelectTable::Select {
@@ -181,14 +250,20 @@ fn name_unnamed(view: &mut View, select: &Select) {
     }
 }
 
-/// Says of tables that they are the schema's, where something around has taken their names.
-struct OfTheSchema<'a> {
-    around: &'a Scope<'a>,
+/// Qualifies the tables of the schema whose names mean something else where the query will stand.
+pub(super) struct Qualified<F> {
+    pub(super) is_taken: F,
+    /// The query reads the main schema only.
+    pub(super) main_only: bool,
 }
 
-impl Rewrite for OfTheSchema<'_> {
+impl<F: Fn(&str) -> bool> Rewrite for Qualified<F> {
     const NEEDS_NAMES: bool = false;
     const NEEDS_DEFINED: bool = true;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Way> {
+        InTable.expr(expr, scope)
+    }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         let mut scope = Scope::within(outer);
@@ -197,12 +272,16 @@ impl Rewrite for OfTheSchema<'_> {
         }
         for from in froms(select) {
             tables(from, &mut |table| {
-                if let SelectTable::Table(name, ..) = table
+                if let SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) = table
+                    && let called = name.name.as_str()
                     && name.namespace.is_none()
-                    && scope.defined(name.name.as_str()).is_none()
-                    && self.around.defined(name.name.as_str()).is_some()
+                    && !scope.is_defined(called)
+                    && (self.is_taken)(called)
                 {
-                    name.namespace = Some(Name::exact("main".to_owned()));
+                    let is_temporary =
+                        !self.main_only && temporary::is_temporary(scope.schema, called);
+                    let qualifier = if is_temporary { "temp" } else { "main" };
+                    name.namespace = Some(Name::exact(qualifier.to_owned()));
                 }
             });
         }
@@ -212,6 +291,23 @@ impl Rewrite for OfTheSchema<'_> {
 
 /// Gives the columns of a result these names. `outer` is what is in sight where the query stands.
 pub(super) fn name_columns(select: &mut Select, names: &[String], outer: &Scope<'_>) {
+    // The columns of VALUES cannot have aliases, and ORDER BY and other clauses may use the aliases that a query has.
+    let is_distinct = || {
+        let mut seen = HashSet::new();
+        let outputs = outer.outputs(select);
+        outputs
+            .iter()
+            .all(|output| seen.insert(output.name.to_ascii_lowercase()))
+    };
+    if matches!(select.body.select, OneSelect::Values(_)) || uses_own_names(select) && is_distinct()
+    {
+        let inner = std::mem::replace(select, shape::alone(OneSelect::Values(Vec::new())));
+        *select = in_table::all_of(SelectTable::Select {
+            select: inner,
+            alias: None,
+            lateral: false,
+        });
+    }
     let mut scope = Scope::within(outer);
     if let Some(with) = &select.with {
         scope.define(with);
@@ -241,12 +337,33 @@ pub(super) fn name_columns(select: &mut Select, names: &[String], outer: &Scope<
         .collect();
 }
 
+/// Whether a query may refer to its result columns by name.
+fn uses_own_names(select: &Select) -> bool {
+    let is_sorted_compound = !select.body.compounds.is_empty() && !select.order_by.is_empty();
+    let OneSelect::Select {
+        where_clause,
+        group_by,
+        ..
+    } = &select.body.select
+    else {
+        return false;
+    };
+    let has_clause = where_clause.is_some() || group_by.is_some() || !select.order_by.is_empty();
+    is_sorted_compound || has_clause && names::has_aliases(&select.body.select)
+}
+
 impl Scope<'_> {
     /// The columns that `*`, or `*` of one table, stands for.
     pub(super) fn starred(&self, table: Option<&Name>) -> Vec<ResultColumn> {
         let is_asked =
             |name: &str| table.is_none_or(|table| table.as_str().eq_ignore_ascii_case(name));
         let sources = self.sources.iter().filter(|source| is_asked(&source.name));
+        if sources.clone().next().is_none() || sources.clone().any(names::Source::is_unknown) {
+            let star = table
+                .cloned()
+                .map_or(ResultColumn::Star, ResultColumn::TableStar);
+            return vec![star];
+        }
         let columns = sources.flat_map(|source| {
             let outputs = source.outputs(table.is_none()).into_iter();
             outputs.map(|output| (Name::exact(source.name.clone()), Name::exact(output.name)))

@@ -4,11 +4,12 @@ use limbo_core::LimboError;
 use turso_parser::ast::{
     AlterTable, AlterTableBody, ColumnConstraint, ColumnDefinition, CreateTableBody, Expr,
     FrameBound, FromClause, FunctionTail, GroupBy, InsertBody, JoinConstraint, Limit, OneSelect,
-    Over, ResultColumn, Select, SelectTable, Set, SortedColumn, Stmt, TableConstraint, Update,
-    Upsert, UpsertDo, Window, With,
+    Over, QualifiedName, ResultColumn, Select, SelectTable, Set, SortedColumn, Stmt,
+    TableConstraint, Update, Upsert, UpsertDo, Window, With,
 };
 
-use super::names::Scope;
+use super::effort;
+use super::names::{self, Scope};
 
 pub(super) type Result<T = ()> = std::result::Result<T, LimboError>;
 
@@ -28,6 +29,9 @@ pub(super) trait Rewrite {
 
     /// Whether it asks which tables WITHs define.
     const NEEDS_DEFINED: bool = Self::NEEDS_NAMES;
+
+    /// Whether the aliases of the result are in scope in ON, as in SQLite. The engine does not resolve them there.
+    const ALIASES_IN_ON: bool = false;
 
     /// At an expression, before its parts.
     fn expr(&mut self, _expr: &mut Expr, _scope: &Scope<'_>) -> Result<Way> {
@@ -126,7 +130,9 @@ pub(super) fn statement<R: Rewrite>(stmt: &mut Stmt, scope: &Scope<'_>, rewrite:
                 let names = columns
                     .iter()
                     .map(|column| column.col_name.as_str().to_owned());
-                table.add_made(tbl_name.name.as_str(), names);
+                // A CHECK may also name the rowid.
+                let rowid = names::ROWID.map(str::to_owned);
+                table.add_made(tbl_name.name.as_str(), names.chain(rowid));
                 for column in columns {
                     self::column(column, &table, rewrite)?;
                 }
@@ -145,16 +151,22 @@ pub(super) fn statement<R: Rewrite>(stmt: &mut Stmt, scope: &Scope<'_>, rewrite:
         }) => {
             let mut table = Scope::within(scope);
             table.add_target(name);
+            let added = column.col_name.as_str().to_owned();
+            table.add_made(name.name.as_str(), std::iter::once(added));
             self::column(column, &table, rewrite)
         }
         Stmt::CreateIndex {
+            idx_name,
             tbl_name,
             columns,
             where_clause,
             ..
         } => {
             let mut table = Scope::within(scope);
-            table.add_target(&turso_parser::ast::QualifiedName::single(tbl_name.clone()));
+            table.add_target(&QualifiedName {
+                name: tbl_name.clone(),
+                ..idx_name.clone()
+            });
             sorted(columns, &table, rewrite)?;
             each(where_clause.as_deref_mut(), &table, rewrite)
         }
@@ -180,6 +192,7 @@ fn column<R: Rewrite>(column: &mut ColumnDefinition, table: &Scope<'_>, rewrite:
 
 /// Leads through a query. `outer` is what is in sight where it stands.
 pub(super) fn select<R: Rewrite>(query: &mut Select, outer: &Scope<'_>, rewrite: &mut R) -> Result {
+    effort::step()?;
     rewrite.select(query, outer)?;
     let Select {
         with,
@@ -205,6 +218,10 @@ pub(super) fn select<R: Rewrite>(query: &mut Select, outer: &Scope<'_>, rewrite:
                 results.add_from(from);
             }
             results.add_aliases(columns);
+        }
+        if R::NEEDS_NAMES && !order_by.is_empty() {
+            // It may also name a column of a later part.
+            results.add_unknown("");
         }
         sorted(order_by, &results, rewrite)?;
     }
@@ -267,11 +284,16 @@ fn one_select<R: Rewrite>(
                 if R::NEEDS_NAMES {
                     scope.add_from(from);
                 }
-                conditions(from, &scope, rewrite)?;
+                if !R::ALIASES_IN_ON {
+                    conditions(from, &scope, rewrite)?;
+                }
             }
             results(columns, &scope, rewrite)?;
             if R::NEEDS_NAMES {
                 scope.add_aliases(columns);
+            }
+            if let Some(from) = from.as_mut().filter(|_| R::ALIASES_IN_ON) {
+                conditions(from, &scope, rewrite)?;
             }
             if let Some(condition) = where_clause {
                 rewrite.filter(condition, &scope)?;
@@ -436,6 +458,7 @@ pub(super) fn expr<R: Rewrite>(whole: &mut Expr, scope: &Scope<'_>, rewrite: &mu
     let mut next = whole;
     // A chain of operators leans to the left, and may be long.
     loop {
+        effort::step()?;
         if rewrite.expr(next, scope)? == Way::Past {
             return Ok(());
         }

@@ -25,6 +25,7 @@ use turso_parser::ast::{
 };
 
 use super::names::{self, Scope};
+use super::temporary;
 use super::walk::{Result, Rewrite, Way};
 use super::written_table::{Edits, Part, Word, WrittenTable};
 
@@ -243,7 +244,7 @@ impl Rewrite for NoRowid {
                 let table = Name::exact(found.source.name.clone());
                 *expr = Expr::Qualified(table, name.clone());
             }
-            (None, None) if !scope.is_alias(column) => {
+            (None, None) if scope.lacks(column) && !scope.is_alias(column) => {
                 return Err(refuse(format!("no such column: {column}")));
             }
             (None, Some(table)) => {
@@ -268,7 +269,9 @@ pub(super) fn is_target(stmt: &Stmt, schema: &Schema) -> bool {
 pub(super) fn order(stmt: &mut Stmt, schema: &Schema) {
     match stmt {
         Stmt::Select(select) => order_query(select, schema),
+        // A table of the statement's WITH may hide the one of the schema.
         Stmt::Insert {
+            with: None,
             body: InsertBody::Select(select, _),
             ..
         } => order_query(select, schema),
@@ -294,10 +297,7 @@ fn order_query(select: &mut Select, schema: &Schema) {
     if !is_alone || !select.order_by.is_empty() || select.with.is_some() {
         return;
     }
-    let Some(table) = schema
-        .get_table(MAIN, name.name.as_str())
-        .and_then(|table| table.btree())
-    else {
+    let Some(table) = temporary::table(schema, name, false).and_then(|table| table.btree()) else {
         return;
     };
     if !table.has_rowid || has_rowid(&table) || columns.iter_mut().any(aggregates) {

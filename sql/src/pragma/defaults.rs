@@ -15,6 +15,8 @@ pub(super) fn written(
     table: &str,
     schema: Option<&str>,
 ) -> Result<Vec<(String, String)>, LimboError> {
+    let is_temporary = crate::dialect::running().is_some_and(|client| client.temporary.has(table));
+    let schema = schema.or(is_temporary.then_some("temp"));
     let schema = schema.map(|schema| format!("{}.", quoted(schema)));
     let sql = format!(
         "SELECT sql FROM {}sqlite_schema WHERE type = 'table' AND name = '{}' COLLATE NOCASE",

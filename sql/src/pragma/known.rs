@@ -14,6 +14,8 @@ pub(crate) const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
 pub(crate) const FOREIGN_KEYS: &str = "foreign_keys";
 pub(crate) const IGNORE_CHECK_CONSTRAINTS: &str = "ignore_check_constraints";
 pub(crate) const LEGACY_ALTER_TABLE: &str = "legacy_alter_table";
+/// Off disables the rewrites that only make a query faster.
+pub(crate) const OPTIMIZER: &str = "ferrolite_optimizer";
 pub(crate) const QUERY_ONLY: &str = "query_only";
 pub(crate) const RECURSIVE_TRIGGERS: &str = "recursive_triggers";
 const MMAP_SIZE: &str = "mmap_size";
@@ -43,6 +45,7 @@ const SETTINGS: &[(&str, i64, Kind)] = &[
     ("checkpoint_fullfsync", 0, Kind::Hint),
     (DEFER_FOREIGN_KEYS, 0, Kind::Matters),
     ("empty_result_callbacks", 0, Kind::Hint),
+    (OPTIMIZER, 1, Kind::Matters),
     (FOREIGN_KEYS, 1, Kind::Matters),
     ("fullfsync", 0, Kind::Hint),
     ("hard_heap_limit", 0, Kind::Number(0)),

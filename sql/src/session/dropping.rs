@@ -21,7 +21,7 @@ impl Session {
         if statement.kind != Kind::Other || !self.connection.foreign_keys_enabled() {
             return None;
         }
-        let table = dropped(statement.inner.get_sql())?;
+        let table = dropped(statement.inner.get_sql(), &self.client)?;
         let schema = self.connection.current_schema();
         let known = schema.get_btree_table(MAIN, &table)?;
         let mut keys = known.foreign_keys.iter();
@@ -85,8 +85,8 @@ impl Session {
     }
 }
 
-/// The table that a statement drops, if it does.
-fn dropped(sql: &str) -> Option<String> {
+/// The permanent table that a statement drops, if it does.
+fn dropped(sql: &str, client: &dialect::Client) -> Option<String> {
     let mut words = Words::of(sql);
     let mut next_is = |wanted: &str| {
         let word = words.next();
@@ -104,6 +104,8 @@ fn dropped(sql: &str) -> Option<String> {
         words.next();
         let is_main = name.eq_ignore_ascii_case("main");
         name = words.next().filter(|_| is_main)?;
+    } else if client.temporary.has(name) {
+        return None;
     }
     Some(name.to_owned())
 }

@@ -9,9 +9,8 @@ use limbo_core::schema::Table;
 
 use super::frame::{Column, Frame, Source};
 use super::{Names, Shown, unclear};
-use crate::dialect::shape::{self, MAIN};
 use crate::dialect::walk::Result;
-use crate::dialect::{views, without_rowid};
+use crate::dialect::{shape, temporary, views, without_rowid};
 
 impl Names<'_> {
     pub(super) fn from(
@@ -177,11 +176,7 @@ impl Names<'_> {
     }
 
     fn of_the_schema(&self, name: &QualifiedName) -> Result<(Vec<Column>, bool)> {
-        let is_main = |schema: &Name| schema.as_str().eq_ignore_ascii_case("main");
-        if !name.namespace.as_ref().is_none_or(is_main) {
-            return unclear();
-        }
-        let Some(table) = self.schema.get_table(MAIN, name.name.as_str()) else {
+        let Some(table) = temporary::table(self.schema, name, false) else {
             return unclear();
         };
         let has_rowid = match &*table {

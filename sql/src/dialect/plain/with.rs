@@ -14,7 +14,7 @@ use crate::dialect::views;
 use crate::dialect::walk::{self, Result, Rewrite, Way};
 
 /// How many subqueries may come of the tables that WITHs define.
-const MOST_COPIES: usize = 256;
+const MOST_COPIES: usize = 512;
 
 /// How often tables are named in a query, by their names in small letters.
 #[derive(Debug, Default, Clone)]

@@ -6,7 +6,7 @@ use fastrand::Rng;
 use limbo_core::{Connection, Value};
 
 use super::super::Client;
-use super::{APART, database, rewritten};
+use super::{database, rewritten, set_optimizer};
 
 const ROWS: u64 = 1000;
 const SCHEMA: [&str; 8] = [
@@ -21,8 +21,9 @@ const SCHEMA: [&str; 8] = [
 ];
 
 /// The rows, sorted, and the instructions that they took.
-fn run(connection: &Arc<Connection>, sql: &str) -> (Vec<Vec<Value>>, u64) {
+fn run(connection: &Arc<Connection>, sql: &str, optimizes: bool) -> (Vec<Vec<Value>>, u64) {
     let client = Client::new(Arc::clone(connection), Arc::default());
+    set_optimizer(&client, optimizes);
     let run = || {
         let mut statement = connection.prepare(sql).unwrap();
         let mut rows = statement.run_collect_rows().unwrap();
@@ -34,10 +35,8 @@ fn run(connection: &Arc<Connection>, sql: &str) -> (Vec<Vec<Value>>, u64) {
 
 /// The instructions of a query that says the same as without the rewrites.
 fn cost(connection: &Arc<Connection>, sql: &str) -> u64 {
-    APART.set(true);
-    let (wanted, _) = run(connection, sql);
-    APART.set(false);
-    let (rows, instructions) = run(connection, sql);
+    let (wanted, _) = run(connection, sql, false);
+    let (rows, instructions) = run(connection, sql, true);
     assert_eq!(rows, wanted, "{sql}: {}", rewritten(connection, sql));
     instructions
 }

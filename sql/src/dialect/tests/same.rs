@@ -11,7 +11,7 @@ use ferrolite_workloads::grammar::{
 use limbo_core::{Connection, LimboError, Value};
 
 use super::super::Client;
-use super::{APART, database, rewritten};
+use super::{database, rewritten, set_optimizer};
 
 const CLIENTS: u64 = 16;
 const STEPS: usize = 60;
@@ -96,9 +96,9 @@ fn a_statement_says_what_it_is_rewritten_to() {
             };
             let words = rewritten(&connection, sql);
             check(0, run(&connection, &words, params), &words);
-            APART.set(true);
+            set_optimizer(&client, false);
             let apart = understood(sql, params);
-            APART.set(false);
+            set_optimizer(&client, true);
             check(1, apart, "queries stay apart");
             if !has(&statement, &NOT_THE_ENGINES) {
                 check(2, run(&connection, sql, params), "as it is written");
@@ -136,9 +136,9 @@ fn a_query_over_views_says_the_same_apart() {
                 *times += usize::from(gain);
             }
             let together = shown(understood(&query.sql), query.ordered);
-            APART.set(true);
+            set_optimizer(&client, false);
             let apart = shown(understood(&query.sql), query.ordered);
-            APART.set(false);
+            set_optimizer(&client, true);
             assert!(together.is_some(), "seed {seed}, {words}");
             assert_eq!(together, apart, "seed {seed}, {}: {words}", query.sql);
         }

@@ -1,0 +1,266 @@
+//! Statements that grow exponentially when they are compiled. Without the limits these tests do not end.
+
+use crate::support::{open, run};
+
+/// Runs `setup`, which must succeed, and returns the answer to each of `statements`; an error begins with `!`.
+fn answers<const N: usize>(setup: Vec<String>, statements: [&str; N]) -> [String; N] {
+    let work = || {
+        let (_directory, _database, mut session) = open();
+        let start = [
+            "BEGIN",
+            "CREATE TABLE t(a, b)",
+            "INSERT INTO t VALUES (1, 2)",
+        ];
+        let setup = setup.iter().map(String::as_str);
+        for sql in start.into_iter().chain(setup).chain(["COMMIT"]) {
+            run(&mut session, sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
+        }
+        statements.map(|sql| run(&mut session, sql).unwrap_or_else(|error| format!("!{error}")))
+    };
+    // The stack of a node's threads.
+    let thread = std::thread::Builder::new().stack_size(64 << 20);
+    std::thread::scope(|scope| thread.spawn_scoped(scope, work).unwrap().join().unwrap())
+}
+
+fn assert_refused<const N: usize>(setup: Vec<String>, statements: [&str; N], words: &str) {
+    for (answer, sql) in answers(setup, statements).iter().zip(statements) {
+        assert!(
+            answer.starts_with('!') && answer.contains(words),
+            "{sql:.200}: {answer:.200}"
+        );
+    }
+}
+
+/// The queries of `v0` to `v{levels}`; in `step`, `@` is the previous one.
+fn layers(levels: usize, step: &str) -> impl Iterator<Item = (String, String)> {
+    let first = ("v0".to_owned(), "SELECT a FROM t".to_owned());
+    let others = (1..=levels).map(move |nth| {
+        (
+            format!("v{nth}"),
+            step.replace('@', &format!("v{}", nth - 1)),
+        )
+    });
+    std::iter::once(first).chain(others)
+}
+
+fn views(kind: &str, levels: usize, step: &str) -> Vec<String> {
+    let create = |(name, query)| format!("CREATE {kind} VIEW {name} AS {query}");
+    layers(levels, step).map(create).collect()
+}
+
+fn with(levels: usize, step: &str) -> String {
+    let tables: Vec<String> = layers(levels, step)
+        .map(|(name, query)| format!("{name} AS ({query})"))
+        .collect();
+    format!("WITH {} SELECT * FROM v{levels}", tables.join(", "))
+}
+
+/// `step` inside of itself, in the place of its `@`.
+fn nested(levels: usize, step: &str, innermost: &str) -> String {
+    (0..levels).fold(innermost.to_owned(), |inner, _| step.replace('@', &inner))
+}
+
+const UNION: &str = "SELECT a FROM @ UNION ALL SELECT a FROM @";
+const DOUBLING: [&str; 4] = [
+    UNION,
+    "SELECT x.a FROM @ AS x JOIN @ AS y USING (a)",
+    "SELECT (SELECT a FROM @) + (SELECT a FROM @) AS a",
+    "SELECT a FROM t WHERE a IN @ AND b IN @",
+];
+const TOO_MANY: &str = "too many references to";
+
+#[test]
+fn views_that_double_are_refused_wherever_they_are_used() {
+    for kind in ["", "TEMP"] {
+        for step in DOUBLING {
+            let statements = [
+                "SELECT * FROM v40",
+                "SELECT * FROM v15",
+                "EXPLAIN SELECT * FROM v40",
+                "EXPLAIN QUERY PLAN SELECT 1 WHERE 1 IN v40",
+                "INSERT INTO t(a) SELECT a FROM v40",
+                "UPDATE t SET b = v40.a FROM v40",
+                "DELETE FROM t RETURNING (SELECT a FROM v40)",
+                "CREATE TABLE copy AS SELECT * FROM v40",
+                "PRAGMA table_info(v40)",
+                "SELECT * FROM pragma_table_xinfo('v40')",
+                "ALTER TABLE t RENAME b TO c",
+                "ALTER TABLE t DROP b",
+                "SELECT ferrolite_query('SELECT a FROM v40')",
+            ];
+            assert_refused(views(kind, 40, step), statements, TOO_MANY);
+        }
+    }
+}
+
+#[test]
+fn a_schema_with_such_views_stays_usable() {
+    let mut setup = views("", 40, UNION);
+    setup.push(r#"CREATE TRIGGER g AFTER DELETE ON t BEGIN SELECT "a" FROM v40; END"#.to_owned());
+    let [count, vacuum, renamed, fired, dropped] = answers(
+        setup,
+        [
+            "SELECT count(*) FROM v6",
+            "VACUUM",
+            "ALTER TABLE t RENAME TO u",
+            "DELETE FROM u",
+            "DROP VIEW v40",
+        ],
+    );
+    assert_eq!([count, vacuum, renamed, dropped], ["64", "", "", ""]);
+    assert!(fired.contains(TOO_MANY), "{fired}");
+}
+
+#[test]
+fn common_table_expressions_that_multiply_are_refused() {
+    for step in DOUBLING {
+        let query = with(40, step);
+        let view = format!("CREATE VIEW w AS {query}");
+        let trigger =
+            format!("CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT * FROM ({query}); END");
+        assert_refused(Vec::new(), [&query, &view, &trigger], TOO_MANY);
+    }
+    let nine = "WITH c AS (@) SELECT 1 FROM c, c, c, c, c, c, c, c, c";
+    // The rewrites accept the second statement; the engine would need a gigabyte for it.
+    assert_refused(
+        Vec::new(),
+        [&nested(9, nine, "SELECT 1"), &with(11, UNION)],
+        TOO_MANY,
+    );
+}
+
+#[test]
+fn expressions_that_multiply_are_refused() {
+    for step in [
+        "(@ BETWEEN 1 AND 2)",
+        "CASE @ WHEN a THEN 1 WHEN b THEN 2 END",
+        "(SELECT @ AS x FROM t WHERE x > 1 AND x < 5)",
+        "(SELECT @ FROM t GROUP BY 1 ORDER BY 1)",
+        "(SELECT max(@) + a + b FROM t)",
+    ] {
+        let query = format!("SELECT 1 FROM t WHERE {}", nested(22, step, "a + 1"));
+        assert_refused(Vec::new(), [&query], TOO_MANY);
+    }
+}
+
+#[test]
+fn columns_that_double_are_refused() {
+    let step = "SELECT * FROM @ AS x, @ AS y";
+    let statements = [
+        "CREATE VIEW v11 AS SELECT * FROM v10 AS x, v10 AS y",
+        &with(40, step),
+    ];
+    assert_refused(
+        views("", 10, step),
+        statements,
+        "too many columns in result set",
+    );
+}
+
+#[test]
+fn the_depth_of_views_is_limited() {
+    let step = "SELECT a FROM @";
+    let [shallow, deep] = answers(
+        views("", 410, step),
+        ["SELECT * FROM v200", "SELECT * FROM v410"],
+    );
+    assert_eq!(shallow, "1");
+    assert!(deep.contains("nested too deep"), "{deep}");
+    assert_refused(Vec::new(), [&with(2000, step)], "nested too deep");
+}
+
+#[test]
+fn triggers_and_foreign_key_actions_that_multiply_are_refused() {
+    let tables = |columns: &'static str| {
+        let create = move |nth: usize| {
+            format!(
+                "CREATE TABLE t{nth}({})",
+                columns.replace('@', &format!("t{}", nth + 1))
+            )
+        };
+        (0..=30).rev().map(create)
+    };
+    for kind in ["", "TEMP"] {
+        let trigger = |nth: usize| {
+            let insert = format!("INSERT INTO t{} VALUES (1);", nth + 1);
+            format!(
+                "CREATE {kind} TRIGGER g{nth} AFTER INSERT ON t{nth} BEGIN {insert} {insert} END"
+            )
+        };
+        let setup = tables("a").chain((0..30).map(trigger)).collect();
+        let [many, few, rows] = answers(
+            setup,
+            [
+                "INSERT INTO t0 VALUES (1)",
+                "INSERT INTO t24 VALUES (1)",
+                "SELECT count(*) FROM t30",
+            ],
+        );
+        assert!(many.contains(TOO_MANY), "{many}");
+        assert_eq!([few, rows], ["", "64"]);
+    }
+    let trigger = |nth: usize| {
+        format!("CREATE TRIGGER g{nth} AFTER UPDATE ON t BEGIN UPDATE t SET b = {nth}; END")
+    };
+    assert_refused(
+        (0..15).map(trigger).collect(),
+        ["UPDATE t SET a = 2"],
+        TOO_MANY,
+    );
+    let keys = "id INTEGER PRIMARY KEY, a REFERENCES @ ON DELETE CASCADE, b REFERENCES @ ON DELETE CASCADE";
+    let statements = [
+        "DELETE FROM t29",
+        "REPLACE INTO t29(id) VALUES (1)",
+        "DROP TABLE t29",
+    ];
+    assert_refused(tables(keys).collect(), statements, TOO_MANY);
+}
+
+/// Protects: queries that are small as written, and that only flattening or moving their conditions would blow up.
+#[test]
+fn what_would_grow_by_optimizing_runs_as_it_is() {
+    for (step, wanted) in [
+        ("SELECT a + a AS a FROM @", "1099511627776"),
+        (
+            "SELECT a + a AS a FROM @ UNION ALL SELECT 0 FROM t",
+            "1099511627776",
+        ),
+        (
+            "SELECT (SELECT a FROM @ AS x WHERE x.a = t.a) AS a FROM t",
+            "1",
+        ),
+    ] {
+        assert_eq!(
+            answers(views("", 40, step), ["SELECT a FROM v40 WHERE a > 0"]),
+            [wanted]
+        );
+    }
+    let natural = nested(
+        30,
+        r#"SELECT "a" FROM t NATURAL JOIN (@)"#,
+        "SELECT a FROM t",
+    );
+    let calls = nested(25, "(SELECT abs(@) FROM t WHERE a IN (SELECT 1))", "1");
+    assert_eq!(
+        answers(Vec::new(), [&natural, &format!("SELECT {calls}")]),
+        ["1", "1"]
+    );
+}
+
+/// Protects: generated reports and bulk loads, which are large without multiplying.
+#[test]
+fn large_statements_are_accepted() {
+    let columns: Vec<String> = (0..100).map(|nth| format!("a + {nth} AS c{nth}")).collect();
+    let parts: Vec<&str> = (0..100).map(|_| "SELECT * FROM wide").collect();
+    let setup = vec![
+        format!("CREATE VIEW wide AS SELECT {} FROM t", columns.join(", ")),
+        format!("CREATE VIEW parts AS {}", parts.join(" UNION ALL ")),
+    ];
+    let values = format!("INSERT INTO t VALUES (0, 0){}", ", (0, 0)".repeat(20_000));
+    let chain = with(300, "SELECT a FROM @ LIMIT 5");
+    let report = "SELECT sum(c99) FROM parts UNION ALL SELECT count(*) FROM parts";
+    assert_eq!(
+        answers(setup, [report, &chain, &values]),
+        ["10000 100", "1", ""]
+    );
+}
