@@ -42,10 +42,10 @@ CREATE TABLE t(a); CREATE TEMP TABLE reading(at, v); CREATE TABLE log(x, y); INS
 CREATE TEMP TRIGGER g AFTER INSERT ON t WHEN NEW.a != "no" BEGIN INSERT INTO log SELECT max("at"), "v" FROM reading; INSERT INTO log VALUES ("text", NEW.a IN t); END;
 INSERT INTO t VALUES ('no'), ('yes'); SELECT * FROM log;
 -- @ changes of a temporary table leave the permanent one of that name alone
-CREATE TABLE tree(id INTEGER PRIMARY KEY, up REFERENCES tree, note); INSERT INTO tree VALUES (1, NULL, 'a'), (2, 1, 'b'); CREATE VIEW main.notes AS SELECT note FROM tree;
+CREATE TABLE main.tree(id INTEGER PRIMARY KEY, up REFERENCES tree, note); INSERT INTO tree VALUES (1, NULL, 'a'), (2, 1, 'b'); CREATE VIEW main.notes AS SELECT note FROM tree;
 CREATE TEMP TABLE tree(id, up, note); INSERT INTO tree VALUES (1, 2, 3); DELETE FROM tree; ALTER TABLE tree DROP up; ALTER TABLE tree DROP note;
 ALTER TABLE tree ADD extra; ALTER TABLE tree RENAME id TO key; INSERT INTO tree VALUES (1, 2); SELECT * FROM tree; DROP TABLE tree;
-SELECT * FROM tree; SELECT * FROM notes; SELECT sql FROM main.sqlite_schema;
+SELECT * FROM tree; SELECT * FROM notes; SELECT * FROM pragma_foreign_key_list('tree');
 -- @ temporary tables without rowid, with stored columns and with AUTOINCREMENT
 CREATE TABLE main.w(k, v); CREATE TEMP TABLE w(k TEXT PRIMARY KEY, v) WITHOUT ROWID; INSERT INTO main.w VALUES ('b', 1), ('a', 2); INSERT INTO w VALUES ('d', 1), ('c', 2), ('e', 3);
 SELECT last_insert_rowid(); SELECT group_concat(k) FROM main.w; SELECT k FROM w LIMIT 1; SELECT k FROM main.w LIMIT 1; SELECT rowid FROM main.w; SELECT "rowid" FROM w;
@@ -74,3 +74,8 @@ INSERT OR IGNORE INTO t VALUES (2, 9); INSERT INTO t VALUES (3, 4); INSERT OR IG
 -- @ a temporary view outlives its tables
 CREATE TEMP TABLE a(k, x); CREATE TEMP TABLE b(k, y); CREATE TEMP VIEW both_ AS SELECT * FROM a JOIN b USING (k); DROP TABLE b; SELECT "x" FROM a; SELECT * FROM both_;
 CREATE TEMP TABLE b(k, z); INSERT INTO a VALUES (1, 2); INSERT INTO b VALUES (1, 3); SELECT "z" FROM both_;
+-- @ the column list of a WITH keeps its letter case
+WITH RECURSIVE n(Nth, Twice) AS (VALUES (1, 2) UNION ALL SELECT nth + 1, twice + 2 FROM n WHERE nth < 2) SELECT *, nth, N.TWICE + 1 FROM n ORDER BY Nth DESC;
+-- @ a temporary view joins permanent tables
+CREATE TABLE a(k, x); CREATE TABLE b(k, y); INSERT INTO a VALUES (1, 2); INSERT INTO b VALUES (1, 3);
+CREATE TEMP VIEW alike AS SELECT * FROM a NATURAL JOIN b; SELECT * FROM alike; SELECT "y" FROM alike;

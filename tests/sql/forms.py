@@ -12,7 +12,7 @@ TOKEN = re.compile(
     r"|[?:@$]\w*|\.?\d[\w.]*|(?P<word>[^\W\d][\w$]*)",
     re.DOTALL,
 )
-CREATE = re.compile(r"^((?:\s|--[^\n]*\n)*create\s+)(?=(?:table|view|trigger)\b)", re.IGNORECASE)
+CREATE = re.compile(r"^((?:\s|--[^\n]*\n)*create\s+)(?=(?:table|view|trigger)\b(?!\s+(?:if not exists\s+)?\w+\.))", re.IGNORECASE)
 SCHEMA_TABLES = {"sqlite_schema": "sqlite_temp_schema", "sqlite_master": "sqlite_temp_master"}
 
 # SQLite's keywords, and the words that it recognizes only without quotes.
@@ -42,7 +42,7 @@ def unchanged(sql: str) -> str:
 
 
 def temporary(sql: str) -> str:
-    """Makes new tables, views and triggers temporary, and reads the schema from the temporary database."""
+    """Makes new tables, views and triggers temporary unless their names are qualified, and reads the temporary schema table."""
     sql = CREATE.sub(r"\1TEMP ", sql)
     return TOKEN.sub(lambda token: SCHEMA_TABLES.get(token[0].lower(), token[0]), sql)
 

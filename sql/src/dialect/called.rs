@@ -8,11 +8,11 @@
 //! Whoever reads a row by the names of its columns has to find them. The engine takes the name that the table has. In views, as in the
 //! result itself, SQLite does so as well. Only a `*` shows the difference.
 
-use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
+use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
 use super::names::Scope;
-use super::views;
 use super::walk::{Result, Rewrite};
+use super::{extremes, shape, views};
 
 pub(super) struct Called;
 
@@ -72,6 +72,47 @@ fn name(select: &mut Select, outer: &Scope<'_>) {
                 || found.name() != written.as_str())
         {
             *alias = Some(As::As(Name::exact(written.as_str().to_owned())));
+        }
+    }
+}
+
+/// Keeps the letter case of the column list of a WITH in the statement's result. The engine makes these names lowercase.
+pub(super) fn keep_case(stmt: &mut Stmt, outer: &Scope<'_>) {
+    let Stmt::Select(Select {
+        with: Some(with),
+        body,
+        ..
+    }) = stmt
+    else {
+        return;
+    };
+    let has_capitals = |name: &str| name.contains(char::is_uppercase);
+    let mut listed = with.ctes.iter().flat_map(|table| &table.columns);
+    let OneSelect::Select {
+        columns,
+        from: Some(from),
+        ..
+    } = &mut body.select
+    else {
+        return;
+    };
+    // After a RIGHT JOIN, `*` may show a column of either table.
+    if !listed.any(|column| has_capitals(column.col_name.as_str())) || shape::has_right(from) {
+        return;
+    }
+    let mut scope = Scope::within(outer);
+    scope.define(with);
+    scope.add_from(from);
+    if !scope.has_distinct_names() {
+        return;
+    }
+    extremes::show_each(columns, &scope);
+    for column in columns {
+        if let ResultColumn::Expr(_, Some(alias)) = column
+            && let As::ImplicitColumnName(name) = alias
+            && has_capitals(name.as_str())
+        {
+            *alias = As::As(name.clone());
         }
     }
 }

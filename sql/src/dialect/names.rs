@@ -9,6 +9,7 @@
 mod source;
 
 use std::cell::RefCell;
+use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -410,6 +411,16 @@ impl<'a> Scope<'a> {
         let mut sources = scopes.flat_map(|scope| &scope.sources);
         self.find(None, column).is_none()
             && !sources.any(|source| !source.is_row && source.may_have(column))
+    }
+
+    /// Whether each column of the query's tables can be written as `table.column`.
+    pub(super) fn has_distinct_names(&self) -> bool {
+        let mut seen = HashSet::new();
+        self.sources.iter().all(|source| {
+            let table = source.name.to_ascii_lowercase();
+            let mut names = source.names().map(str::to_ascii_lowercase);
+            !table.is_empty() && names.all(|name| seen.insert((table.clone(), name)))
+        })
     }
 
     /// Whether it is a table that is in sight here, or further out.

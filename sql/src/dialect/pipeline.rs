@@ -135,7 +135,7 @@ fn apply(
         walk::statement(stmt, scope, &mut extremes::Extremes)?;
     }
     if survey.sorted_by {
-        walk::statement(stmt, scope, &mut sorted_by::SortedBy)?;
+        walk::statement(stmt, scope, &mut sorted_by::SortedBy::default())?;
     }
     if survey.having {
         walk::statement(stmt, scope, &mut having::Having)?;
@@ -151,6 +151,7 @@ fn apply(
         carried::rewrite(stmt, scope)?;
     }
     if survey.has_with {
+        called::keep_case(stmt, scope);
         measured.check_rewritten(stmt, scope.schema)?;
     }
     without_rowid::order(stmt, scope.schema);

@@ -7,13 +7,17 @@
 //!
 //! A whole term of ORDER BY, with or without COLLATE, is what the result calls so; there the engine does as SQLite does.
 
-use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select};
+use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
 
 use super::names::Scope;
-use super::shape;
 use super::walk::{self, Result, Rewrite, Way};
+use super::{shape, views};
 
-pub(super) struct SortedBy;
+#[derive(Default)]
+pub(super) struct SortedBy {
+    /// How many subqueries it has given a name.
+    named: usize,
+}
 
 /// Whether a query gives a column a name, and has HAVING or sorts by an expression.
 pub(super) fn may_concern(select: &Select) -> bool {
@@ -60,6 +64,20 @@ impl Rewrite for SortedBy {
         else {
             return Ok(());
         };
+        // A column can only be qualified if its subquery has a name.
+        views::tables(from, &mut |table| {
+            if let SelectTable::Select {
+                alias: alias @ None,
+                ..
+            } = table
+            {
+                self.named += 1;
+                *alias = Some(As::As(Name::exact(format!(
+                    "ferrolite_sorted_{}",
+                    self.named
+                ))));
+            }
+        });
         let mut scope = Scope::within(&around);
         scope.add_from(from);
         let names = columns.iter().filter_map(alias).cloned().collect();

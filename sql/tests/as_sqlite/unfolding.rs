@@ -1,5 +1,7 @@
 //! Statements that grow exponentially when they are compiled. Without the limits these tests do not end.
 
+use ferrolite_sql::Error;
+
 use crate::support::{open, run};
 
 /// Runs `setup`, which must succeed, and returns the answer to each of `statements`; an error begins with `!`.
@@ -262,5 +264,44 @@ fn large_statements_are_accepted() {
     assert_eq!(
         answers(setup, [report, &chain, &values]),
         ["10000 100", "1", ""]
+    );
+}
+
+/// Protects: a node's threads from compiling for a client that has left, and other clients from that interrupt.
+#[test]
+fn compilation_stops_on_an_interrupt() {
+    let (_directory, database, mut session) = open();
+    let trigger =
+        "CREATE TRIGGER g AFTER INSERT ON s BEGIN INSERT INTO t SELECT max(x), y FROM s, v7; END";
+    let tables = [
+        "BEGIN",
+        "CREATE TABLE t(a, b)",
+        "INSERT INTO t VALUES (0, 0)",
+        "CREATE TABLE s(x, y)",
+        "INSERT INTO s VALUES (1, 'first')",
+    ];
+    let views = views("", 11, UNION);
+    for sql in tables
+        .into_iter()
+        .chain(views.iter().map(String::as_str))
+        .chain([trigger])
+    {
+        run(&mut session, sql).unwrap();
+    }
+    session.interrupt_when(|| true);
+    // The first of these also rewrites the new trigger, for all sessions.
+    for sql in ["INSERT INTO s SELECT a, a FROM v11", "SELECT * FROM v11"] {
+        assert!(
+            matches!(session.prepare(sql), Err(Error::Interrupted)),
+            "{sql}"
+        );
+    }
+    session.interrupt_when(|| false);
+    run(&mut session, "COMMIT").unwrap();
+    let mut other = database.connect().unwrap();
+    run(&mut other, "INSERT INTO s VALUES (2, 'second')").unwrap();
+    assert_eq!(
+        run(&mut other, "SELECT b FROM t WHERE a = 2").unwrap(),
+        "second"
     );
 }
