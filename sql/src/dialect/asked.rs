@@ -19,6 +19,7 @@ use super::last_rowid::LastRowid;
 use super::mismatch;
 use super::owed::Owed;
 use super::temporary::Temporary;
+use super::total_changes::TotalChanges;
 use super::trees::Tree;
 use super::view_trigger::ViewTriggers;
 use crate::counter::Counter;
@@ -37,6 +38,7 @@ pub(crate) struct Client {
     last: Mutex<Weak<Schema>>,
     pub(crate) last_rowid: LastRowid,
     pub(crate) temporary: Temporary,
+    pub(crate) total_changes: TotalChanges,
     settings: Mutex<Settings>,
     /// Statements do something else for what it has set.
     settings_matter: AtomicBool,
@@ -101,6 +103,7 @@ impl Client {
             last: Mutex::default(),
             last_rowid: LastRowid::default(),
             temporary: Temporary::default(),
+            total_changes: TotalChanges::default(),
             settings: Mutex::default(),
             settings_matter: AtomicBool::new(false),
             deferred: LastSchema::default(),

@@ -76,6 +76,7 @@ mod survey;
 mod temporary;
 pub(crate) mod text;
 mod together;
+mod total_changes;
 mod trees;
 mod triggers;
 mod unfolding;
@@ -197,6 +198,7 @@ impl limbo_core::Dialect for Dialect {
     }
 
     fn parse(&self, sql: &str) -> Result<(Option<Cmd>, usize)> {
+        crate::budget::note_compilation();
         let client = asked::client(sql);
         if let Some(client) = &client {
             // Others may have changed the schema. The engine looks for that only when it has the tree.
