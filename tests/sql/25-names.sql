@@ -79,3 +79,18 @@ WITH RECURSIVE n(Nth, Twice) AS (VALUES (1, 2) UNION ALL SELECT nth + 1, twice +
 -- @ a temporary view joins permanent tables
 CREATE TABLE a(k, x); CREATE TABLE b(k, y); INSERT INTO a VALUES (1, 2); INSERT INTO b VALUES (1, 3);
 CREATE TEMP VIEW alike AS SELECT * FROM a NATURAL JOIN b; SELECT * FROM alike; SELECT "y" FROM alike;
+-- @ an alias of the result in ON
+CREATE TABLE a(k, x); CREATE TABLE b(j); INSERT INTO a VALUES (1, 2), (3, 4); INSERT INTO b VALUES (2), (3);
+SELECT x AS z FROM a JOIN b ON "z" = j; SELECT x + 1 AS z, j FROM a LEFT JOIN b ON z = j; SELECT x AS k FROM a JOIN b ON k = j;
+-- @ names of columns with COLLATE, in parentheses, and of the rowid
+CREATE TABLE a(id INTEGER PRIMARY KEY, k); INSERT INTO a VALUES (4, 1);
+SELECT "k" FROM (SELECT k COLLATE nocase FROM a); SELECT "k" FROM (SELECT (k) FROM a); SELECT "oid" FROM (SELECT oid FROM a);
+CREATE VIEW v AS SELECT rowid, k COLLATE nocase FROM a; SELECT "id", "k" FROM v; SELECT * FROM v;
+-- @ a temporary trigger names a table and a column that are added later
+CREATE TABLE t(a); CREATE TABLE s(a); CREATE TABLE log(x);
+CREATE TEMP TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO log SELECT "b" FROM s; INSERT INTO log SELECT "c" FROM later; END;
+CREATE TABLE later(c); ALTER TABLE s ADD b; INSERT INTO s VALUES (1, 2); INSERT INTO later VALUES (3); INSERT INTO t VALUES (0); SELECT * FROM log;
+-- @ foreign keys act on a table that a temporary one hides
+CREATE TABLE main.p(id INTEGER PRIMARY KEY); CREATE TABLE main.c(p REFERENCES p ON DELETE CASCADE ON UPDATE CASCADE);
+INSERT INTO p VALUES (1), (2); INSERT INTO c VALUES (1), (2); CREATE TEMP TABLE c(p); INSERT INTO c VALUES (1), (2);
+DELETE FROM p WHERE id = 1; UPDATE p SET id = 5; SELECT * FROM c; SELECT * FROM main.c;

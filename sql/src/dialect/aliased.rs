@@ -5,20 +5,69 @@
 //! SELECT id, a + b AS total FROM t WHERE EXISTS (SELECT 1 FROM u WHERE u.x < (t.a + t.b))
 //! ```
 //!
-//! In WHERE, GROUP BY, HAVING and ORDER BY a name that no table's column has is one of the result, in SQLite also in subqueries there.
-//! The engine knows it in the query itself alone. There it has to be what the result was before a `max()` beside it makes
+//! In ON, WHERE, GROUP BY, HAVING and ORDER BY a name that no table's column has is one of the result, in SQLite also in subqueries there.
+//! The engine knows it in the query itself alone, and not in ON. There it has to be what the result was before a `max()` beside it makes
 //! [something else](super::extremes) of that, so WHERE gets the expression, too. A name stays as it is where what it stands for would mean something else in its place:
 //! an aggregate would be one of the subquery, and so would a column whose table is called like one there.
 
-use turso_parser::ast::{Expr, Name};
+use turso_parser::ast::{Expr, JoinConstraint, Name, OneSelect, ResultColumn, Select};
 
 use super::extremes::is_aggregate;
 use super::names::Scope;
+use super::shape;
 use super::walk::{self, Result, Rewrite, Way};
 
 pub(super) struct Aliased;
 
+/// Whether an ON of a query has a name that is also an alias of its result.
+pub(super) fn may_be_in_on(select: &mut Select, scope: &Scope<'_>) -> Result<bool> {
+    for member in shape::members(select) {
+        let OneSelect::Select {
+            columns,
+            from: Some(from),
+            ..
+        } = member
+        else {
+            continue;
+        };
+        let mut uses = UsesAlias {
+            columns,
+            found: false,
+        };
+        for join in &mut from.joins {
+            if let Some(JoinConstraint::On(condition)) = &mut join.constraint {
+                walk::expr(condition, scope, &mut uses)?;
+            }
+        }
+        if uses.found {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+struct UsesAlias<'c> {
+    columns: &'c [ResultColumn],
+    found: bool,
+}
+
+impl Rewrite for UsesAlias<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Way> {
+        if let Expr::Id(name) | Expr::Name(name) = expr {
+            self.found |= self.columns.iter().any(|column| {
+                matches!(column, ResultColumn::Expr(_, Some(alias))
+                    if alias.is_explicit() && alias.name().as_str().eq_ignore_ascii_case(name.as_str()))
+            });
+        }
+        Ok(Way::Into)
+    }
+}
+
 impl Rewrite for Aliased {
+    const ALIASES_IN_ON: bool = true;
+
     fn filter(&mut self, condition: &mut Expr, scope: &Scope<'_>) -> Result {
         walk::expr(condition, scope, &mut Own(scope))
     }

@@ -6,11 +6,12 @@
 //! ```
 //!
 //! Whoever reads a row by the names of its columns has to find them. The engine takes the name that the table has. In views, as in the
-//! result itself, SQLite does so as well. Only a `*` shows the difference.
+//! result itself, SQLite does so as well. Only a `*` shows the difference, or a quoted name, which becomes a string where it
+//! is not found.
 
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
-use super::names::Scope;
+use super::names::{Scope, is_rowid};
 use super::walk::{Result, Rewrite};
 use super::{extremes, shape, views};
 
@@ -72,6 +73,40 @@ fn name(select: &mut Select, outer: &Scope<'_>) {
                 || found.name() != written.as_str())
         {
             *alias = Some(As::As(Name::exact(written.as_str().to_owned())));
+        }
+    }
+}
+
+/// Names the columns of a view that are a rowid, or a column with COLLATE or parentheses around it, as their table does.
+pub(super) fn name_in_view(select: &mut Select, outer: &Scope<'_>) {
+    let needs_name = |column: &ResultColumn| match column {
+        ResultColumn::Expr(shown, alias) if !alias.as_ref().is_some_and(As::is_explicit) => {
+            let is_wrapped = !std::ptr::eq(shown_column(shown), &**shown);
+            written(shown).is_some_and(|name| is_wrapped || is_rowid(name.as_str()))
+        }
+        _ => false,
+    };
+    let OneSelect::Select {
+        columns,
+        from: Some(from),
+        ..
+    } = &mut select.body.select
+    else {
+        return;
+    };
+    if !columns.iter().any(needs_name) {
+        return;
+    }
+    let mut scope = Scope::within(outer);
+    if let Some(with) = &select.with {
+        scope.define(with);
+    }
+    scope.add_from(from);
+    for column in columns.iter_mut().filter(|column| needs_name(column)) {
+        if let ResultColumn::Expr(shown, alias) = column
+            && let Some(found) = scope.column(shown_column(shown))
+        {
+            *alias = Some(As::As(Name::exact(found.shown_name())));
         }
     }
 }

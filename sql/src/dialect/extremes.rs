@@ -266,7 +266,7 @@ impl Found<'_> {
     }
 
     /// What a result calls the column.
-    fn shown_name(&self) -> String {
+    pub(super) fn shown_name(&self) -> String {
         let alias = if self.column.is_none() {
             self.source.rowid_alias()
         } else {

@@ -413,6 +413,12 @@ impl<'a> Scope<'a> {
             && !sources.any(|source| !source.is_row && source.may_have(column))
     }
 
+    /// Whether an unqualified name could refer to a column of some table.
+    pub(super) fn has_tables(&self) -> bool {
+        self.sources.iter().any(|source| !source.is_row)
+            || self.outer.is_some_and(Scope::has_tables)
+    }
+
     /// Whether each column of the query's tables can be written as `table.column`.
     pub(super) fn has_distinct_names(&self) -> bool {
         let mut seen = HashSet::new();

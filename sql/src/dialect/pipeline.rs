@@ -75,7 +75,7 @@ fn apply(
     };
     let mut survey = Survey::of(stmt, scope)?;
     // Before views are subqueries, too.
-    if survey.starred && survey.subqueries {
+    if (survey.starred || survey.quoted) && survey.subqueries {
         walk::statement(stmt, scope, &mut called::Called)?;
     }
     if (survey.views || survey.in_table) && !matches!(owner, Owner::TemporaryTrigger(_)) {
@@ -88,7 +88,9 @@ fn apply(
     if survey.in_table {
         walk::statement(stmt, scope, &mut in_table::InTable)?;
     }
-    if survey.quoted {
+    if survey.quoted && matches!(owner, Owner::TemporaryTrigger(_)) {
+        walk::statement(stmt, scope, &mut quoted_text::WithoutTables)?;
+    } else if survey.quoted {
         walk::statement(stmt, scope, &mut quoted_text::QuotedText)?;
     }
     if survey.cases {

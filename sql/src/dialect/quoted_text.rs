@@ -30,3 +30,16 @@ impl Rewrite for QuotedText {
         Ok(Way::Into)
     }
 }
+
+/// The same for a tree that outlives changes of the schema: a table may get the column later, so only words with no table in scope
+/// become strings.
+pub(super) struct WithoutTables;
+
+impl Rewrite for WithoutTables {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Way> {
+        match scope.has_tables() {
+            true => Ok(Way::Into),
+            false => QuotedText.expr(expr, scope),
+        }
+    }
+}

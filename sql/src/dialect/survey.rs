@@ -6,8 +6,8 @@ use super::extremes;
 use super::names::{self, Scope};
 use super::walk::{self, Result, Rewrite, Way};
 use super::{
-    called, cases, guarded, having, joined_blobs, later_table, looked_up, refused, sorted_by,
-    sought, unnamed, views,
+    aliased, called, cases, guarded, having, joined_blobs, later_table, looked_up, refused,
+    sorted_by, sought, unnamed, views,
 };
 
 /// What a statement has that may need a rewrite.
@@ -41,7 +41,7 @@ pub(super) struct Survey {
     pub(super) in_table: bool,
     /// An ORDER BY with an expression where the result gives names.
     pub(super) sorted_by: bool,
-    /// A query in an expression, or a `max()` or `min()`, and names that a result gives.
+    /// A query in an expression, or a `max()` or `min()`, and names that a result gives; or such a name in ON.
     pub(super) aliased: bool,
     /// Groups that a condition chooses, beside another query.
     pub(super) having: bool,
@@ -108,7 +108,7 @@ impl Rewrite for Survey {
         );
         self.carried = self.has_with && self.has_queries;
         self.having = self.has_having && self.has_queries;
-        self.aliased = self.has_aliases && (self.has_queries || self.extremes);
+        self.aliased |= self.has_aliases && (self.has_queries || self.extremes);
         Ok(Way::Into)
     }
 
@@ -117,6 +117,7 @@ impl Rewrite for Survey {
         self.queries += 1;
         self.has_having |= having::may_concern(select);
         self.has_aliases |= names::has_aliases(&select.body.select);
+        self.aliased |= aliased::may_be_in_on(select, outer)?;
         self.has_with |= select.with.is_some();
         self.starred |= called::may_concern(select);
         self.subqueries |= self.has_with;

@@ -21,7 +21,7 @@ use turso_parser::ast::{
 use super::in_table::{self, InTable};
 use super::names::{self, Scope};
 use super::walk::{self, Result, Rewrite, Way};
-use super::{shape, temporary, unfolding};
+use super::{called, shape, temporary, unfolding};
 
 #[derive(Default)]
 struct Views {
@@ -166,7 +166,9 @@ impl Views {
         let read = walk::select(&mut select, &nothing, self);
         self.inside.pop();
         read?;
-        if !view.explicit_columns.is_empty() {
+        if view.explicit_columns.is_empty() {
+            called::name_in_view(&mut select, &nothing);
+        } else {
             let outputs = nothing.outputs(&select);
             let (wanted, given) = (view.explicit_columns.len(), outputs.len());
             if wanted != given && !outputs.iter().any(|output| output.is_unknown) {

@@ -30,7 +30,7 @@ pub(super) trait Rewrite {
     /// Whether it asks which tables WITHs define.
     const NEEDS_DEFINED: bool = Self::NEEDS_NAMES;
 
-    /// Whether the aliases of the result are in scope in ON, as in SQLite. The engine does not resolve them there.
+    /// Whether the aliases of the result are in scope in ON, as in SQLite. Then ON is a [`filter`](Self::filter) too.
     const ALIASES_IN_ON: bool = false;
 
     /// At an expression, before its parts.
@@ -345,6 +345,9 @@ fn conditions<R: Rewrite>(from: &mut FromClause, scope: &Scope<'_>, rewrite: &mu
     for join in &mut from.joins {
         table(&mut join.table, rewrite)?;
         if let Some(JoinConstraint::On(condition)) = &mut join.constraint {
+            if R::ALIASES_IN_ON {
+                rewrite.filter(condition, scope)?;
+            }
             expr(condition, scope, rewrite)?;
         }
     }

@@ -6,6 +6,7 @@ use turso_parser::ast::{
     Window,
 };
 
+use super::queries::Sources;
 use super::{COMMAND, Measure, Place, Size};
 use crate::dialect::walk::Result;
 use crate::dialect::{cases, extremes};
@@ -165,7 +166,9 @@ impl Measure<'_> {
             }
         }
         if let Some(from) = from {
-            size.add(self.from(from, place, &mut Vec::new())?);
+            let mut sources = Sources::default();
+            size.add(self.from(from, place, &mut sources)?);
+            size.add(self.each(sources.conditions, place)?);
         }
         Ok(size)
     }

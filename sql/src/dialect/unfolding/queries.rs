@@ -18,6 +18,15 @@ fn at_position(position: &str, sizes: &[(usize, Size)]) -> Size {
     found.map_or_else(Size::default, |(_, size)| *size)
 }
 
+/// What a FROM has besides its size.
+#[derive(Default)]
+pub(super) struct Sources<'f> {
+    /// The number of columns of each table.
+    widths: Vec<(&'f Name, usize)>,
+    /// The ON clauses, which can use the aliases of the result.
+    pub(super) conditions: Vec<&'f Expr>,
+}
+
 impl Measure<'_> {
     /// Runs `act` with the tables of a WITH in scope.
     pub(super) fn with(
@@ -115,10 +124,10 @@ impl Measure<'_> {
                 ..
             } => (columns, from, where_clause, group_by, window_clause),
         };
-        let mut widths = Vec::new();
+        let mut sources = Sources::default();
         let mut all_columns = 0;
         if let Some(from) = from {
-            let tables = self.from(from, place, &mut widths)?;
+            let tables = self.from(from, place, &mut sources)?;
             all_columns = tables.columns;
             size.add(Size { names: 0, ..tables });
         }
@@ -148,7 +157,7 @@ impl Measure<'_> {
                 ResultColumn::Star => all_columns,
                 ResultColumn::TableStar(table) => {
                     let is_it = |name: &Name| name.as_str().eq_ignore_ascii_case(table.as_str());
-                    let found = widths.iter().find(|(name, _)| is_it(name));
+                    let found = sources.widths.iter().find(|(name, _)| is_it(name));
                     found.map_or(0, |(_, width)| *width)
                 }
             };
@@ -162,7 +171,13 @@ impl Measure<'_> {
             aliases: Some(&aliases),
             ..place
         };
-        let filter = self.each(where_clause.as_deref(), place)?;
+        let filter = self.each(
+            sources
+                .conditions
+                .into_iter()
+                .chain(where_clause.as_deref()),
+            place,
+        )?;
         size.add(Size { names: 0, ..filter });
         let grouped = group_by.iter().flat_map(|group| &group.exprs);
         for term in grouped.chain(order_by.iter().map(|term| &term.expr)) {
@@ -181,21 +196,21 @@ impl Measure<'_> {
         Ok(size)
     }
 
-    /// The tables of a FROM, with the columns that `*` shows. `widths` receives the number of columns of each table.
+    /// The tables of a FROM, with the columns that `*` shows. Its conditions are left to the caller.
     pub(super) fn from<'f>(
         &mut self,
         from: &'f FromClause,
         place: Place<'_>,
-        widths: &mut Vec<(&'f Name, usize)>,
+        sources: &mut Sources<'f>,
     ) -> Result<Size> {
-        let mut size = self.source(&from.select, place, widths)?;
+        let mut size = self.source(&from.select, place, sources)?;
         for join in &from.joins {
-            let right = self.source(&join.table, place, widths)?;
+            let right = self.source(&join.table, place, sources)?;
             size.add(right);
             let is_natural = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
             let shared = match &join.constraint {
                 Some(JoinConstraint::On(condition)) => {
-                    size.add(self.expr(condition, place)?);
+                    sources.conditions.push(condition);
                     0
                 }
                 Some(JoinConstraint::Using(columns)) => columns.len(),
@@ -212,7 +227,7 @@ impl Measure<'_> {
         &mut self,
         table: &'f SelectTable,
         place: Place<'_>,
-        widths: &mut Vec<(&'f Name, usize)>,
+        sources: &mut Sources<'f>,
     ) -> Result<Size> {
         let size = match table {
             SelectTable::Table(name, ..) => self.table(name, place)?,
@@ -222,9 +237,11 @@ impl Measure<'_> {
                 size
             }
             SelectTable::Select { select, .. } => self.select(select, place)?.inside(IN_FROM),
-            SelectTable::Sub(from, _) => self.deeper(0, |this| this.from(from, place, widths))?,
+            SelectTable::Sub(from, _) => self.deeper(0, |this| this.from(from, place, sources))?,
         };
-        widths.extend(shape::called(table).map(|name| (name, size.columns)));
+        sources
+            .widths
+            .extend(shape::called(table).map(|name| (name, size.columns)));
         Ok(size)
     }
 
