@@ -10,9 +10,6 @@ use limbo_core::LimboError;
 use super::walk::Result;
 use crate::budget;
 
-/// Steps between two checks for an interrupt.
-const CHECK_EVERY: u64 = 256;
-
 #[derive(Clone, Copy)]
 struct Effort {
     remaining: u64,
@@ -62,7 +59,7 @@ pub(super) fn step() -> Result {
     };
     effort.remaining = remaining;
     EFFORT.set(effort);
-    if effort.is_interruptible && remaining.is_multiple_of(CHECK_EVERY) {
+    if effort.is_interruptible {
         return budget::check_interrupt();
     }
     Ok(())

@@ -14,7 +14,6 @@ use limbo_core::{Connection, LimboError, NamespaceId, PrepareContext, SymbolTabl
 use turso_parser::ast::{AlterTable, Name, QualifiedName, Stmt, TriggerCmd, Update};
 
 use super::walk::Result;
-use crate::budget;
 use crate::transaction::Nested;
 
 const ROOT: NamespaceId = NamespaceId::ROOT;
@@ -79,9 +78,7 @@ impl Temporary {
             return Ok(());
         }
         let query = "SELECT type, name, tbl_name, rootpage, sql FROM temp.sqlite_schema";
-        let rows = connection.prepare(query)?.run_collect_rows();
-        // The engine reports an interrupt of this query as a lock conflict.
-        let rows = rows.or_else(|error| budget::check_interrupt().and(Err(error)))?;
+        let rows = connection.prepare(query)?.run_collect_rows()?;
         let mut cache = self.cache();
         if cache.rows != rows {
             let own = (!rows.is_empty()).then(|| load(&rows)).transpose()?;
