@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use limbo_core::LimboError;
-use limbo_core::schema::Table;
+use limbo_core::schema::{Schema, Table};
 use turso_parser::ast::{AlterTable, AlterTableBody, Expr, Name, Stmt};
 
 use super::names::{Origin, Scope};
@@ -41,6 +41,7 @@ pub(super) fn check(stmt: &Stmt, client: &Arc<Client>) -> Result {
     }) else {
         return Ok(());
     };
+    check_constraints(&dropped, column, schema)?;
     let of_temporary = client.temporary.is_target(stmt);
     for name in temporary::view_names(schema) {
         let Some((definition, is_permanent)) = temporary::view(schema, &name, false) else {
@@ -69,6 +70,46 @@ pub(super) fn check(stmt: &Stmt, client: &Arc<Client>) -> Result {
         }
     }
     Ok(())
+}
+
+/// Refuses to drop a column that the CHECK of another column, or of the table, names. In double quotes it would become a string.
+fn check_constraints(dropped: &Dropped, column: &Name, schema: &Schema) -> Result {
+    let Some(table) = dropped.table.btree() else {
+        return Ok(());
+    };
+    let mut named = Named {
+        column,
+        found: false,
+    };
+    for check in &table.check_constraints {
+        if !is_called(check.column.as_deref(), column) {
+            walk::expr(&mut check.expr.clone(), &Scope::of(schema), &mut named)?;
+        }
+    }
+    if !named.found {
+        return Ok(());
+    }
+    let (table, column) = (&table.name, column.as_str());
+    refuse(&format!(
+        "error in table {table} after drop column: no such column: {column}"
+    ))
+}
+
+/// Looks for a column's name in double quotes. Other spellings fail when the table is loaded again.
+struct Named<'n> {
+    column: &'n Name,
+    found: bool,
+}
+
+impl Rewrite for Named<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Way> {
+        if let Expr::Id(name) | Expr::Name(name) = expr {
+            self.found |= name.quoted_with('"') && is_called(Some(name.as_str()), self.column);
+        }
+        Ok(Way::Into)
+    }
 }
 
 fn is_called(name: Option<&str>, wanted: &Name) -> bool {
