@@ -1,14 +1,13 @@
 //! What there is in a statement at all. One look at it spares most statements the rewrites, which ask what names mean.
 
-use limbo_core::NamespaceId;
 use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
 
 use super::extremes;
 use super::names::{self, Scope};
 use super::walk::{self, Result, Rewrite, Way};
 use super::{
-    called, cases, guarded, having, joined_blobs, later_table, looked_up, refused, sorted_by,
-    sought, unnamed, views,
+    aliased, called, cases, guarded, having, joined_blobs, later_table, looked_up, refused,
+    sorted_by, sought, unnamed, views,
 };
 
 /// What a statement has that may need a rewrite.
@@ -42,7 +41,7 @@ pub(super) struct Survey {
     pub(super) in_table: bool,
     /// An ORDER BY with an expression where the result gives names.
     pub(super) sorted_by: bool,
-    /// A query in an expression, or a `max()` or `min()`, and names that a result gives.
+    /// A query in an expression, or a `max()` or `min()`, and names that a result gives; or such a name in ON.
     pub(super) aliased: bool,
     /// Groups that a condition chooses, beside another query.
     pub(super) having: bool,
@@ -51,7 +50,8 @@ pub(super) struct Survey {
     /// A CASE that compares its value with columns.
     pub(super) cases: bool,
     queries: usize,
-    has_with: bool,
+    /// A WITH.
+    pub(super) has_with: bool,
     has_having: bool,
     has_aliases: bool,
     has_queries: bool,
@@ -73,6 +73,9 @@ impl Survey {
         }) = stmt
         {
             found.later = later_table::may_concern(from, scope)?;
+            views::tables(from, &mut |table| {
+                found.views |= views::is_view(table, scope.schema)
+            });
         }
         walk::statement(stmt, scope, &mut found)?;
         Ok(found)
@@ -105,16 +108,16 @@ impl Rewrite for Survey {
         );
         self.carried = self.has_with && self.has_queries;
         self.having = self.has_having && self.has_queries;
-        self.aliased = self.has_aliases && (self.has_queries || self.extremes);
+        self.aliased |= self.has_aliases && (self.has_queries || self.extremes);
         Ok(Way::Into)
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let has_views = outer.schema.views(NamespaceId::ROOT).next().is_some();
         self.indirect |= self.queries > 0;
         self.queries += 1;
         self.has_having |= having::may_concern(select);
         self.has_aliases |= names::has_aliases(&select.body.select);
+        self.aliased |= aliased::may_be_in_on(select, outer)?;
         self.has_with |= select.with.is_some();
         self.starred |= called::may_concern(select);
         self.subqueries |= self.has_with;
@@ -123,12 +126,9 @@ impl Rewrite for Survey {
         refused::having(select, outer)?;
         for from in views::froms(select) {
             self.later |= later_table::may_concern(from, outer)?;
-            views::tables(from, &mut |table| match table {
-                SelectTable::Table(name, ..) => {
-                    self.views |= has_views && views::view(outer.schema, name).is_some();
-                }
-                SelectTable::Select { .. } => self.subqueries = true,
-                SelectTable::TableCall(..) | SelectTable::Sub(..) => {}
+            views::tables(from, &mut |table| {
+                self.views |= views::is_view(table, outer.schema);
+                self.subqueries |= matches!(table, SelectTable::Select { .. });
             });
         }
         Ok(())
