@@ -142,9 +142,6 @@ impl Session {
         let prepared = if kind == Kind::Pragma {
             self.prepare_pragma(sql, marks)
         } else {
-            if marks.temporary {
-                self.client.note_temporary();
-            }
             self.compile(sql, kind, marks)
         };
         Ok(prepared?.map(|statement| {

@@ -275,7 +275,7 @@ impl InternalVirtualTableCursor for Cursor {
 
     fn filter(&mut self, given: &[Value], _: Option<String>, number: i32) -> Result<bool> {
         let mut given = given.iter();
-        let mut next = |bit: i32| match given.next().filter(|_| number & bit != 0) {
+        let mut next = |bit: i32| match (number & bit != 0).then(|| given.next()).flatten() {
             None | Some(Value::Null) => None,
             Some(value) => Some(value.to_string()),
         };
@@ -327,6 +327,9 @@ impl Listed {
             None if function.needs_argument => return Ok(Self(Vec::new().into_iter())),
             about => about.as_deref().unwrap_or_default(),
         };
+        if matches!(function.name, "table_info" | "table_xinfo") {
+            crate::dialect::check_view_size(connection, asked.schema.as_deref(), about)?;
+        }
         let mut rows = ask(connection, function.name, about, asked.schema.as_deref())?;
         match function.name {
             "table_info" | "table_xinfo" => {

@@ -182,7 +182,10 @@ impl Session {
                 self.connection.set_check_constraints_ignored(is_on);
             }
             // What was prepared may mean something else now. It is compiled anew when the engine is told of a setting.
-            known::CASE_SENSITIVE_LIKE | known::DEFER_FOREIGN_KEYS | known::RECURSIVE_TRIGGERS => {
+            known::CASE_SENSITIVE_LIKE
+            | known::DEFER_FOREIGN_KEYS
+            | known::OPTIMIZER
+            | known::RECURSIVE_TRIGGERS => {
                 let enforced = self.connection.foreign_keys_enabled();
                 self.connection.set_foreign_keys_enabled(enforced);
             }
