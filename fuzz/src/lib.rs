@@ -23,6 +23,8 @@ pub mod backup;
 pub mod consensus;
 #[cfg(feature = "dqlite")]
 pub mod dqlite;
+#[cfg(feature = "sql")]
+pub mod functions;
 #[cfg(feature = "http")]
 pub mod http;
 #[cfg(feature = "pager")]
@@ -50,6 +52,8 @@ pub fn targets() -> Vec<(&'static str, Target)> {
         consensus::TARGETS,
         #[cfg(feature = "dqlite")]
         dqlite::TARGETS,
+        #[cfg(feature = "sql")]
+        functions::TARGETS,
         #[cfg(feature = "http")]
         http::TARGETS,
         #[cfg(feature = "pager")]

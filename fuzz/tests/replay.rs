@@ -167,6 +167,7 @@ replays! {
     pager_snapshot
     pager_sums
     pager_validate
+    sql_functions
     sql_rewriter
     users_text
     wal_frames

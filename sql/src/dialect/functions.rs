@@ -1,12 +1,26 @@
-//! Functions of our own: those that rewrites call, and those that SQLite has and the engine lacks.
+//! SQL functions: which exist, the limits on them, and our own.
 //!
-//! A client can call all of them, with any arguments, and is never answered with a panic. Those that only rewrites need begin with
-//! `ferrolite_`.
+//! The engine allocates the results of functions without a check, and a failed allocation aborts the process. So every function is in a
+//! [table] that says how it is kept within the statement's [budget](crate::budget): not at all if its result is bounded, by resolving its
+//! name to a function of ours, or by [changing the compiled program](bytecode), which also reaches operators and aggregates. None of
+//! this touches a statement's syntax tree, so column names, query plans and schema text do not depend on it.
+//!
+//! Our own functions are those that rewrites call, which begin with `ferrolite_`, and those that SQLite has and the engine lacks. A
+//! client can call all of them, with any arguments.
 
 mod affinity;
+mod arguments;
 mod beside;
+mod bytecode;
+mod extensions;
 mod joined;
+mod json;
 mod options;
+mod pattern;
+mod recompile;
+mod search;
+mod strings;
+mod table;
 
 use limbo_core::{Connection, Dialect as _, Func, LimboError, SqliteDialect, Value};
 use turso_parser::ast::{Expr, FunctionTail, Name};
@@ -15,7 +29,15 @@ use super::{children, in_time, last_rowid, left, like, owed, printf, total_chang
 
 pub(super) use affinity::conversion;
 pub(super) use beside::{BESIDE, Collation, Extreme};
+pub(crate) use bytecode::guard as guard_functions;
 pub(super) use joined::JOINED;
+pub(super) use pattern::{Case, MAX_PATTERN_BYTES, Pattern};
+pub(super) use recompile::parse as parse_outdated;
+pub(crate) use recompile::step as step_guarded;
+pub(crate) use table::exists as function_exists;
+
+use arguments::{Arguments, checked};
+use table::Guard;
 
 /// Functions that stand for what the engine has not, or has otherwise.
 const OWN_FUNCTIONS: [&str; 7] = [
@@ -92,17 +114,42 @@ pub(super) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, Limb
     if arguments == 0 && name.eq_ignore_ascii_case(total_changes::FUNCTION) {
         return Ok(Some(Func::Dialect(total_changes::FUNCTION.to_owned())));
     }
-    match upserts::function(name) {
-        Some(function) => Ok(Some(function)),
-        None => match SqliteDialect.resolve_function(name, arguments)? {
-            None => resolve_own(name, arguments),
-            found => Ok(found),
-        },
+    if let Some(function) = upserts::function(name) {
+        return Ok(Some(function));
     }
+    let Some((name_in_table, guard)) = table::find(name) else {
+        return resolve_own(name, arguments);
+    };
+    match guard {
+        Guard::Replaced(_, min, max) | Guard::Volatile(_, min, max) | Guard::Counted(min, max)
+            if !(min..=max).contains(&arguments) =>
+        {
+            Err(wrong_count(name))
+        }
+        Guard::Replaced(..) => Ok(Some(Func::Dialect(name_in_table.to_owned()))),
+        // The engine assumes that a dialect's functions are deterministic.
+        Guard::Volatile(run, ..) => bytecode::native(name_in_table, run).map(Some),
+        _ => SqliteDialect.resolve_function(name, arguments),
+    }
+}
+
+fn wrong_count(name: &str) -> LimboError {
+    LimboError::ParseError(format!("wrong number of arguments to function {name}()"))
 }
 
 /// Executes a function that [`resolve`] returned as the dialect's.
 pub(super) fn execute(
+    connection: &Connection,
+    name: &str,
+    arguments: &[Value],
+) -> Result<Value, LimboError> {
+    checked(match table::find(name) {
+        Some((_, Guard::Replaced(run, ..))) => run(connection, Arguments::Values(arguments))?,
+        _ => execute_own(connection, name, arguments)?,
+    })
+}
+
+fn execute_own(
     connection: &Connection,
     name: &str,
     arguments: &[Value],
@@ -139,9 +186,7 @@ fn resolve_own(name: &str, arguments: usize) -> Result<Option<Func>, LimboError>
         return Ok(None);
     };
     if !takes.contains(&arguments) {
-        return Err(LimboError::ParseError(format!(
-            "wrong number of arguments to function {name}()"
-        )));
+        return Err(wrong_count(name));
     }
     Ok(Some(Func::Dialect((*name).to_owned())))
 }

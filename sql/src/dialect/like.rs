@@ -10,13 +10,12 @@
 use limbo_core::{LimboError, Value};
 use turso_parser::ast::{Expr, FunctionTail, LikeOperator, Name, UnaryOperator};
 
+use super::functions::{Case, MAX_PATTERN_BYTES, Pattern};
 use super::names::Scope;
 use super::walk::{Result, Rewrite, Way};
 
 /// The function that stands for it.
 pub(super) const FUNCTION: &str = "ferrolite_like";
-/// SQLite takes no longer pattern.
-const MAX_PATTERN_BYTES: usize = 50_000;
 
 pub(super) struct CaseSensitive;
 
@@ -86,90 +85,6 @@ pub(super) fn run(arguments: &[Value]) -> std::result::Result<Value, LimboError>
     if pattern.len() > MAX_PATTERN_BYTES {
         return fail("LIKE or GLOB pattern too complex");
     }
-    Ok(Value::from_i64(is_like(pattern, text, escape).into()))
-}
-
-/// A piece of a pattern.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Piece {
-    /// `%`
-    Any,
-    /// `_`
-    One,
-    Exactly(char),
-    /// The pattern ends with its escape.
-    Nothing,
-}
-
-fn is_like(pattern: &str, text: &str, escape: Option<char>) -> bool {
-    let mut characters = pattern.chars();
-    let pieces = std::iter::from_fn(|| {
-        Some(match characters.next()? {
-            c if Some(c) == escape => characters.next().map_or(Piece::Nothing, Piece::Exactly),
-            '%' => Piece::Any,
-            '_' => Piece::One,
-            c => Piece::Exactly(c),
-        })
-    });
-    let pieces: Vec<Piece> = pieces.collect();
-    // Where to go on after the last `%` if what follows does not fit: its place, and the text behind what it covers.
-    let mut retry: Option<(usize, &str)> = None;
-    let (mut at, mut rest) = (0, text);
-    loop {
-        let next = rest.chars().next();
-        let fits = match (pieces.get(at), next) {
-            (None, None) => return true,
-            (Some(Piece::Any), _) => {
-                at += 1;
-                retry = Some((at, rest));
-                continue;
-            }
-            (Some(Piece::One), Some(_)) => true,
-            (Some(Piece::Exactly(wanted)), Some(next)) => *wanted == next,
-            _ => false,
-        };
-        if fits {
-            at += 1;
-            rest = rest.get(next.map_or(0, char::len_utf8)..).unwrap_or("");
-            continue;
-        }
-        let Some((place, covered)) = retry else {
-            return false;
-        };
-        let Some(skipped) = covered.chars().next() else {
-            return false;
-        };
-        rest = covered.get(skipped.len_utf8()..).unwrap_or("");
-        (at, retry) = (place, Some((place, rest)));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Patterns that need another try, and those that cannot fit.
-    #[test]
-    fn patterns() {
-        for (pattern, text, fits) in [
-            ("a%", "abc", true),
-            ("A%", "abc", false),
-            ("%b%b", "abcb", true),
-            ("%b_b", "abcbbb", true),
-            ("_ä", "xä", true),
-            ("", "", true),
-            ("%", "", true),
-            ("_", "", false),
-            ("a", "ab", false),
-            ("10!%", "10%", true),
-            ("10!%", "100", false),
-            ("x!", "x!", false),
-        ] {
-            assert_eq!(
-                is_like(pattern, text, Some('!')),
-                fits,
-                "{text} LIKE {pattern}"
-            );
-        }
-    }
+    let matches = Pattern::like(pattern, escape, Case::Sensitive).matches(text)?;
+    Ok(Value::from_i64(matches.into()))
 }

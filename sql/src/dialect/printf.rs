@@ -9,6 +9,8 @@
 
 use limbo_core::{LimboError, Value, exec_printf_values};
 
+use crate::budget::{admit_value, check_interrupt};
+
 /// The function, and its other name.
 pub(super) const PRINTF: &str = "printf";
 pub(super) const FORMAT: &str = "format";
@@ -21,10 +23,18 @@ pub(super) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
     let Some((format, values)) = arguments.split_first() else {
         return Ok(Value::Null);
     };
+    let text = format.cast_text_ref().unwrap_or_default();
+    let mut greatest = 0;
+    for conversion in conversions(&text, values) {
+        greatest = greatest.max(conversion.greatest()?);
+    }
+    if may_be_long(arguments, text.len(), greatest) {
+        admit(&text, values)?;
+    }
     let made = exec_printf_values(format, &values.iter().collect::<Vec<_>>())?;
     // A text is cut in front of the character that does not fit, which has four bytes at most.
     let may_be_cut = matches!(&made, Value::Text(text) if text.as_str().len() as u64 + 4 > MOST);
-    if may_be_cut && greatest(&format.to_string(), values)? > MOST {
+    if may_be_cut && greatest > MOST {
         return Err(LimboError::ParseError(format!(
             "printf() takes a width or precision of {MOST} at most"
         )));
@@ -32,28 +42,82 @@ pub(super) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
     Ok(made)
 }
 
-/// The greatest width or precision that a format asks for.
-fn greatest(mut format: &str, values: &[Value]) -> Result<u64, LimboError> {
-    let mut values = values.iter();
-    let mut greatest = 0;
-    while let Some((_, rest)) = format.split_once('%') {
+/// Whether the result is worth measuring first. If not, it has less than a megabyte.
+fn may_be_long(arguments: &[Value], format_bytes: usize, greatest: u64) -> bool {
+    const SHORT: u64 = 1 << 16;
+
+    let sizes = arguments.iter().map(|value| match value {
+        Value::Text(text) => text.as_str().len() as u64,
+        Value::Blob(blob) => blob.len() as u64,
+        // The largest float has this many digits.
+        Value::Null | Value::Numeric(_) => 309,
+    });
+    sizes.fold(
+        greatest.saturating_mul(format_bytes as u64),
+        u64::saturating_add,
+    ) > SHORT
+}
+
+/// Admits the result by formatting one conversion at a time.
+fn admit(format: &str, values: &[Value]) -> Result<(), LimboError> {
+    let mut size = 0_usize;
+    for conversion in conversions(format, values) {
+        let values: Vec<_> = conversion.values.iter().collect();
+        let piece = exec_printf_values(&Value::build_text(conversion.text.to_owned()), &values)?;
+        let Value::Text(piece) = piece else {
+            // An unknown conversion ends the result.
+            break;
+        };
+        size = size.saturating_add(conversion.literal_bytes + piece.as_str().len());
+        admit_value(size)?;
+        check_interrupt()?;
+    }
+    Ok(())
+}
+
+/// One conversion of a format, such as `%-*.2f`.
+struct Conversion<'a> {
+    /// The length of the literal text before it.
+    literal_bytes: usize,
+    text: &'a str,
+    /// One for each `*`, and then the value to format.
+    values: &'a [Value],
+}
+
+fn conversions<'a>(
+    mut format: &'a str,
+    mut values: &'a [Value],
+) -> impl Iterator<Item = Conversion<'a>> {
+    std::iter::from_fn(move || {
+        let (literal, rest) = format.split_at(format.find('%')?);
         let is_inside = |sign: char| sign.is_ascii_digit() || "-+ #,!.*lh".contains(sign);
-        let (inside, rest) =
-            rest.split_at(rest.find(|sign| !is_inside(sign)).unwrap_or(rest.len()));
-        let written = inside.split(|sign: char| !sign.is_ascii_digit());
+        let mut after = rest.get(1..)?.trim_start_matches(is_inside).chars();
+        let has_value = !matches!(after.next(), Some('%' | 'n'));
+        let (text, after) = rest.split_at(rest.len() - after.as_str().len());
+        let count = text.matches('*').count() + usize::from(has_value);
+        let (own, others) = values.split_at(count.min(values.len()));
+        (format, values) = (after, others);
+        Some(Conversion {
+            literal_bytes: literal.len(),
+            text,
+            values: own,
+        })
+    })
+}
+
+impl Conversion<'_> {
+    /// The greater of its width and precision.
+    fn greatest(&self) -> Result<u64, LimboError> {
+        let mut greatest = 0;
+        let written = self.text.split(|sign: char| !sign.is_ascii_digit());
         for digits in written.filter(|digits| !digits.is_empty()) {
             greatest = greatest.max(digits.parse().unwrap_or(u64::MAX));
         }
-        for given in values.by_ref().take(inside.matches('*').count()) {
+        for given in self.values.iter().take(self.text.matches('*').count()) {
             greatest = greatest.max(amount(given)?);
         }
-        let mut rest = rest.chars();
-        if !matches!(rest.next(), Some('%' | 'n')) {
-            values.next();
-        }
-        format = rest.as_str();
+        Ok(greatest)
     }
-    Ok(greatest)
 }
 
 /// What a value says in the place of a `*`. Its sign is about the side on which to fill.

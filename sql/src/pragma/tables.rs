@@ -15,6 +15,8 @@ use turso_ext::{
 
 use super::names::{Kind, Names};
 use super::{defaults, known, names, orphans, shown};
+use crate::dialect::{function_exists, guard_functions};
+use crate::transaction::Nested;
 
 type Result<T> = std::result::Result<T, LimboError>;
 
@@ -71,6 +73,11 @@ const FUNCTIONS: &[Function] = &[
         needs_argument: true,
     },
     Function {
+        name: "function_list",
+        columns: &["name", "builtin", "type", "enc", "narg", "flags"],
+        needs_argument: false,
+    },
+    Function {
         name: "index_info",
         columns: &["seqno", "cid", "name"],
         needs_argument: true,
@@ -115,6 +122,20 @@ const FUNCTIONS: &[Function] = &[
     },
 ];
 
+/// These evaluate the expressions of the schema, which the engine's own table functions do without limits. As PRAGMAs they are the engine's.
+const CHECKS: &[Function] = &[
+    Function {
+        name: "integrity_check",
+        columns: &["integrity_check"],
+        needs_argument: false,
+    },
+    Function {
+        name: "quick_check",
+        columns: &["quick_check"],
+        needs_argument: false,
+    },
+];
+
 /// What is so of SQLite's options, in its words.
 const OPTIONS: [&str; 4] = [
     "ENABLE_MATH_FUNCTIONS",
@@ -149,7 +170,7 @@ pub(super) fn select(name: &str, value: Option<&str>, schema: Option<&str>) -> O
 
 /// Puts the functions into a schema, in the place of the engine's own.
 pub(crate) fn register(schema: &mut Schema) -> Result<()> {
-    for function in FUNCTIONS {
+    for function in FUNCTIONS.iter().chain(CHECKS) {
         schema.register_internal_vtab(Table(function))?;
     }
     shown::register(schema)
@@ -313,6 +334,7 @@ impl Listed {
         let functions = FUNCTIONS.iter().map(|function| function.name);
         let mut names: Vec<&str> = known::names().chain(functions).collect();
         names.sort_unstable();
+        names.dedup();
         Self::names(names)
     }
 
@@ -337,6 +359,12 @@ impl Listed {
                 names::show_columns_of_view(&mut rows, about, connection);
             }
             "foreign_key_list" => names::show_keys(&mut rows, about, connection)?,
+            "function_list" => {
+                rows.retain(|row| {
+                    row.first()
+                        .is_some_and(|name| function_exists(&name.to_string()))
+                });
+            }
             "index_info" | "index_xinfo" => names::show_indexed(&mut rows, about, connection),
             "index_list" => newest_first(&mut rows, &Names::of(Kind::Index, connection)?),
             TABLE_LIST => names::show_tables(&mut rows, connection)?,
@@ -360,7 +388,9 @@ pub(super) fn ask(
         about => format!("('{}')", about.replace('\'', "''")),
     };
     let sql = format!("PRAGMA {schema}{name}{about}");
-    connection.prepare_internal(sql)?.run_collect_rows()
+    let _nested = Nested::part(connection);
+    let mut statement = guard_functions(connection.prepare_internal(sql)?)?;
+    statement.run_collect_rows()
 }
 
 /// Puts the rows of `index_list` in SQLite's order: the last index comes first, and those of constraints behind all others.

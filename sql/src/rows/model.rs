@@ -11,6 +11,7 @@ use turso_parser::ast::{
 };
 
 use crate::database::{connect, open_engine};
+use crate::dialect::guard_functions;
 use crate::error::Error;
 use crate::foreign::quoted;
 use crate::value::ValueRef;
@@ -84,8 +85,8 @@ impl Model {
         let connection = connect(&engine)?;
         connection.execute(stmt.to_string())?;
         Ok(Self {
-            insert: connection.prepare(insert)?,
-            select: connection.prepare(select)?,
+            insert: guard_functions(connection.prepare(insert)?)?,
+            select: guard_functions(connection.prepare(select)?)?,
             delete: connection.prepare("DELETE FROM model")?,
             connection,
             written,
@@ -95,8 +96,10 @@ impl Model {
 
     /// The defaults of all columns.
     pub(super) fn defaults(&mut self) -> Result<Vec<Value>, Error> {
-        self.connection
-            .execute("INSERT INTO model DEFAULT VALUES")?;
+        let insert = self
+            .connection
+            .prepare("INSERT INTO model DEFAULT VALUES")?;
+        guard_functions(insert)?.run_ignore_rows()?;
         self.only_row()
     }
 

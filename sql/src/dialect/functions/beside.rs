@@ -19,6 +19,8 @@ use std::sync::atomic::{self, AtomicU64};
 
 use limbo_core::{Numeric, Value};
 
+use super::arguments::bytes;
+
 pub(super) const MAX: &str = "ferrolite_max";
 pub(super) const MIN: &str = "ferrolite_min";
 pub(in super::super) const BESIDE: &str = "ferrolite_beside";
@@ -89,7 +91,7 @@ pub(super) fn pack(extreme: Extreme, arguments: &[Value]) -> Value {
         }
         _ => return Value::Null,
     };
-    let mut packed = Vec::with_capacity(32 + size(key) + size(value));
+    let mut packed = Vec::with_capacity(32 + bytes(key).len() + bytes(value).len());
     push_key(&mut packed, extreme, key, collation);
     let row = ROWS.fetch_add(1, atomic::Ordering::Relaxed);
     let later_wins = matches!(key, Value::Null);
@@ -115,14 +117,6 @@ pub(super) fn pack(extreme: Extreme, arguments: &[Value]) -> Value {
         }
     }
     Value::from_blob(packed)
-}
-
-fn size(value: &Value) -> usize {
-    match value {
-        Value::Null | Value::Numeric(_) => 0,
-        Value::Text(text) => text.as_str().len(),
-        Value::Blob(blob) => blob.len(),
-    }
 }
 
 fn push_key(packed: &mut Vec<u8>, extreme: Extreme, key: &Value, collation: Collation) {

@@ -1,0 +1,113 @@
+//! The arguments of a call, and the sizes of values.
+
+use limbo_core::{LimboError, Register, Value};
+
+use crate::budget::{admit_memory, check_interrupt, max_value_bytes};
+
+pub(super) type Result<T = ()> = std::result::Result<T, LimboError>;
+
+/// How many times the largest value a function may use as scratch memory.
+const SCRATCH_FACTOR: usize = 8;
+
+/// The arguments of a call, in either form that the engine passes.
+#[derive(Clone, Copy)]
+pub(super) enum Arguments<'a> {
+    Values(&'a [Value]),
+    Registers(&'a [Register]),
+}
+
+impl<'a> Arguments<'a> {
+    pub(super) fn len(self) -> usize {
+        match self {
+            Self::Values(values) => values.len(),
+            Self::Registers(registers) => registers.len(),
+        }
+    }
+
+    pub(super) fn optional(self, index: usize) -> Option<&'a Value> {
+        match self {
+            Self::Values(values) => values.get(index),
+            Self::Registers(registers) => registers.get(index).map(Register::get_value),
+        }
+    }
+
+    /// An argument, or NULL if it was not given.
+    pub(super) fn get(self, index: usize) -> &'a Value {
+        static NULL: Value = Value::Null;
+        self.optional(index).unwrap_or(&NULL)
+    }
+
+    pub(super) fn iter(self) -> impl ExactSizeIterator<Item = &'a Value> + Clone {
+        (0..self.len()).map(move |index| self.get(index))
+    }
+
+    /// The accumulator of an aggregate, if the first argument is one.
+    pub(super) fn accumulator(self) -> &'a [Value] {
+        use limbo_core::types::AggContext::Builtin;
+        match self {
+            Self::Registers([Register::Aggregate(Builtin(state)), ..]) => state,
+            _ => &[],
+        }
+    }
+}
+
+/// The bytes of a string or blob. Other values have none.
+pub(super) fn bytes(value: &Value) -> &[u8] {
+    match value {
+        Value::Null | Value::Numeric(_) => &[],
+        Value::Text(text) => text.as_str().as_bytes(),
+        Value::Blob(blob) => blob,
+    }
+}
+
+/// The length in bytes of a value that is converted to a string. Invalid UTF-8 in a blob becomes U+FFFD.
+pub(super) fn text_size(value: &Value) -> usize {
+    match value {
+        Value::Null => 0,
+        Value::Numeric(_) => value.to_string().len(),
+        Value::Text(text) => text.as_str().len(),
+        Value::Blob(blob) => sum(blob.utf8_chunks().map(|chunk| {
+            let replaced = usize::from(!chunk.invalid().is_empty());
+            chunk.valid().len() + replaced * char::REPLACEMENT_CHARACTER.len_utf8()
+        })),
+    }
+}
+
+/// A sum that saturates.
+pub(super) fn sum(sizes: impl IntoIterator<Item = usize>) -> usize {
+    sizes.into_iter().fold(0, usize::saturating_add)
+}
+
+/// Checks the size of a value that is already allocated.
+pub(super) fn check_size(size: usize) -> Result {
+    if size > max_value_bytes() {
+        return Err(LimboError::TooBig);
+    }
+    Ok(())
+}
+
+/// Returns a result unless it exceeds the largest value.
+pub(super) fn checked(value: Value) -> Result<Value> {
+    check_size(bytes(&value).len())?;
+    Ok(value)
+}
+
+/// Checks that a function may allocate `size` bytes of scratch memory.
+pub(super) fn admit_scratch(size: usize) -> Result {
+    /// Less is not worth a measurement of the statement's memory.
+    const LARGE: usize = 256 << 10;
+
+    check_size(size / SCRATCH_FACTOR)?;
+    if size < LARGE {
+        return Ok(());
+    }
+    admit_memory(size as u64)
+}
+
+/// Checks for an interrupt in a loop that has processed `size` bytes. Each [`check_interrupt`] stands for a short step, so a long step makes
+/// several.
+pub(super) fn account(size: usize) -> Result {
+    const STEP_BYTES: usize = 16 << 10;
+
+    (0..=size / STEP_BYTES).try_for_each(|_| check_interrupt())
+}

@@ -1,0 +1,349 @@
+//! Adds the checks of the function [table](super::table) to a compiled program.
+//!
+//! The engine has no hook for operators and aggregates, and some functions need state that only the engine has. By the time a statement
+//! is compiled, its views, triggers, defaults, constraints, generated columns and index expressions are all instructions, so one pass over
+//! them reaches every use. An instruction is either swapped for a call of ours, or moved to the end of the program between two checks:
+//!
+//! ```text
+//!  7 Function strftime        7 Goto 20        20 Function (admit the arguments)
+//!                                              21 Function strftime
+//!                                              22 Function (check the result)
+//!                                              23 Goto 8
+//! ```
+//!
+//! No other instruction changes its address. A program without such instructions is only read.
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use limbo_core::native_ext::{FunctionArity, ScalarCall, ScalarFunction};
+use limbo_core::schema::Table;
+use limbo_core::types::IOResultOr;
+use limbo_core::vdbe::BranchOffset;
+use limbo_core::vdbe::affinity::Affinity;
+use limbo_core::vdbe::builder::CursorType;
+use limbo_core::vdbe::insn::{Insn, Subprogram};
+use limbo_core::{
+    Connection, ExternalFunc, Func, IOResult, LimboError, PreparedProgram, QueryMode, Register,
+    Statement, Value,
+};
+
+use super::arguments::{Arguments, Result, bytes, check_size, checked, sum};
+use super::table::{self, Admit, Guard, Run};
+use super::{json, strings};
+use crate::budget::admit_value;
+
+/// Returns a statement that has just been prepared, with checks around its functions and operators.
+pub(crate) fn guard(statement: Statement) -> Result<Statement> {
+    let mode = statement.get_query_mode();
+    let program = statement.get_program();
+    if mode != QueryMode::Normal || !needs_changes(program.prepared()) {
+        return Ok(statement);
+    }
+    let (connection, prepared) = (
+        Arc::clone(&program.connection),
+        Arc::clone(program.prepared()),
+    );
+    let (pager, tail) = (Arc::clone(statement.get_pager()), statement.tail_offset());
+    // The statement has the only other reference, so the program need not be copied.
+    drop(statement);
+    let mut patcher = Patcher {
+        call: call_template(&connection)?,
+        callers: Vec::new(),
+    };
+    let program = patcher.patch(prepared)?.bind(connection);
+    Ok(Statement::new(program, pager, mode, tail))
+}
+
+/// A function of ours in the form in which the engine calls extensions. It reads its arguments in place.
+pub(super) fn native(name: &str, run: Run) -> Result<Func> {
+    Native::Run(run).into_function(name)
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Native {
+    Run(Run),
+    Admit(Admit),
+}
+
+impl Native {
+    fn into_function(self, name: &str) -> Result<Func> {
+        let arity = FunctionArity::Variadic;
+        let function = ExternalFunc::new_native_scalar(name.to_owned(), arity, false, self)?;
+        Ok(Func::External(Arc::new(function)))
+    }
+}
+
+impl ScalarFunction for Native {
+    type Call = Self;
+
+    fn create_call(&self) -> Result<Self> {
+        Ok(*self)
+    }
+}
+
+impl ScalarCall for Native {
+    fn step(&mut self, connection: &Arc<Connection>, registers: &[Register]) -> IOResultOr<Value> {
+        let arguments = Arguments::Registers(registers);
+        Ok(IOResult::Done(match self {
+            Self::Run(run) => checked(run(connection, arguments)?)?,
+            Self::Admit(admit) => admit(arguments).map(|()| Value::Null)?,
+        }))
+    }
+}
+
+/// Consecutive registers: the first, and how many.
+type Span = (usize, usize);
+
+/// What replaces an instruction.
+enum Change {
+    /// A call that writes to the same register.
+    Swap {
+        run: Run,
+        arguments: Span,
+        result: usize,
+    },
+    /// The same instruction between checks.
+    Surround {
+        before: Option<(Admit, Span)>,
+        after: Option<(Admit, Span)>,
+    },
+}
+
+fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
+    let surround = |before, after| Some(Change::Surround { before, after });
+    let result = |register: usize| Some((check_result as Admit, (register, 1)));
+    match *instruction {
+        Insn::Concat { lhs, rhs, dest } => Some(Change::Swap {
+            // The operands are the two ends of the span.
+            run: if lhs <= rhs {
+                join_ends::<false>
+            } else {
+                join_ends::<true>
+            },
+            arguments: (lhs.min(rhs), lhs.abs_diff(rhs) + 1),
+            result: dest,
+        }),
+        Insn::Cast {
+            reg,
+            affinity: Affinity::Text,
+        } => surround(None, result(reg)),
+        Insn::Function {
+            start_reg,
+            dest,
+            ref func,
+            ..
+        } => {
+            let arguments = (start_reg, func.arg_count);
+            match table::find(&func.func.to_string())?.1 {
+                Guard::Swapped(run) => Some(Change::Swap {
+                    run,
+                    arguments,
+                    result: dest,
+                }),
+                Guard::Admitted(admit) => surround(Some((admit, arguments)), result(dest)),
+                Guard::Checked => surround(None, result(dest)),
+                _ => None,
+            }
+        }
+        Insn::AggStep { ref data } if accumulates(data.func.as_str()) => {
+            surround(None, Some((check_accumulator, (data.acc_reg, 1))))
+        }
+        Insn::AggFinal {
+            register: state @ dest,
+            ref func,
+        }
+        | Insn::AggValue {
+            acc_reg: state,
+            dest_reg: dest,
+            ref func,
+        } if accumulates(func.as_str()) => {
+            surround(Some((admit_accumulated, (state, 1))), result(dest))
+        }
+        Insn::VFilter {
+            cursor_id,
+            args_reg,
+            arg_count,
+            ..
+        } if reads_json(program, cursor_id) => {
+            surround(Some((json::admit_paths, (args_reg, arg_count))), None)
+        }
+        Insn::VColumn {
+            cursor_id, dest, ..
+        } if reads_json(program, cursor_id) => surround(None, result(dest)),
+        _ => None,
+    }
+}
+
+fn accumulates(aggregate: &str) -> bool {
+    matches!(table::find(aggregate), Some((_, Guard::Accumulated)))
+}
+
+/// Whether a cursor belongs to `json_each()` or `json_tree()`. The other table-valued functions return numbers or parts of the schema.
+fn reads_json(program: &PreparedProgram, cursor: usize) -> bool {
+    let Some((_, CursorType::VirtualTable(table))) = program.cursor_ref.get(cursor) else {
+        return false;
+    };
+    Table::Virtual(Arc::clone(table))
+        .get_name()
+        .starts_with("json")
+}
+
+fn join_ends<const REVERSED: bool>(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    let (first, last) = (arguments.get(0), arguments.get(arguments.len() - 1));
+    if REVERSED {
+        strings::join(last, first)
+    } else {
+        strings::join(first, last)
+    }
+}
+
+fn check_result(arguments: Arguments<'_>) -> Result {
+    check_size(bytes(arguments.get(0)).len())
+}
+
+/// A lower bound of the size that a part of an accumulator has in the result. Blobs are JSONB, which can be longer than its text.
+fn accumulated_size(part: &Value) -> usize {
+    match part {
+        Value::Blob(blob) => blob.len() / 2,
+        _ => bytes(part).len(),
+    }
+}
+
+/// Stops an aggregate at the row that makes it too large. The first part of an accumulator is the result so far.
+fn check_accumulator(arguments: Arguments<'_>) -> Result {
+    check_size(arguments.accumulator().first().map_or(0, accumulated_size))
+}
+
+fn admit_accumulated(arguments: Arguments<'_>) -> Result {
+    admit_value(match arguments.accumulator() {
+        // `array_agg()` keeps a count and the elements.
+        [Value::Numeric(_), elements @ ..] => sum(elements.iter().map(|it| bytes(it).len() + 1)),
+        parts => parts.first().map_or(0, accumulated_size),
+    })
+}
+
+fn needs_changes(program: &PreparedProgram) -> bool {
+    program
+        .insns
+        .iter()
+        .any(|(instruction, _)| match instruction {
+            Insn::Program {
+                program: Subprogram::PreparedProgram(called),
+                ..
+            } => needs_changes(called),
+            _ => change(instruction, program).is_some(),
+        })
+}
+
+/// A function call to copy. One of its fields has a type that cannot be named outside the engine.
+fn call_template(connection: &Arc<Connection>) -> Result<&'static Insn> {
+    static TEMPLATE: OnceLock<Insn> = OnceLock::new();
+
+    if let Some(template) = TEMPLATE.get() {
+        return Ok(template);
+    }
+    let statement = connection.prepare("SELECT random()")?;
+    let mut instructions = statement.get_program().insns.iter();
+    let (call, _) = instructions
+        .find(|(instruction, _)| matches!(instruction, Insn::Function { .. }))
+        .ok_or_else(|| LimboError::InternalError("a call compiles to no function".to_owned()))?;
+    Ok(TEMPLATE.get_or_init(|| call.clone()))
+}
+
+/// How a recursive foreign key action refers to the program that contains it.
+type Backlink = Arc<OnceLock<Weak<PreparedProgram>>>;
+
+struct Patcher {
+    call: &'static Insn,
+    /// The programs that are being patched, outermost first: the address of the original, and the link to its replacement.
+    callers: Vec<(*const PreparedProgram, Backlink)>,
+}
+
+impl Patcher {
+    /// Patches a program and the triggers and foreign key actions that it calls.
+    fn patch(&mut self, original: Arc<PreparedProgram>) -> Result<Arc<PreparedProgram>> {
+        let link = Backlink::default();
+        self.callers
+            .push((Arc::as_ptr(&original), Arc::clone(&link)));
+        let mut program = Arc::unwrap_or_clone(original);
+        let scratch = program.max_registers;
+        program.max_registers += 1;
+        let mut instructions = std::mem::take(&mut program.insns);
+        let (length, mut appended) = (instructions.len(), Vec::new());
+        for (address, (instruction, origin)) in instructions.iter_mut().enumerate() {
+            if let Insn::Program {
+                program: called, ..
+            } = instruction
+            {
+                self.patch_called(called)?;
+            }
+            match change(instruction, &program) {
+                None => {}
+                Some(Change::Swap {
+                    run,
+                    arguments,
+                    result,
+                }) => {
+                    *instruction = self.call(Native::Run(run), arguments, result)?;
+                }
+                Some(Change::Surround { before, after }) => {
+                    let check = |check: Option<(Admit, Span)>| {
+                        let call = |(admit, span)| self.call(Native::Admit(admit), span, scratch);
+                        check.map(call).transpose()
+                    };
+                    let moved = std::mem::replace(instruction, goto(length + appended.len())?);
+                    let block = [
+                        check(before)?,
+                        Some(moved),
+                        check(after)?,
+                        Some(goto(address + 1)?),
+                    ];
+                    appended.extend(block.into_iter().flatten().map(|new| (new, *origin)));
+                }
+            }
+        }
+        instructions.append(&mut appended);
+        program.insns = instructions;
+        self.callers.pop();
+        let program = Arc::new(program);
+        link.get_or_init(|| Arc::downgrade(&program));
+        Ok(program)
+    }
+
+    fn patch_called(&mut self, called: &mut Subprogram) -> Result {
+        match called {
+            Subprogram::PreparedProgram(program) => *program = self.patch(Arc::clone(program))?,
+            Subprogram::Pending(link) => {
+                let original = link.get().map(Weak::as_ptr);
+                let mut callers = self.callers.iter().rev();
+                if let Some((_, new)) = callers.find(|(address, _)| Some(*address) == original) {
+                    *link = Arc::clone(new);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn call(&self, native: Native, (first, count): Span, result: usize) -> Result<Insn> {
+        let mut call = self.call.clone();
+        if let Insn::Function {
+            start_reg,
+            dest,
+            func,
+            ..
+        } = &mut call
+        {
+            (*start_reg, *dest) = (first, result);
+            func.arg_count = count;
+            func.func = native.into_function("ferrolite_guard")?;
+        }
+        Ok(call)
+    }
+}
+
+fn goto(address: usize) -> Result<Insn> {
+    let address = u32::try_from(address).map_err(|_| LimboError::TooBig)?;
+    Ok(Insn::Goto {
+        target_pc: BranchOffset::Offset(address),
+    })
+}

@@ -1,0 +1,194 @@
+//! Functions whose run time is the product of their arguments' lengths.
+//!
+//! The engine cannot be interrupted inside a function. It gets the calls that are certain to end soon. The others run here, either in
+//! linear time or with checks for an interrupt.
+
+use std::collections::HashSet;
+
+use limbo_core::{Connection, LimboError, Value};
+
+use super::arguments::{Arguments, Result, account, bytes};
+use super::pattern::{Case, MAX_PATTERN_BYTES, Pattern};
+
+/// The most comparisons that are made without a check for an interrupt.
+const UNINTERRUPTED_STEPS: usize = 1 << 23;
+/// The most steps of a function that cannot be interrupted, in its worst case. Typical input needs far fewer.
+const MAX_STEPS: u64 = 10_000_000_000;
+
+/// An upper bound of the comparisons that the first two arguments need.
+fn steps(arguments: Arguments<'_>) -> usize {
+    let [first, second] = [0, 1].map(|index| bytes(arguments.get(index)).len());
+    first.saturating_mul(second)
+}
+
+fn is_long(arguments: Arguments<'_>) -> bool {
+    steps(arguments) > UNINTERRUPTED_STEPS
+}
+
+fn before_nul(text: &str) -> &str {
+    text.split_once('\0').map_or(text, |(start, _)| start)
+}
+
+pub(super) fn like(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    let [Some(pattern), Some(text)] = [0, 1].map(|index| arguments.get(index).cast_text_ref())
+    else {
+        return Ok(Value::Null);
+    };
+    let escape = match arguments.optional(2).map(Value::cast_text_ref) {
+        None => None,
+        Some(None) => return Ok(Value::Null),
+        Some(Some(escape)) => Some(escape.parse().map_err(|_| {
+            LimboError::Constraint("ESCAPE expression must be a single character".to_owned())
+        })?),
+    };
+    let matches = if is_long(arguments) && pattern.len() <= MAX_PATTERN_BYTES {
+        Pattern::like(before_nul(&pattern), escape, Case::Ignored).matches(before_nul(&text))?
+    } else {
+        Value::exec_like(&pattern, &text, escape)?
+    };
+    Ok(Value::from_i64(matches.into()))
+}
+
+pub(super) fn glob(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    if arguments.len() != 2 {
+        let message = "wrong number of arguments to function GLOB()";
+        return Err(LimboError::ParseError(message.to_owned()));
+    }
+    let [Some(pattern), Some(text)] = [0, 1].map(|index| arguments.get(index).cast_text_ref())
+    else {
+        return Ok(Value::Null);
+    };
+    let matches = if is_long(arguments) && pattern.len() <= MAX_PATTERN_BYTES {
+        Pattern::glob(before_nul(&pattern)).matches(before_nul(&text))?
+    } else {
+        Value::exec_glob(&pattern, &text)?
+    };
+    Ok(Value::from_i64(matches.into()))
+}
+
+pub(super) fn instr(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    /// Bytes that a comparison of slices handles in one step.
+    const COMPARED_AT_ONCE: usize = 32;
+
+    match (arguments.get(0), arguments.get(1)) {
+        (Value::Blob(haystack), Value::Blob(needle)) if is_long(arguments) => {
+            let mut unchecked = 0;
+            for (window, position) in haystack.windows(needle.len()).zip(1..) {
+                if window == needle.as_slice() {
+                    return Ok(Value::from_i64(position));
+                }
+                unchecked += needle.len();
+                if unchecked > UNINTERRUPTED_STEPS {
+                    account(std::mem::take(&mut unchecked) / COMPARED_AT_ONCE)?;
+                }
+            }
+            Ok(Value::from_i64(0))
+        }
+        // The search in strings is linear.
+        (haystack, needle) => Ok(haystack.exec_instr(needle)),
+    }
+}
+
+pub(super) fn trim(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    Ok(trimmed(arguments, Value::exec_trim, |text, set| {
+        text.trim_matches(|character| set.contains(&character))
+    }))
+}
+
+pub(super) fn ltrim(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    Ok(trimmed(arguments, Value::exec_ltrim, |text, set| {
+        text.trim_start_matches(|character| set.contains(&character))
+    }))
+}
+
+pub(super) fn rtrim(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    Ok(trimmed(arguments, Value::exec_rtrim, |text, set| {
+        text.trim_end_matches(|character| set.contains(&character))
+    }))
+}
+
+fn trimmed(
+    arguments: Arguments<'_>,
+    by_engine: fn(&Value, Option<&Value>) -> Value,
+    by_set: for<'a> fn(&'a str, &HashSet<char>) -> &'a str,
+) -> Value {
+    if !is_long(arguments) {
+        return by_engine(arguments.get(0), arguments.optional(1));
+    }
+    let text = arguments.get(0).cast_text_ref().unwrap_or_default();
+    Value::build_text(by_set(&text, &character_set(arguments.get(1))).to_owned())
+}
+
+fn character_set(value: &Value) -> HashSet<char> {
+    let mut set = HashSet::new();
+    // `extend` would reserve room for every occurrence.
+    for character in value.cast_text_ref().unwrap_or_default().chars() {
+        set.insert(character);
+    }
+    set
+}
+
+pub(super) fn unhex(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    let digits = arguments.get(0);
+    if !is_long(arguments) {
+        return Ok(digits.exec_unhex(arguments.optional(1)));
+    }
+    // All separators become the same one.
+    let separators = character_set(arguments.get(1));
+    let digits = digits.cast_text_ref().unwrap_or_default();
+    let uniform = digits.chars().map(|character| {
+        if character.is_ascii_hexdigit() {
+            Some(character)
+        } else {
+            separators.contains(&character).then_some(' ')
+        }
+    });
+    let space = Value::build_text(" ");
+    Ok(uniform
+        .collect::<Option<String>>()
+        .map_or(Value::Null, |digits| {
+            Value::build_text(digits).exec_unhex(Some(&space))
+        }))
+}
+
+/// Refuses a regular expression that could take minutes to compile or match. The engine's matcher cannot be replaced.
+pub(super) fn admit_regexp(arguments: Arguments<'_>) -> Result {
+    let [pattern, text] = [0, 1].map(|index| bytes(arguments.get(index)));
+    if pattern.len() > MAX_PATTERN_BYTES
+        || expanded_length(pattern).saturating_mul(text.len() as u64) > MAX_STEPS
+    {
+        let message = "REGEXP pattern too complex";
+        return Err(LimboError::ParseError(message.to_owned()));
+    }
+    Ok(())
+}
+
+/// An estimate of the states of a regular expression: its length with counted repetitions written out.
+fn expanded_length(pattern: &[u8]) -> u64 {
+    /// The engine returns NULL for a pattern with more.
+    const MAX_STATES: u64 = 500_000;
+
+    // The total length at each open group, and the length of what a repetition would repeat.
+    let (mut groups, mut length, mut atom) = (Vec::new(), 0_u64, 1_u64);
+    let mut rest = pattern.iter();
+    while let Some(byte) = rest.next() {
+        match byte {
+            b'(' => groups.push(length),
+            b')' => atom = length - groups.pop().unwrap_or(0),
+            b'{' => {
+                let inside: Vec<u8> = rest.by_ref().copied().take_while(|b| *b != b'}').collect();
+                let inside = String::from_utf8_lossy(&inside);
+                let counts = inside.split(',').filter_map(|n| n.trim().parse().ok());
+                atom = atom.saturating_mul(counts.max().unwrap_or(1));
+                length = length.saturating_add(atom.max(inside.len() as u64));
+            }
+            _ => {
+                if *byte == b'\\' {
+                    rest.next();
+                }
+                (length, atom) = (length.saturating_add(1), 1);
+            }
+        }
+    }
+    length.min(MAX_STATES)
+}

@@ -1,0 +1,333 @@
+//! The limit on values is exact and holds wherever an expression stands, and slow functions can be interrupted.
+
+use ferrolite_sql::{Error, Limits, Session, Step, ValueRef};
+
+use crate::support::{open, play, run};
+
+const TOO_BIG: &str = "string or blob too big";
+
+fn limit(session: &Session, bytes: u64) {
+    let mut limits = Limits::default();
+    limits.value_bytes = bytes;
+    session.set_limits(limits);
+}
+
+fn refusal(session: &mut Session, sql: &str) -> String {
+    match run(session, sql) {
+        Ok(rows) => panic!("{sql} returned {rows:.100}"),
+        Err(error) => error.to_string(),
+    }
+}
+
+fn run_all(session: &mut Session, script: &str) {
+    for sql in script.lines().map(str::trim) {
+        run(session, sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
+    }
+}
+
+/// Protects: results that fit from being refused, and results that are one byte longer from being returned.
+#[test]
+fn the_limit_is_exact() {
+    let (_directory, _database, mut session) = open();
+    run_all(
+        &mut session,
+        "CREATE TABLE t(a, q, b, j)
+        INSERT INTO t SELECT repeat('aä', 2000), repeat('''\"\\' || char(1, 10), 1000), unhex(repeat('61ff', 3000)), '[' || repeat('{\"k\":[1,[]]},', 400) || '0]' FROM generate_series(1, 2)",
+    );
+    for expression in [
+        "zeroblob(9000)",
+        "randomblob(9000.5)",
+        "repeat(a, '3')",
+        "repeat(b, 2)",
+        "lpad(a, 9001, 'xä')",
+        "rpad(1.5, 9000)",
+        "replace(a, 'ä', '😀')",
+        "replace(b, 'a', 'bb')",
+        "hex(a)",
+        "hex(b)",
+        "quote(q)",
+        "quote(b)",
+        "unistr_quote(q)",
+        "lower(b)",
+        "upper(b)",
+        "trim(b)",
+        "reverse(b)",
+        "unistr(b)",
+        "CAST(b AS TEXT)",
+        "a || q",
+        "a || 12.5",
+        "b || a",
+        "concat(a, NULL, 1, b)",
+        "concat_ws(a, q, NULL, 1, q)",
+        "printf('%s, %9000d%% %.*c end', a, 1, 5000, 'ä')",
+        "format('%Q%q', q, q)",
+        "strftime(repeat('%F %j', 1000), '2026-01-01')",
+        "json_quote(q)",
+        "json_array(q, a, json(j), jsonb(j))",
+        "jsonb_array(q, q)",
+        "json_object('k', q, a, 1)",
+        "jsonb_object('k', q, a, 1)",
+        "json_pretty(j)",
+        "json_pretty(j, repeat(' ', 50))",
+        "json_extract(j, '$', '$', '$[0]')",
+        "jsonb_extract(j, '$', '$')",
+        "json_set(j, '$[#]', q)",
+        "jsonb_insert(j, '$[#]', a, '$[#]', a)",
+        "json_replace(j, '$[0]', a)",
+        "json_patch(json_object('a', a), json_object('q', q))",
+        "group_concat(a, q)",
+        "string_agg(b, '')",
+        "json_group_array(q)",
+        "jsonb_group_array(a)",
+        "json_group_object(a, q)",
+        "group_concat(a) OVER ()",
+        "json_group_array(a) OVER ()",
+        "vector_extract(vector32(unhex(repeat('000000000000007e', 300))))",
+        "vector64(zeroblob(8000))",
+    ] {
+        let sql = format!("SELECT octet_length({expression}) FROM t LIMIT 1");
+        limit(&session, 1 << 30);
+        let size: u64 = run(&mut session, &sql)
+            .unwrap_or_else(|error| panic!("{sql}: {error}"))
+            .parse()
+            .unwrap();
+        limit(&session, size);
+        assert_eq!(
+            run(&mut session, &sql),
+            Ok(size.to_string()),
+            "{expression}"
+        );
+        limit(&session, size - 1);
+        assert_eq!(refusal(&mut session, &sql), TOO_BIG, "{expression}");
+    }
+}
+
+/// Protects: the limit from expressions that are not in the statement's own text, and the rows from a statement that it stops.
+#[test]
+fn the_limit_holds_wherever_an_expression_stands() {
+    for large in [
+        "(hex(zeroblob(X)) || hex(zeroblob(X)))",
+        "lpad('', X * 4)",
+        "json_array(hex(zeroblob(X)), hex(zeroblob(X)))",
+    ] {
+        for (schema, statement) in [
+            ("CREATE VIEW v AS SELECT LARGE(n) FROM t", "SELECT * FROM v"),
+            (
+                "CREATE TABLE u(n, d DEFAULT (LARGE(3000)))",
+                "INSERT INTO u(n) VALUES (1)",
+            ),
+            (
+                "CREATE TABLE u(n CHECK (LARGE(n) <> ''))",
+                "INSERT INTO u SELECT n FROM t",
+            ),
+            (
+                "CREATE TABLE u(n, g AS (LARGE(n)) STORED)",
+                "INSERT INTO u(n) SELECT n FROM t",
+            ),
+            (
+                "ALTER TABLE t ADD COLUMN g AS (LARGE(n))",
+                "SELECT g FROM t",
+            ),
+            ("SELECT 1", "CREATE INDEX i ON t(LARGE(n))"),
+            ("SELECT 1", "CREATE TABLE u AS SELECT LARGE(n) FROM t"),
+            ("SELECT 1", "UPDATE t SET n = length(LARGE(n))"),
+            ("SELECT 1", "SELECT ferrolite_query('SELECT ' || QUOTED)"),
+            (
+                "CREATE INDEX i ON t(length(LARGE(n)))",
+                "SELECT * FROM pragma_integrity_check",
+            ),
+            (
+                "CREATE INDEX i ON t(length(LARGE(n)))",
+                "PRAGMA integrity_check",
+            ),
+            (
+                "CREATE INDEX i ON t(id) WHERE LARGE(n) <> ''",
+                "UPDATE t SET n = n + 1",
+            ),
+            (
+                "CREATE TRIGGER g AFTER UPDATE ON t BEGIN SELECT LARGE(OLD.n); END",
+                "UPDATE t SET n = 0",
+            ),
+            (
+                "CREATE TRIGGER g AFTER DELETE ON t BEGIN SELECT LARGE(OLD.n); END",
+                "DELETE FROM t WHERE id = 1",
+            ),
+            (
+                "SELECT 1",
+                "INSERT INTO t(id) VALUES (1) ON CONFLICT DO UPDATE SET n = (SELECT max(LARGE(u.n)) FROM t u)",
+            ),
+        ] {
+            let expand = |sql: &str| {
+                let with = |argument| large.replace('X', argument);
+                let quoted = format!("'{}'", with("3000").replace('\'', "''"));
+                let arguments = ["n", "3000", "OLD.n", "u.n"].into_iter();
+                arguments.fold(sql.replace("QUOTED", &quoted), |sql, it| {
+                    sql.replace(&format!("LARGE({it})"), &with(it))
+                })
+            };
+            let (_directory, _database, mut session) = open();
+            run_all(
+                &mut session,
+                "PRAGMA foreign_keys = ON
+                CREATE TABLE t(id INTEGER PRIMARY KEY, parent REFERENCES t ON DELETE CASCADE, n)
+                INSERT INTO t VALUES (1, NULL, 1), (2, 1, 2), (3, 2, 3000)",
+            );
+            run_all(&mut session, &expand(schema));
+            let statement = expand(statement);
+            limit(&session, 10_000);
+            // A failed CREATE TABLE costs its transaction.
+            let in_transaction = !statement.starts_with("CREATE TABLE");
+            if in_transaction {
+                run_all(&mut session, "BEGIN");
+            }
+            assert_eq!(
+                refusal(&mut session, &statement),
+                TOO_BIG,
+                "{schema}; {statement}"
+            );
+            assert_eq!(
+                run(&mut session, "SELECT n FROM t").as_deref(),
+                Ok("1 2 3000"),
+                "{statement}"
+            );
+            limit(&session, 20_000);
+            run_all(&mut session, &statement);
+        }
+    }
+}
+
+#[test]
+fn doubling_stops_at_the_limit() {
+    let (_directory, _database, mut session) = open();
+    limit(&session, 1 << 20);
+    let doubled = |times| {
+        format!(
+            "WITH RECURSIVE d(n, s) AS (SELECT 0, 'x' UNION ALL SELECT n + 1, s || s FROM d WHERE n < {times}) SELECT max(length(s)) FROM d"
+        )
+    };
+    assert_eq!(run(&mut session, &doubled(20)).unwrap(), "1048576");
+    assert_eq!(refusal(&mut session, &doubled(21)), TOO_BIG);
+    let endless = "SELECT group_concat(value) FROM generate_series(1, 9223372036854775807)";
+    assert_eq!(refusal(&mut session, endless), TOO_BIG);
+}
+
+/// Protects: the limit and the parameters of a statement that is compiled again because the schema has changed.
+#[test]
+fn a_recompiled_statement_keeps_its_limit_and_parameters() {
+    let (_directory, database, mut other) = open();
+    let session = database.connect().unwrap();
+    limit(&session, 100);
+    run_all(
+        &mut other,
+        "CREATE TABLE t(a)\nINSERT INTO t VALUES ('x')\nCREATE VIEW v AS SELECT a FROM t",
+    );
+    let mut statement = session
+        .prepare("SELECT a, ?1, ?2, ?3000 FROM v")
+        .unwrap()
+        .unwrap();
+    let mut parameters = vec![ValueRef::Text("a\0b"); 3000];
+    (parameters[1], parameters[2999]) = (ValueRef::Real(0.1), ValueRef::Blob(&[0xff]));
+    statement.bind(parameters.iter().copied()).unwrap();
+    let mut step = |change: &str| {
+        run_all(&mut other, change);
+        statement.reset().unwrap();
+        session
+            .step(&mut statement)
+            .map_err(|error| error.to_string())?;
+        let row: Vec<_> = statement.row().collect();
+        assert_eq!(row[1..], [parameters[0], parameters[1], parameters[2999]]);
+        let first = format!("{:?}", row[0]);
+        assert_eq!(session.step(&mut statement), Ok(Step::Done));
+        Ok::<_, String>(first)
+    };
+    let large = "DROP VIEW v\nCREATE VIEW v AS SELECT a || hex(zeroblob(50)) AS a FROM t";
+    assert_eq!(step(large).unwrap_err(), TOO_BIG);
+    assert_eq!(step("DROP VIEW v").unwrap_err(), "no such table: v");
+    assert_eq!(
+        step("CREATE VIEW v AS SELECT a || a AS a FROM t").unwrap(),
+        r#"Text("xx")"#
+    );
+}
+
+/// Protects: a node's threads from single calls that take hours.
+#[test]
+fn slow_calls_can_be_interrupted() {
+    let (_directory, _database, mut session) = open();
+    let members = "(SELECT json_group_object('k' || value, 1) FROM generate_series(1, 100000))";
+    run_all(
+        &mut session,
+        &format!(
+            "CREATE TABLE t AS SELECT repeat('a', 5000000) AS a, repeat('a', 40000) || 'b' AS p, {members} AS j"
+        ),
+    );
+    // The statements are too short to be interrupted between two instructions.
+    session.interrupt_when(|| true);
+    assert_eq!(
+        run(&mut session, "SELECT length(a) FROM t").unwrap(),
+        "5000000"
+    );
+    for call in [
+        "a LIKE '%' || p || '%'",
+        "a GLOB '*' || p || '*'",
+        "a GLOB '*[' || p || ']b*'",
+        "ferrolite_like('%' || p || '%', a)",
+        "instr(CAST(a AS BLOB), CAST(substr(a, 2500000) || 'b' AS BLOB))",
+        "json_patch('{}', j)",
+    ] {
+        let sql = format!("SELECT {call} FROM t");
+        assert_eq!(run(&mut session, &sql), Err(Error::Interrupted), "{call}");
+    }
+}
+
+/// Protects: the results of searches whose operands are too long for the engine's quadratic algorithms.
+#[test]
+fn long_searches_have_the_same_results() {
+    play(
+        "CREATE TABLE t AS SELECT repeat('a', 300000) AS a, repeat('b', 300000) || 'a' AS s
+        SELECT trim(a || 'x' || a, s), length(ltrim(a || 'xa', s)), length(rtrim('ax' || a, s)) FROM t => x|2|2
+        SELECT hex(unhex('0f' || replace(a, 'a', '-') || '10', s || '-')), unhex('0-f' || a, s || '-'), unhex(a || 'x', s) FROM t => 0F10|NULL|NULL
+        SELECT instr(CAST(a || s AS BLOB), CAST(substr(s, 1, 99) AS BLOB)), instr(CAST(a AS BLOB), zeroblob(99)) FROM t => 300001|0
+        SELECT s LIKE repeat('B', 99) || '%_A', s LIKE repeat('b', 99) || '%c', s GLOB repeat('[a-c]', 99) || '*a' FROM t => 1|0|1
+        SELECT a REGEXP '^(a{10}){10}a*$', length(replace(a, substr(a, 150000) || 'b', '')) FROM t => 1|300000
+        SELECT a REGEXP '((a|b){1,300}c?){300}d' FROM t => !REGEXP pattern too complex",
+    );
+}
+
+/// Protects: a node from the statements that aborted it, at the default limit.
+#[test]
+fn absurd_arguments_are_refused() {
+    play(
+        "SELECT lpad('x', 100000000000000, 'y') => !string or blob too big
+        SELECT rpad('x', 100000000000000) => !string or blob too big
+        SELECT repeat('xy', 9223372036854775807) => !string or blob too big
+        SELECT replace(hex(zeroblob(100000)), '0', hex(zeroblob(100000))) => !string or blob too big
+        SELECT json_pretty(repeat('[', 400) || repeat(']', 400), hex(zeroblob(100000))) => !string or blob too big
+        SELECT vector64(x'ffffffff09') => !string or blob too big
+        SELECT numeric_add('1e999999999', 1) => !string or blob too big
+        SELECT time_date(2000, 1, 1000000000) => !time out of range
+        SELECT time_fmt_date(time_add_date(time_date(2000, 1, 31), 26, 0, 1)), numeric_add('1e3', '0.5') => 2026-02-01|1000.5
+        SELECT get_byte('a') => !wrong number of arguments
+        SELECT sequence_watermark_experimental(NULL) => !must not be NULL
+        SELECT nextval() => !wrong number of arguments
+        SELECT test_uint_add(1, 2) => !no such function: test_uint_add
+        SELECT count(*) FROM pragma_function_list WHERE name LIKE 'test%' => 0",
+    );
+}
+
+/// Protects: what depends on the engine recognizing a function: indexes, types in STRICT tables, JSON subtypes, and determinism.
+#[test]
+fn guarded_functions_keep_their_properties() {
+    play(
+        r#"CREATE TABLE t(a TEXT CHECK (replace(a, ' ', '') = a AND lower(a) = a), j TEXT AS (json_set('{}', '$.a', a))) STRICT
+        CREATE INDEX i ON t(replace(a, '-', ''), a || '!')
+        INSERT INTO t(a) VALUES ('a-b'), ('c')
+        INSERT INTO t(a) VALUES ('a b') => !CHECK constraint failed
+        SELECT j FROM t INDEXED BY i WHERE replace(a, '-', '') = 'ab' AND a || '!' = 'a-b!' => {"a":"a-b"}
+        SELECT count(DISTINCT randomblob(16)) FROM t => 2
+        CREATE INDEX r ON t(randomblob(1)) => !non-deterministic
+        SELECT json_array(json_set('[]', '$[0]', json_array(1)), replace(json('[]'), 'x', '')) => [[[1]],"[]"]
+        SELECT replace('A' COLLATE NOCASE, 'x', '') = 'a', ('A' COLLATE NOCASE || '') = 'a' => 1|1
+        SELECT sql FROM sqlite_schema WHERE name = 'i' => CREATE INDEX i ON t(replace(a, '-', ''), a || '!')
+        SELECT * FROM pragma_integrity_check => ok"#,
+    );
+}
