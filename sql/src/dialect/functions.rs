@@ -25,7 +25,7 @@ mod table;
 use limbo_core::{Connection, Dialect as _, Func, LimboError, SqliteDialect, Value};
 use turso_parser::ast::{Expr, FunctionTail, Name};
 
-use super::{children, in_time, last_rowid, left, like, owed, printf, total_changes, upserts};
+use super::{children, in_time, last_rowid, left, like, owed, total_changes, upserts};
 
 pub(super) use affinity::conversion;
 pub(super) use beside::{BESIDE, Collation, Extreme};
@@ -40,14 +40,12 @@ use arguments::{Arguments, checked};
 use table::Guard;
 
 /// Functions that stand for what the engine has not, or has otherwise.
-const OWN_FUNCTIONS: [&str; 7] = [
+const OWN_FUNCTIONS: [&str; 5] = [
     children::ENFORCED,
     left::LOOK_UP,
     left::NOTE,
     like::FUNCTION,
     owed::FUNCTION,
-    printf::FORMAT,
-    printf::PRINTF,
 ];
 
 /// All functions of our own, and how many arguments they take.
@@ -162,7 +160,6 @@ fn execute_own(
             return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
         }
         like::FUNCTION => return like::run(arguments),
-        printf::FORMAT | printf::PRINTF => return printf::run(arguments),
         total_changes::FUNCTION => return Ok(total_changes::answer(connection)),
         left::LOOK_UP => return left::look_up(connection),
         left::NOTE | owed::FUNCTION => {

@@ -11,10 +11,6 @@ use limbo_core::{LimboError, Value, exec_printf_values};
 
 use crate::budget::{admit_value, check_interrupt};
 
-/// The function, and its other name.
-pub(super) const PRINTF: &str = "printf";
-pub(super) const FORMAT: &str = "format";
-
 /// The greatest width and precision that the engine heeds.
 const MOST: u64 = 1_000_000;
 

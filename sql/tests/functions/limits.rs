@@ -309,6 +309,7 @@ fn absurd_arguments_are_refused() {
         SELECT get_byte('a') => !wrong number of arguments
         SELECT sequence_watermark_experimental(NULL) => !must not be NULL
         SELECT nextval() => !wrong number of arguments
+        SELECT ferrolite_query('SELECT lpad(1, 100000000000000)') => !string or blob too big
         SELECT test_uint_add(1, 2) => !no such function: test_uint_add
         SELECT count(*) FROM pragma_function_list WHERE name LIKE 'test%' => 0",
     );
@@ -328,6 +329,12 @@ fn guarded_functions_keep_their_properties() {
         SELECT json_array(json_set('[]', '$[0]', json_array(1)), replace(json('[]'), 'x', '')) => [[[1]],"[]"]
         SELECT replace('A' COLLATE NOCASE, 'x', '') = 'a', ('A' COLLATE NOCASE || '') = 'a' => 1|1
         SELECT sql FROM sqlite_schema WHERE name = 'i' => CREATE INDEX i ON t(replace(a, '-', ''), a || '!')
+        CREATE TABLE u(id INTEGER PRIMARY KEY, j)
+        CREATE INDEX k ON u(json_insert(j, '$[#]', 1, '$[#]', 2))
+        INSERT INTO u VALUES (1, '[7]')
+        INSERT INTO u VALUES (1, '[]') ON CONFLICT DO UPDATE SET j = (SELECT json_insert(j, '$[#]', 8, '$[#]', 9) FROM u)
+        SELECT j FROM u => [7,8,9]
+        VACUUM
         SELECT * FROM pragma_integrity_check => ok"#,
     );
 }

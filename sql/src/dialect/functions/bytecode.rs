@@ -140,6 +140,16 @@ fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
                     arguments,
                     result: dest,
                 }),
+                // In a nested statement the engine resolves names without the dialect.
+                Guard::Replaced(run, ..) | Guard::Volatile(run, ..)
+                    if !matches!(func.func, Func::Dialect(_) | Func::External(_)) =>
+                {
+                    Some(Change::Swap {
+                        run,
+                        arguments,
+                        result: dest,
+                    })
+                }
                 Guard::Admitted(admit) => surround(Some((admit, arguments)), result(dest)),
                 Guard::Checked => surround(None, result(dest)),
                 _ => None,

@@ -3,6 +3,7 @@
 use limbo_core::functions::string::{exec_lpad, exec_repeat, exec_rpad};
 use limbo_core::{Connection, Numeric, Value};
 
+use super::super::printf;
 use super::arguments::{Arguments, Result, bytes, sum, text_size};
 use crate::budget::admit_value;
 
@@ -90,6 +91,13 @@ pub(super) fn replace(_: &Connection, arguments: Arguments<'_>) -> Result<Value>
         admit_value(kept.saturating_add(matches.saturating_mul(inserted)))?;
     }
     Ok(Value::exec_replace(source, pattern, replacement)?)
+}
+
+pub(super) fn printf(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    match arguments {
+        Arguments::Values(values) => printf::run(values),
+        Arguments::Registers(_) => printf::run(&arguments.iter().cloned().collect::<Vec<_>>()),
+    }
 }
 
 pub(super) fn hex(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {

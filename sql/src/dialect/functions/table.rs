@@ -10,7 +10,7 @@ use limbo_core::{Connection, Value};
 use super::arguments::{Arguments, Result};
 use super::json::{BINARY, TEXT};
 use super::{extensions, json, search, strings};
-use Guard::{Accumulated, Admitted, Bounded, Checked, Counted, Own, Replaced, Swapped, Volatile};
+use Guard::{Accumulated, Admitted, Bounded, Checked, Counted, Replaced, Swapped, Volatile};
 
 /// An implementation that admits its result before it allocates. The size of the result is checked again afterwards.
 pub(super) type Run = fn(&Connection, Arguments<'_>) -> Result<Value>;
@@ -29,15 +29,13 @@ pub(super) enum Guard {
     Admitted(Admit),
     /// The compiled call is swapped for ours, which does not copy the arguments.
     Swapped(Run),
-    /// The name resolves to our function, with the least and most arguments. That also holds in statements that the engine compiles for
-    /// itself, so this is for functions that can make any size out of short arguments, and for those that the engine gets wrong.
+    /// The name resolves to our function, with the least and most arguments. That holds in programs that are not patched too, so this
+    /// is for functions that can make any size out of short arguments, and for those that the engine gets wrong.
     Replaced(Run, usize, usize),
     /// As `Replaced`, for a function that is not deterministic.
     Volatile(Run, usize, usize),
     /// An aggregate whose result grows with each row. It is checked after each.
     Accumulated,
-    /// One of [our own functions](super::OWN_FUNCTIONS) has this name.
-    Own,
 }
 
 const ANY: usize = usize::MAX;
@@ -68,7 +66,7 @@ const GUARDED: &[(&str, Guard)] = &[
     ("concat", Swapped(strings::concat)),
     ("concat_ws", Swapped(strings::concat_ws)),
     ("currval", Counted(1, 1)),
-    ("format", Own),
+    ("format", Replaced(strings::printf, 0, ANY)),
     ("get_byte", Counted(2, 2)),
     ("glob", Swapped(search::glob)),
     ("group_concat", Accumulated),
@@ -115,7 +113,7 @@ const GUARDED: &[(&str, Guard)] = &[
     ("numeric_lt", Admitted(extensions::admit_decimals)),
     ("numeric_mul", Admitted(extensions::admit_decimals)),
     ("numeric_sub", Admitted(extensions::admit_decimals)),
-    ("printf", Own),
+    ("printf", Replaced(strings::printf, 0, ANY)),
     ("quote", Replaced(strings::quote, 1, 1)),
     ("randomblob", Volatile(strings::randomblob, 1, 1)),
     ("regexp", Admitted(search::admit_regexp)),
