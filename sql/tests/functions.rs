@@ -10,6 +10,8 @@ mod support;
 
 #[path = "functions/extreme.rs"]
 mod extreme;
+#[path = "functions/json.rs"]
+mod json;
 #[path = "functions/limits.rs"]
 mod limits;
 #[path = "../../fuzz/src/tape.rs"]

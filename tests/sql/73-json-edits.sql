@@ -10,15 +10,14 @@ SELECT json_set('[]', 'a', 1);
 SELECT json_set('[]', '$[x]', 1);
 SELECT json_set('[', '$[0]', 1);
 SELECT json_set('[]', '$[0]', x'ff');
--- @ every pair of edits
+-- @ every single edit
 CREATE TABLE document(d);
 INSERT INTO document VALUES ('7'), ('[]'), ('{}'), ('[7]'), ('[[]]'), ('[[1,2],[3,[4]]]'), ('[{},{"a":[]}]'), ('{"a":[]}'), ('{"a":{}}'),
     ('{"a":[[1],{"b":2}],"b":"0123456789"}'), ('[1,2,3,4,5]');
 CREATE TABLE path(p);
-INSERT INTO path VALUES ('$[0]'), ('$[1]'), ('$[#]'), ('$[#-1]'), ('$[0][0]'), ('$[0][#]'), ('$[#][#]'), ('$[1][1][#]'), ('$[#].a'), ('$[1].a[#]'),
-    ('$.a'), ('$.a[0]'), ('$.a[#]'), ('$.a[0][#]'), ('$.a[#-1].b'), ('$.a.b'), ('$."c d"[0].e');
-SELECT d, x.p, y.p, json_set(d, x.p, 'first value', y.p, json('[2]')), json_insert(d, x.p, NULL, y.p, 2.5),
-    json_replace(d, x.p, 'first value', y.p, json('{"a":[0]}')), json_remove(d, x.p, y.p) FROM document, path x, path y;
+INSERT INTO path VALUES ('$[0]'), ('$[1]'), ('$[#]'), ('$[#-1]'), ('$[0][0]'), ('$[0][1]'), ('$[#][0]'), ('$[1][1][1]'), ('$[#].a'), ('$[1].a[0]'),
+    ('$.a'), ('$.a[0]'), ('$.a[2]'), ('$.a[0][1]'), ('$.a[#-1].b'), ('$.a.b'), ('$."c d"[0].e');
+SELECT d, p, json_set(d, p, 'a longer value'), json_insert(d, p, json('[2]')), json_replace(d, p, 2.5), json_remove(d, p) FROM document, path;
 -- @ edits that change the width of headers
 WITH RECURSIVE size(n) AS (VALUES (0) UNION ALL SELECT CASE n WHEN 14 THEN 245 WHEN 258 THEN 65525 ELSE n + 1 END FROM size WHERE n < 65538),
     edited(n, d) AS (SELECT n, json_insert('{"a":[[]],"z":1}', '$.a[0][#]', substr(hex(zeroblob(n)), 1, n), '$.a[0][#]', 1, '$.a[#]', 2) FROM size)
@@ -41,7 +40,7 @@ SELECT json_array_length(jsonb_insert('[7]', '$[#]', 8)), json_valid(jsonb_inser
 -- @ an edit inside the value of an earlier one
 -- only where: sqlite_version() >= '3.45'
 SELECT json_set('{}', '$.a', json('[]'), '$.a[#]', 3), json_set('[1]', '$', json('{}'), '$.a', 1);
--- @ every pair of edits that append to arrays which they create
+-- @ every pair of edits
 -- only where: sqlite_version() >= '3.45'
 CREATE TABLE document(d);
 INSERT INTO document VALUES ('7'), ('[]'), ('{}'), ('[7]'), ('[[]]'), ('[[1,2],[3,[4]]]'), ('[{},{"a":[]}]'), ('{"a":[]}'), ('{"a":{}}'),
