@@ -165,7 +165,7 @@ impl Session {
                     sql.get(..tail).unwrap_or(sql),
                     inner.parameters_count(),
                 ),
-                inner,
+                inner: dialect::guard_functions(inner)?,
                 kind,
                 marks,
                 tail,
@@ -469,9 +469,7 @@ impl Session {
             return statement.inner.step();
         }
         // The engine compiles a statement anew where it begins, if the schema has changed.
-        let text = statement.inner.get_sql().as_ptr().addr();
-        let step = || statement.inner.step();
-        let (stepped, findings) = self.client.on_behalf(text, step);
+        let (stepped, findings) = dialect::step_guarded(&self.client, &mut statement.inner);
         statement.findings = findings.unwrap_or_else(|| std::mem::take(&mut statement.findings));
         stepped
     }

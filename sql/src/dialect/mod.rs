@@ -104,6 +104,7 @@ pub(crate) use deferred::{
     restore as restore_foreign_keys, take_counted as take_counted_foreign_keys,
     without as without_deferred_keys,
 };
+pub(crate) use functions::{function_exists, guard_functions, step_guarded};
 pub(crate) use kept::{
     Understood, after_change, before_change, on_opening, rename_table, understood_table, with_texts,
 };
@@ -200,6 +201,9 @@ impl limbo_core::Dialect for Dialect {
 
     fn parse(&self, sql: &str) -> Result<(Option<Cmd>, usize)> {
         crate::budget::note_compilation();
+        if let Some(parameters) = functions::parse_outdated(sql) {
+            return parameters;
+        }
         let client = asked::client(sql);
         if let Some(client) = &client {
             // Others may have changed the schema. The engine looks for that only when it has the tree.

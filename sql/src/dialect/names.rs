@@ -61,10 +61,12 @@ pub(super) struct Scope<'a> {
     main_only: bool,
     /// The outermost scope, if this is another. It caches the columns of views.
     root: Option<&'a Scope<'a>>,
-    views: RefCell<Vec<(Arc<View>, Rc<[Output]>)>>,
+    views: RefCell<Vec<ViewColumns>>,
     /// How many views this scope is inside of.
     view_depth: usize,
 }
+
+type ViewColumns = (Arc<View>, Rc<[Output]>);
 
 impl<'a> Scope<'a> {
     /// Where nothing is in sight but the schema.

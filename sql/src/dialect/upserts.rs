@@ -236,7 +236,8 @@ fn first_value(connection: &Connection, arguments: &[Value]) -> Result<Value> {
         return Err(unknown());
     }
     let _asking = Asking;
-    let mut statement = part(&client.connection, query.as_str())?;
+    let _nested = crate::transaction::Nested::part(connection);
+    let mut statement = super::guard_functions(part(&client.connection, query.as_str())?)?;
     for (nth, value) in given.iter().enumerate() {
         if let Some(index) = NonZero::new(nth + 1) {
             statement.bind_at(index, value.clone())?;
