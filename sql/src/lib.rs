@@ -62,7 +62,6 @@
 
 mod apply;
 mod budget;
-mod bytecode;
 mod caches;
 pub mod convert;
 mod copy;

@@ -21,10 +21,10 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use limbo_core::vdbe::insn::Insn;
 use limbo_core::{Connection, PreparedProgram};
 use turso_parser::ast::ResolveType;
 
-use crate::bytecode::{Class, classes};
 use crate::error::{Error, code};
 use crate::guard::Kind;
 
@@ -190,20 +190,46 @@ impl Drop for Nested<'_> {
 pub(crate) fn needs_journal(program: &PreparedProgram) -> bool {
     // With OR IGNORE and its like, no constraint undoes the statement. A key that is no number does.
     let conflict = program.resolve_type != ResolveType::Abort;
-    let may_fail = |class| match class {
-        Class::Computes | Class::Counts => true,
-        Class::Converts => conflict,
+    let may_fail = |insn: &Insn| match insn {
+        // Only the journal undoes the count of rows whose parent may come later.
+        Insn::Function { .. } | Insn::AggStep { .. } | Insn::FkCounter { .. } => true,
+        Insn::MustBeInt { .. } => conflict,
         _ => false,
     };
-    program.needs_stmt_subtransactions.load(Ordering::Relaxed) || classes(program).any(may_fail)
+    program.needs_stmt_subtransactions.load(Ordering::Relaxed) || contains(program, may_fail)
 }
 
 /// Whether a program counts rows whose parent may come later.
 pub(crate) fn counts_children(program: &PreparedProgram) -> bool {
-    classes(program).any(|class| class == Class::Counts)
+    contains(program, |insn| matches!(insn, Insn::FkCounter { .. }))
 }
 
 /// Whether a program may fail because something is no integer.
 pub(crate) fn converts(program: &PreparedProgram) -> bool {
-    classes(program).any(|class| class == Class::Converts)
+    contains(program, |insn| matches!(insn, Insn::MustBeInt { .. }))
+}
+
+/// Whether a program runs a trigger or a foreign key action.
+pub(crate) fn calls(program: &PreparedProgram) -> bool {
+    contains(program, |insn| matches!(insn, Insn::Program { .. }))
+}
+
+/// Whether a program has a loop.
+pub(crate) fn loops(program: &PreparedProgram) -> bool {
+    contains(program, |insn| {
+        matches!(
+            insn,
+            Insn::Next { .. }
+                | Insn::Prev { .. }
+                | Insn::VNext { .. }
+                | Insn::SorterNext { .. }
+                | Insn::Yield { .. }
+                | Insn::RowSetRead { .. }
+                | Insn::HashNext { .. }
+        )
+    })
+}
+
+fn contains(program: &PreparedProgram, wanted: impl Fn(&Insn) -> bool) -> bool {
+    program.insns.iter().any(|(insn, _)| wanted(insn))
 }

@@ -7,17 +7,53 @@
 use std::collections::{HashMap, HashSet};
 
 use limbo_core::PreparedProgram;
-
-use crate::bytecode::{self, Place};
+use limbo_core::vdbe::insn::Insn;
 
 /// The engine ticks before it can make more copies than this.
 const MAX_COPIES: usize = 128;
 
+/// A place that holds a value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Place {
+    Register(usize),
+    /// A cursor and one of its columns.
+    Column(usize, usize),
+    Parameter(usize),
+}
+
 /// The largest number of registers that can hold the same value. At least 1.
 pub(super) fn count(program: &PreparedProgram) -> u64 {
     let mut targets: HashMap<Place, Vec<Place>> = HashMap::new();
-    for (from, to) in bytecode::copies(program) {
-        targets.entry(from).or_default().push(to);
+    let mut copy = |from, to| targets.entry(from).or_default().push(Place::Register(to));
+    for (insn, _) in &program.insns {
+        match insn {
+            Insn::Copy {
+                src_reg,
+                dst_reg,
+                extra_amount,
+            } => {
+                (0..=*extra_amount)
+                    .for_each(|nth| copy(Place::Register(src_reg + nth), dst_reg + nth));
+            }
+            Insn::Column {
+                cursor_id,
+                column,
+                dest,
+                ..
+            } => copy(Place::Column(*cursor_id, *column), *dest),
+            Insn::ColumnRange {
+                cursor_id,
+                start_column,
+                dest,
+                defaults,
+            } => {
+                (0..defaults.len()).for_each(|nth| {
+                    copy(Place::Column(*cursor_id, start_column + nth), dest + nth)
+                });
+            }
+            Insn::Variable { index, dest } => copy(Place::Parameter(index.get()), *dest),
+            _ => {}
+        }
     }
     let reached = targets.keys().map(|from| reach(*from, &targets));
     reached.max().unwrap_or(1) as u64
@@ -33,5 +69,5 @@ fn reach(from: Place, targets: &HashMap<Place, Vec<Place>>) -> usize {
         open.extend(next.filter(|to| seen.insert(**to)).take(MAX_COPIES));
     }
     let registers = seen.iter().filter(|it| matches!(it, Place::Register(_)));
-    registers.count().min(MAX_COPIES)
+    registers.count().clamp(1, MAX_COPIES)
 }

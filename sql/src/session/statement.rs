@@ -10,7 +10,6 @@ use limbo_core::{MAIN_DB_ID, PreparedProgram, StatementStatusCounter, TEMP_DB_ID
 use super::cascades;
 use super::limits::Counters;
 use super::settings::Pragma;
-use crate::bytecode::{Class, classes};
 use crate::dialect::{Findings, Shown};
 use crate::error::{Error, code};
 use crate::guard::{self, Kind, Marks};
@@ -68,9 +67,9 @@ impl Statement {
         self.shape
             .take_if(|known| !Arc::ptr_eq(&known.program, program));
         self.shape.get_or_insert_with(|| Shape {
-            repeats: classes(program).any(|class| matches!(class, Class::Loops | Class::Calls)),
+            repeats: transaction::loops(program) || transaction::calls(program),
             // DROP TABLE deletes the rows first. The schema of temporary tables is not visible here.
-            may_recurse: (classes(program).any(|class| class == Class::Calls)
+            may_recurse: (transaction::calls(program)
                 || self.kind == Kind::Other && guard::frees_room(&program.sql))
                 && (program.write_databases.get(TEMP_DB_ID)
                     || cascades::has_cycle(&self.inner.get_program().connection.current_schema())),
