@@ -100,9 +100,8 @@ impl Machine {
         let huge_bytes = huge_bytes.trim().parse().ok().filter(|_| huge);
         let cgroups = read("/proc/self/cgroup");
         let cgroup_bytes = cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup"));
-        let physical_bytes = physical_memory(&read("/proc/meminfo"));
         let limits = [
-            physical_bytes.into_iter().chain(cgroup_bytes).min(),
+            physical_memory().into_iter().chain(cgroup_bytes).min(),
             getrlimit(Resource::Data).current,
             getrlimit(Resource::As).current,
         ];
@@ -174,11 +173,16 @@ fn minor_faults(stat: &str) -> Option<u64> {
     fields.split_whitespace().nth(7)?.parse().ok()
 }
 
-fn physical_memory(meminfo: &str) -> Option<u64> {
-    let line = meminfo
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"))?;
-    Some(line.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+/// Not from `/proc/meminfo`, which a hardened service cannot see.
+#[cfg(target_os = "linux")]
+fn physical_memory() -> Option<u64> {
+    let system = rustix::system::sysinfo();
+    u64::try_from(u128::from(system.totalram) * u128::from(system.mem_unit)).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn physical_memory() -> Option<u64> {
+    None
 }
 
 /// The lowest memory limit of the process's cgroups and their ancestors, version 1 or 2, mounted at `root`. In a container the
@@ -241,7 +245,6 @@ mod tests {
         assert_eq!((found.resident_bytes, found.mapped_bytes), (2000, 5000));
         assert_eq!((found.available_bytes, found.total_bytes), (3000, 7000));
         assert_eq!(minor_faults("7 (a) b) S 1 2 3 4 5 6 77 8"), Some(77));
-        assert_eq!(physical_memory("MemTotal:   2048 kB\n"), Some(2 * MIB));
     }
 
     #[test]
