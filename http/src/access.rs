@@ -2,13 +2,15 @@
 //!
 //! A request says who sends it, in one of the ways that clients have; the node knows what that one may do. A node that follows asks,
 //! and the leader to which it passes the request on asks again. The leader may take the connection for that of a node, which may do
-//! everything, so it is told what the sender may, and allows no more.
+//! everything, so it is told what the sender may, and allows no more. Both nodes end the request if its [permit](crate::Permit) is
+//! revoked.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, Method, StatusCode};
 
+use crate::forward::{self, FORWARDED};
 use crate::refusal::Refusal;
 
 /// Who sends a request, as it says. Nothing of it is checked.
@@ -51,6 +53,46 @@ impl Rights {
         status: true,
         cluster: true,
     };
+
+    const NONE: Self = Self {
+        read: false,
+        write: false,
+        replace: false,
+        status: false,
+        cluster: false,
+    };
+    pub(crate) const READ: Self = Self {
+        read: true,
+        ..Self::NONE
+    };
+    pub(crate) const WRITE: Self = Self {
+        write: true,
+        ..Self::NONE
+    };
+
+    /// Whether these include all of the `needed` rights.
+    pub fn covers(self, needed: Self) -> bool {
+        self.and(needed) == needed
+    }
+
+    fn and(self, other: Self) -> Self {
+        Self {
+            read: self.read && other.read,
+            write: self.write && other.write,
+            replace: self.replace && other.replace,
+            status: self.status && other.status,
+            cluster: self.cluster && other.cluster,
+        }
+    }
+
+    /// Only those that concern the database.
+    pub(crate) fn on_database(self) -> Self {
+        Self {
+            status: false,
+            cluster: false,
+            ..self
+        }
+    }
 
     /// How far statements may go.
     pub(crate) fn extent(self) -> Extent {
@@ -96,13 +138,36 @@ impl Rights {
         let told = told.to_str().unwrap_or_default();
         let [read, write, replace, status, cluster] =
             NAMES.map(|name| told.split(' ').any(|given| given == name));
+        self.and(Self {
+            read,
+            write,
+            replace,
+            status,
+            cluster,
+        })
+    }
+}
+
+/// What the headers of a forwarded request claim about its sender. Any client can set them, so they can only reduce rights.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Forwarded<'a> {
+    /// The user that the forwarding node has authenticated. Trust it only if the caller is a node.
+    pub user: Option<&'a str>,
+    /// The rights that the forwarding node has granted. None if the request was not forwarded.
+    pub rights: Option<Rights>,
+}
+
+impl<'a> Forwarded<'a> {
+    pub(crate) fn of(headers: &'a HeaderMap) -> Self {
         Self {
-            read: self.read && read,
-            write: self.write && write,
-            replace: self.replace && replace,
-            status: self.status && status,
-            cluster: self.cluster && cluster,
+            user: forward::user(headers),
+            rights: headers.get(FORWARDED).map(|told| Rights::ALL.within(told)),
         }
+    }
+
+    /// Those of `rights` that the forwarding node has granted too.
+    pub fn limit(self, rights: Rights) -> Rights {
+        self.rights.map_or(rights, |granted| rights.and(granted))
     }
 }
 
@@ -134,26 +199,34 @@ impl Credentials {
     }
 }
 
-/// Refuses what somebody with these rights may not do.
-pub(crate) fn check(route: &str, method: &Method, rights: Rights) -> Result<(), Refusal> {
-    let is_allowed = match route {
-        // Those who ask have no password, and learn little.
-        "/livez" | "/readyz" | "/health" | "/version" | "/v1" | "/v2" | "/v3" => true,
-        "/db/query" | "/db/sql" | "/db/backup" | "/db/changes" => rights.read,
-        "/db/execute" | "/db/load" => rights.write,
-        "/boot" => rights.replace,
-        "/db/request" => rights.read && rights.write,
-        "/status" | "/nodes" | "/metrics" => rights.status,
-        "/" | "/ui" | "/console" | "/console/" | "/overview" => rights.status,
-        "/leader" if method == Method::GET => rights.status,
-        "/leader" | "/remove" | "/snapshot" | "/reap" | "/overview/end" => rights.cluster,
-        // Who may only read is refused the statements that write.
-        _ => rights.read,
+/// Refuses a request that these rights do not allow. Otherwise returns the rights that the sender must keep while it runs.
+pub(crate) fn check(route: &str, method: &Method, rights: Rights) -> Result<Rights, Refusal> {
+    const STATUS: Rights = Rights {
+        status: true,
+        ..Rights::NONE
     };
-    if is_allowed {
-        return Ok(());
-    }
-    Err(unauthorized())
+    const CLUSTER: Rights = Rights {
+        cluster: true,
+        ..Rights::NONE
+    };
+    let only = |needed| (rights.covers(needed), needed);
+    // Statements may use any right that their sender has on the database.
+    let all = rights.on_database();
+    let (is_allowed, needed) = match route {
+        // Those who ask have no password, and learn little.
+        "/livez" | "/readyz" | "/health" | "/version" | "/v1" | "/v2" | "/v3" => only(Rights::NONE),
+        "/db/query" | "/db/sql" | "/db/backup" | "/db/changes" => only(Rights::READ),
+        "/db/execute" | "/db/load" => (rights.write, all),
+        "/boot" => (rights.replace, all),
+        "/db/request" => (rights.read && rights.write, all),
+        "/status" | "/nodes" | "/metrics" => only(STATUS),
+        "/" | "/ui" | "/console" | "/console/" | "/overview" => only(STATUS),
+        "/leader" if method == Method::GET => only(STATUS),
+        "/leader" | "/remove" | "/snapshot" | "/reap" | "/overview/end" => only(CLUSTER),
+        // Who may only read is refused the statements that write.
+        _ => (rights.read, all),
+    };
+    is_allowed.then_some(needed).ok_or_else(unauthorized)
 }
 
 pub(crate) fn unauthorized() -> Refusal {

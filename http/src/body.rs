@@ -13,6 +13,7 @@ use hyper::body::{Frame, Incoming, SizeHint};
 use tokio::sync::mpsc;
 
 use crate::node::{Chunks, Failure};
+use crate::permit::Guarded;
 use crate::pretty::Indenter;
 use crate::refusal::Refusal;
 
@@ -31,6 +32,8 @@ pub(crate) enum Body {
     Written(Box<Written>),
     /// Another node's.
     Passed(Incoming),
+    /// One of the two before, which ends if access is revoked.
+    Guarded(Guarded),
 }
 
 /// See the [module](self).
@@ -136,6 +139,7 @@ impl Body {
             Self::Written(written) => written.indenter = Some(Indenter::default()),
             // It was asked for it as well.
             Self::Passed(_) => {}
+            Self::Guarded(guarded) => guarded.indent(),
         }
     }
 }
@@ -194,6 +198,7 @@ impl hyper::body::Body for Body {
                 let frame = ready!(Pin::new(incoming).poll_frame(context));
                 return Poll::Ready(frame.map(|frame| frame.map_err(io::Error::other)));
             }
+            Self::Guarded(guarded) => return guarded.poll_frame(context),
         };
         Poll::Ready(chunk.map(|chunk| chunk.map(Frame::data)))
     }
@@ -201,7 +206,7 @@ impl hyper::body::Body for Body {
     fn is_end_stream(&self) -> bool {
         match self {
             Self::Whole(bytes) => bytes.is_empty(),
-            Self::Written(_) => false,
+            Self::Written(_) | Self::Guarded(_) => false,
             Self::Passed(incoming) => incoming.is_end_stream(),
         }
     }
@@ -209,7 +214,7 @@ impl hyper::body::Body for Body {
     fn size_hint(&self) -> SizeHint {
         match self {
             Self::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Self::Written(_) => SizeHint::default(),
+            Self::Written(_) | Self::Guarded(_) => SizeHint::default(),
             Self::Passed(incoming) => incoming.size_hint(),
         }
     }

@@ -1,8 +1,7 @@
 //! What changes in a database, as [server-sent events](https://html.spec.whatwg.org/multipage/server-sent-events.html).
 //!
 //! Each event has its position for its id. A browser's `EventSource` that has lost its connection says which it has seen last, and so
-//! misses nothing, whichever node it comes to. A stream also ends by itself after some minutes: whoever comes again is asked
-//! again who they are.
+//! misses nothing, whichever node it comes to. A stream ends when its reader's access is revoked, and in any case after some minutes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,9 +13,11 @@ use ferrolite_wire::changes::json::Line;
 use hyper::header::{CACHE_CONTROL, HeaderName, HeaderValue};
 use hyper::{Method, Response, StatusCode};
 
+use crate::access::Rights;
 use crate::body::{self, Body, Output};
 use crate::json;
 use crate::node::{Chunks, Failure, Follower, Following, Node};
+use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply::reply;
 use crate::service::{Call, Service};
@@ -54,8 +55,10 @@ pub(crate) async fn answer<N: Node>(
         may_begin: call.rights.write,
     };
     let (node, database) = (Arc::clone(&service.node), call.database);
+    let permit = call.permit;
     let body = body::written(move |out| async move {
         let mut events = Events {
+            permit,
             out,
             text: RETRY.to_owned(),
         };
@@ -90,12 +93,15 @@ pub(crate) fn begins(said: Option<&str>) -> bool {
 }
 
 struct Events {
+    permit: Permit,
     out: Output,
     text: String,
 }
 
 impl Follower for Events {
     async fn take(&mut self, changes: &Changes) -> Result<(), Failure> {
+        // These changes may have been committed after a revocation that has not ended the stream yet.
+        self.permit.check(Rights::READ).await?;
         for (number, change) in &changes.changes {
             let line = Line {
                 position: changes.position_of(*number),

@@ -10,9 +10,10 @@ use ferrolite_wire::{ChangesFrom, ErrorCode, Value};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::access::{Credentials, Extent, Rights};
+use crate::access::{Credentials, Extent, Forwarded, Rights};
 use crate::metrics::Family;
 use crate::page::Report;
+use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::upload::Upload;
 
@@ -96,8 +97,43 @@ pub trait Node: Send + Sync + 'static {
         async move { (self.rights(caller, who, database).await, None) }
     }
 
+    /// Authenticates a request. The server calls this once for each request, and ends the request if the permit is
+    /// [revoked](Permit::revocable_by). By default the permit has the result of [`Node::rights_and_name`], and is never revoked.
+    fn authorize(
+        &self,
+        caller: &Self::Caller,
+        who: &Credentials,
+        forwarded: Forwarded<'_>,
+        database: &str,
+    ) -> impl Future<Output = Permit> + Send {
+        async move {
+            let found = self.rights_and_name(caller, who, forwarded.user, database);
+            let (rights, user) = found.await;
+            Permit::new(who, user, forwarded.limit(rights))
+        }
+    }
+
+    /// Opens a database for the holder of `permit`. The server opens every session this way. No statement may exceed the permit or
+    /// its own [extent](Statement::extent). By default this calls [`Node::open`] and [`Session::renew`].
+    fn open_for(
+        &self,
+        permit: &Permit,
+        database: &str,
+        reads: Reads,
+    ) -> impl Future<Output = Result<Self::Session, Failure>> + Send {
+        async move {
+            let rights = permit.rights();
+            if !rights.read && !rights.write {
+                return Err(Failure::new(ErrorCode::AUTH, "not authorized"));
+            }
+            let mut session = self.open(database, reads).await?;
+            session.renew(permit);
+            Ok(session)
+        }
+    }
+
     /// Opens a database. One that does not exist is made by its first write. [`ErrorCode::IOERR_NOT_LEADER`] if only the leader
-    /// can do that.
+    /// can do that. Only the default [`Node::open_for`] calls this.
     fn open(
         &self,
         database: &str,
@@ -196,6 +232,11 @@ pub trait Session: Send + 'static {
     /// Says for whom statements run from now on: the user who has logged in, if one has. By default that does not matter.
     fn run_for(&mut self, user: Option<Arc<str>>) {
         let _ = user;
+    }
+
+    /// Continues with the permit of a later request. By default only its user matters.
+    fn renew(&mut self, permit: &Permit) {
+        self.run_for(permit.user().cloned());
     }
 
     /// Whether a transaction is open.

@@ -455,6 +455,8 @@ impl Request {
     pub const INTERRUPT: u8 = kind::INTERRUPT;
     /// The type of CONNECT in a message's header: the first message of a peer.
     pub const CONNECT: u8 = kind::CONNECT;
+    /// The type of [`Request::Login`], the only large request that a server accepts before authentication.
+    pub const LOGIN: u8 = kind::LOGIN;
 
     /// Appends the request to `out`, header and body. Statements with more than 255 parameters take schema 1.
     ///

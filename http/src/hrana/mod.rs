@@ -24,10 +24,10 @@ use self::model::{Cursor, Pipeline, Request, Single, Stmt};
 use self::problem::{JSON, Trouble};
 use self::stream::Stream;
 use self::streams::Found;
-use crate::access::Rights;
 use crate::body::{self, Body, Output};
 use crate::json;
 use crate::node::{Node, Reads, Session};
+use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply::reply;
 use crate::room::Held;
@@ -73,13 +73,14 @@ async fn resume<N: Node>(
     service: &Service<N>,
     baton: Option<&str>,
     first: Option<&Stmt>,
-    (database, rights, user): (String, Rights, Option<Arc<str>>),
+    database: String,
+    permit: &Permit,
 ) -> Result<Stream<N::Session>, Refusal> {
-    let found = baton.map(|baton| service.streams.take(baton, &database));
+    let found = baton.map(|baton| service.streams.take(baton, &database, permit));
     let lost = match found.transpose()? {
         Some(Found::Waiting(mut stream)) => {
-            stream.extent = rights.extent();
-            stream.session.run_for(user);
+            stream.extent = permit.rights().extent();
+            stream.session.renew(permit);
             return Ok(*stream);
         }
         Some(Found::Gone(loss)) => loss,
@@ -94,25 +95,32 @@ async fn resume<N: Node>(
         Loss::Transaction => first.is_some_and(baton::rolls_back),
     };
     if !is_known {
-        let message = "The stream has expired due to inactivity, or its leader has changed: what it had begun or set is gone";
+        let message = "The stream has expired due to inactivity, or its leader or its user's rights have changed: what it had begun or set is gone";
         return Err(Refusal::bad(message).coded("STREAM_EXPIRED"));
     }
     service.streams.check_room()?;
-    let mut session = service.node.open(&database, Reads::Newest).await?;
-    session.run_for(user);
+    let opened = service.node.open_for(permit, &database, Reads::Newest);
+    let mut session = opened.await?;
     if lost == Loss::Transaction {
         control(&mut session, "BEGIN").await?;
     }
     let mut stream = Stream::new(database, session);
-    stream.extent = rights.extent();
+    stream.extent = permit.rights().extent();
     stream.has_forgotten = lost != Loss::Nothing;
     Ok(stream)
 }
 
 async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
-    let whose = (call.database.clone(), call.rights, call.user.clone());
+    let (database, permit) = (call.database.clone(), call.permit.clone());
     let (pipeline, held) = read::<_, Pipeline>(service, call).await?;
-    let mut stream = resume(service, pipeline.baton.as_deref(), pipeline.first(), whose).await?;
+    let mut stream = resume(
+        service,
+        pipeline.baton.as_deref(),
+        pipeline.first(),
+        database,
+        &permit,
+    )
+    .await?;
     let streams = Arc::clone(&service.streams);
     let body = body::written(move |mut out| async move {
         out.push(r#"{"results":["#);
@@ -132,7 +140,7 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
         if is_open {
             let baton = baton::new(stream.loss())?;
             json::text(out.text(), &baton);
-            streams.keep(baton, stream);
+            streams.keep(baton, stream, permit);
         } else {
             // Before its client learns that it is closed, so that others can have the writer's turn.
             drop(stream);
@@ -145,10 +153,10 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
 }
 
 async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
-    let whose = (call.database.clone(), call.rights, call.user.clone());
+    let (database, permit) = (call.database.clone(), call.permit.clone());
     let (cursor, held) = read::<_, Cursor>(service, call).await?;
     let first = cursor.batch.first();
-    let mut stream = resume(service, cursor.baton.as_deref(), first, whose).await?;
+    let mut stream = resume(service, cursor.baton.as_deref(), first, database, &permit).await?;
     let streams = Arc::clone(&service.streams);
     // It comes first here, so it has to say what will be.
     let baton = baton::new(stream.loss_after(&cursor.batch))?;
@@ -160,7 +168,7 @@ async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Bo
         batch::write_lines(&mut stream, &cursor.batch, &mut out).await?;
         drop(held);
         // The last lines leave after this: who has read them finds the stream.
-        streams.keep(baton, stream);
+        streams.keep(baton, stream, permit);
         Ok(out)
     });
     Ok(reply(StatusCode::OK, "text/plain", body.await?))
@@ -184,9 +192,9 @@ where
 }
 
 async fn execute<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
-    let whose = (call.database.clone(), call.rights, call.user.clone());
+    let (database, permit) = (call.database.clone(), call.permit.clone());
     let (single, held) = read::<_, Single>(service, call).await?;
-    let mut stream = resume(service, None, None, whose).await?;
+    let mut stream = resume(service, None, None, database, &permit).await?;
     let written = alone(move |mut out| async move {
         stream.execute(&single.stmt, &mut out).await?;
         drop(held);
@@ -196,9 +204,9 @@ async fn execute<N: Node>(service: &Service<N>, call: Call) -> Result<Response<B
 }
 
 async fn run_batch<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
-    let whose = (call.database.clone(), call.rights, call.user.clone());
+    let (database, permit) = (call.database.clone(), call.permit.clone());
     let (cursor, held) = read::<_, Cursor>(service, call).await?;
-    let mut stream = resume(service, None, None, whose).await?;
+    let mut stream = resume(service, None, None, database, &permit).await?;
     let written = alone(move |mut out| async move {
         batch::write(&mut stream, &cursor.batch, &mut out).await?;
         drop(held);

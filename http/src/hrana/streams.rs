@@ -2,6 +2,8 @@
 //!
 //! Each waits under its [baton](super::baton), which nobody can guess and which is good once. One that is not asked for in time is closed:
 //! its transaction is rolled back, and others get the writer's turn. Those without a transaction keep nobody waiting, and have more time.
+//!
+//! A stream belongs to the user who opened it. It is closed when that user loses a right that it depends on.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,6 +14,9 @@ use tokio::task::AbortHandle;
 
 use super::baton::{self, Loss};
 use super::stream::Stream;
+use crate::access::Rights;
+use crate::node::Session;
+use crate::permit::Permit;
 use crate::refusal::Refusal;
 
 /// How long a stream may rest that has settings, but no transaction.
@@ -23,8 +28,18 @@ const TOLD: usize = 10_000;
 pub(crate) struct Streams<S> {
     patience: Duration,
     most: usize,
-    waiting: Mutex<HashMap<String, (Stream<S>, AbortHandle)>>,
+    waiting: Mutex<HashMap<String, Waiting<S>>>,
     told: Mutex<VecDeque<String>>,
+}
+
+struct Waiting<S> {
+    stream: Stream<S>,
+    /// The permit of its last request.
+    owner: Permit,
+    /// The rights that its owner must keep.
+    needed: Rights,
+    /// Closes it on timeout or revocation.
+    timer: AbortHandle,
 }
 
 /// What a baton leads to.
@@ -35,7 +50,7 @@ pub(super) enum Found<S> {
     Gone(Loss),
 }
 
-impl<S: Send + 'static> Streams<S> {
+impl<S: Session> Streams<S> {
     pub(crate) fn new(patience: Duration, most: usize) -> Self {
         Self {
             patience,
@@ -45,7 +60,7 @@ impl<S: Send + 'static> Streams<S> {
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, HashMap<String, (Stream<S>, AbortHandle)>> {
+    fn waiting(&self) -> MutexGuard<'_, HashMap<String, Waiting<S>>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -58,18 +73,36 @@ impl<S: Send + 'static> Streams<S> {
         Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message).coded("BLOCKED"))
     }
 
-    /// The stream that a baton names.
-    pub(super) fn take(&self, baton: &str, database: &str) -> Result<Found<S>, Refusal> {
-        let waiting = self.waiting().remove(baton);
-        if let Some((stream, timer)) = waiting {
-            timer.abort();
-            if stream.database != database {
-                return Err(Refusal::bad("the baton is of a stream of another database"));
-            }
-            return Ok(Found::Waiting(Box::new(stream)));
-        }
+    /// The stream that a baton names, for the holder of `permit`.
+    pub(super) fn take(
+        &self,
+        baton: &str,
+        database: &str,
+        permit: &Permit,
+    ) -> Result<Found<S>, Refusal> {
         let loss = baton::loss(baton).ok_or_else(|| Refusal::bad("the baton is not known"))?;
-        Ok(Found::Gone(loss))
+        let mut waiting = self.waiting();
+        let is_foreign = |kept: &Waiting<S>| !kept.owner.has_sender_of(permit);
+        if waiting.get(baton).is_some_and(is_foreign) {
+            // A client that has refreshed its signed token cannot be recognised, and continues in a new stream if that loses nothing.
+            if permit.user().is_none() && loss <= Loss::Counts {
+                return Ok(Found::Gone(loss));
+            }
+            let message = "not authorized: the baton was issued to another user";
+            return Err(Refusal::new(StatusCode::FORBIDDEN, message).coded("SQLITE_AUTH"));
+        }
+        let Some(kept) = waiting.remove(baton) else {
+            return Ok(Found::Gone(loss));
+        };
+        drop(waiting);
+        kept.timer.abort();
+        if kept.stream.database != database {
+            return Err(Refusal::bad("the baton is of a stream of another database"));
+        }
+        if !permit.rights().covers(kept.needed) {
+            return Ok(Found::Gone(loss));
+        }
+        Ok(Found::Waiting(Box::new(kept.stream)))
     }
 
     /// Whether the client with this baton has been told before that its stream is gone. From here on it has.
@@ -86,30 +119,43 @@ impl<S: Send + 'static> Streams<S> {
     }
 
     /// Keeps a stream for the next request of its client, unless another would do as well.
-    pub(super) fn keep(self: &Arc<Self>, baton: String, stream: Stream<S>) {
+    pub(super) fn keep(self: &Arc<Self>, baton: String, stream: Stream<S>, owner: Permit) {
         let patience = match baton::loss(&baton) {
             Some(Loss::Nothing) => return,
             Some(Loss::Settings) if self.waiting().len() < self.most / 4 => REST,
             _ => self.patience,
         };
         let (streams, name) = (Arc::downgrade(self), baton.clone());
+        let needed = match stream.session.in_transaction() {
+            true => owner.rights().on_database(),
+            false => Rights::READ,
+        };
+        let permit = owner.clone();
+        // Held until the stream is in the table: the task may look for it at once.
+        let mut waiting = self.waiting();
         let timer = tokio::spawn(async move {
-            tokio::time::sleep(patience).await;
+            // Both outcomes close the stream.
+            let _ = tokio::time::timeout(patience, permit.revoked(needed)).await;
             if let Some(streams) = streams.upgrade() {
                 let expired = streams.waiting().remove(&name);
                 // Its end may take a moment, in which others need the table.
                 drop(expired);
             }
         });
-        let waiting = (stream, timer.abort_handle());
-        self.waiting().insert(baton, waiting);
+        let kept = Waiting {
+            stream,
+            owner,
+            needed,
+            timer: timer.abort_handle(),
+        };
+        waiting.insert(baton, kept);
     }
 
     /// Closes all.
     pub(crate) fn close(&self) {
         let waiting = std::mem::take(&mut *self.waiting());
-        for (_, timer) in waiting.values() {
-            timer.abort();
+        for kept in waiting.values() {
+            kept.timer.abort();
         }
     }
 }

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_consensus::Index;
+use ferrolite_users::Level;
 use ferrolite_wire::changes::{Changes, Position};
 use ferrolite_wire::{ChangesFrom, ErrorCode, Value};
 use tokio::sync::watch;
@@ -308,7 +309,8 @@ pub(crate) async fn end(handle: &Handle, name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Opens [`SWITCH`] for the node's own writes.
 fn switch(handle: &Handle) -> ClientDatabase {
-    let handle = handle.clone();
-    ClientDatabase::new(SWITCH.to_owned(), handle, PATIENCE, Arc::default(), None)
+    let (name, handle) = (SWITCH.to_owned(), handle.clone());
+    ClientDatabase::new(name, Level::Write, handle, PATIENCE, Arc::default(), None)
 }

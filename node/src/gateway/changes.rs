@@ -41,6 +41,10 @@ impl Connection {
                 told = feed.next() => told?,
                 () = left(&self.interrupts) => return Err(ferrolite_sql::Error::Interrupted.into()),
             };
+            // These changes may have been committed after a revocation that has not cancelled the request yet.
+            if self.access.rights(&name).await.database < Level::Read {
+                return Err(Self::revocation(&name, Level::Read));
+            }
             let count = told.changes.len();
             for (nth, changes) in (1..).zip(told.changes) {
                 let more = nth < count || !told.is_last;
@@ -49,12 +53,6 @@ impl Connection {
             self.out.flush().await.map_err(|error| gone(&error))?;
             if told.is_last {
                 return Ok(());
-            }
-            if self.access.may_have_changed()
-                && self.access.rights(&name).await.database < Level::Read
-            {
-                let what = format!("read the database {name:?} any more");
-                return Err(self.access.refusal(&what).closing());
             }
         }
     }

@@ -10,6 +10,8 @@
 //! It takes effect with the COMMIT, and what else the transaction did goes with the database. That session goes on with a new,
 //! empty one. All others that had the database open are told so, and hung up on: what they believe to be there is gone, and
 //! programs that keep connections open must not go on with one that is of no use.
+//!
+//! The cluster's own databases cannot be deleted either way.
 
 use ferrolite_users::Level;
 use ferrolite_wire::{ErrorCode, Request, Response};
@@ -18,10 +20,12 @@ use super::Connection;
 use super::pages::off;
 use crate::sessions::client_database::{ClientDatabase, SessionState};
 use crate::sessions::failure::Failure;
+use crate::sessions::import::check_droppable;
 use crate::sessions::text::Text;
 
 impl Connection {
     pub(super) async fn drop_database(&mut self, name: String) -> Result<Response, Failure> {
+        check_droppable(&name)?;
         self.wait_until_serving().await?;
         let (handle, wanted) = (self.context.handle.clone(), name.clone());
         if !off(move || handle.has_database(&wanted)).await?? {
@@ -71,6 +75,7 @@ impl ClientDatabase {
                 "not authorized: this user may not delete the database",
             ));
         }
+        check_droppable(&self.name)?;
         let writes = |session: &super::ClientSession| {
             session.sql.in_transaction() && session.sql.has_write_lock()
         };

@@ -7,6 +7,8 @@
 //! To wake a thread for a request costs more than to run a small statement. Where others wait for what this client does, in
 //! the middle of a write transaction, [`Inbox::next_soon`] looks out for the next request before it sleeps, as
 //! [`Socket`] says.
+//!
+//! Until the client is [admitted](Inbox::admit), its messages must be small, and only one is read ahead.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -15,10 +17,11 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_socket::Socket;
-use ferrolite_wire::{Header, Progress, Request, take_message};
+use ferrolite_wire::{ErrorCode, Header, Progress, Request, take_message};
 
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
+use crate::users::LOGIN_BYTES;
 
 /// A connection that says nothing keeps no more memory than this for its next request, nor for its next answer.
 pub(super) const KEPT_BYTES: usize = 4 << 10;
@@ -26,6 +29,8 @@ pub(super) const KEPT_BYTES: usize = 4 << 10;
 const ROOM_BYTES: usize = 512;
 /// Requests that a client may send ahead of the answers.
 const QUEUED_REQUESTS: usize = 64;
+/// The largest message other than LOGIN from a client that is not admitted.
+const ANONYMOUS_BYTES: usize = 4 << 10;
 
 /// A message, or why there will be no more.
 pub(super) type Received = Result<(Header, Bytes), Failure>;
@@ -36,6 +41,7 @@ pub(super) struct Inbox {
     /// Bytes that are no whole message yet.
     buffer: BytesMut,
     limit_bytes: u64,
+    is_admitted: bool,
     waiting: VecDeque<Received>,
     ended: bool,
     interrupts: Arc<Interrupts>,
@@ -48,10 +54,16 @@ impl Inbox {
             socket,
             buffer: received,
             limit_bytes,
+            is_admitted: false,
             waiting: VecDeque::new(),
             ended: false,
             interrupts: Arc::default(),
         }
+    }
+
+    /// Sets whether the client has logged in, or needs no login.
+    pub(super) fn admit(&mut self, is_admitted: bool) {
+        self.is_admitted = is_admitted;
     }
 
     /// Says when the statement that runs is to end.
@@ -68,7 +80,10 @@ impl Inbox {
             if self.ended {
                 return None;
             }
-            self.read().await;
+            if let Err(failure) = self.read().await {
+                self.ended = true;
+                return Some(Err(failure));
+            }
         }
     }
 
@@ -83,15 +98,37 @@ impl Inbox {
 
     /// Reads on while a request is being answered, for as long as the caller likes.
     pub(super) async fn watch(&mut self) -> Infallible {
-        while !self.ended && self.waiting.len() < QUEUED_REQUESTS {
-            self.read().await;
+        let most = if self.is_admitted { QUEUED_REQUESTS } else { 1 };
+        while !self.ended && self.waiting.len() < most {
+            // The request that is being answered may be the login that makes this message acceptable.
+            if self.read().await.is_err() {
+                break;
+            }
         }
         pending().await
     }
 
-    /// Reads the next message.
-    async fn read(&mut self) {
+    /// Refuses a message that is too large for a client that is not admitted, as soon as its header is there.
+    fn check_size(&self) -> Result<(), Failure> {
+        let Some(word) = self.buffer.first_chunk().filter(|_| !self.is_admitted) else {
+            return Ok(());
+        };
+        let header = Header::decode(*word);
+        let limit = match header.kind {
+            Request::LOGIN => LOGIN_BYTES,
+            _ => ANONYMOUS_BYTES,
+        };
+        if header.body_len_bytes() <= limit as u64 {
+            return Ok(());
+        }
+        let message = format!("not authorized: a request before login is limited to {limit} bytes");
+        Err(Failure::new(ErrorCode::AUTH, message).closing())
+    }
+
+    /// Reads the next message. One that needs a login first is left unread, and reported.
+    async fn read(&mut self) -> Result<(), Failure> {
         let received = loop {
+            self.check_size()?;
             match take_message(&mut self.buffer, self.limit_bytes) {
                 Ok(Progress::Message(header, body)) => {
                     if body.len() > KEPT_BYTES {
@@ -111,7 +148,7 @@ impl Inbox {
                         Ok(0) | Err(_) => {
                             self.interrupts.client_gone();
                             self.ended = true;
-                            return;
+                            return Ok(());
                         }
                     }
                 }
@@ -122,6 +159,7 @@ impl Inbox {
             }
         };
         self.waiting.push_back(received);
+        Ok(())
     }
 }
 
@@ -163,6 +201,7 @@ mod tests {
         });
         let socket = Arc::new(Socket::new(server));
         let mut inbox = Inbox::new(socket, BytesMut::new(), u64::MAX);
+        inbox.admit(true);
         for len in [LARGE, 0, LARGE, 0] {
             let (_, body) = inbox.next().await.unwrap().unwrap();
             assert!(body.len() >= len);

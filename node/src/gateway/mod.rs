@@ -7,19 +7,21 @@
 //! Everything that belongs to a connection, open databases, statements, a transaction and the write lock, is owned by that
 //! task. When the client vanishes it is dropped, and so is all of that.
 //!
-//! What the client may do is asked of its [`Access`] before a request is carried out.
+//! What the client may do is asked of its [`Access`] before a request is carried out, and [enforced](enforcement) from then on.
 //!
 //! SQL is run by [`sessions`](crate::sessions); [`admin`] answers for the cluster, and [`pages`] moves whole databases.
 
 mod admin;
 mod changes;
 mod deletion;
+mod enforcement;
 mod import;
 mod inbox;
 mod output;
 mod pages;
 mod raft;
 mod silence;
+mod watch;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -28,10 +30,12 @@ use std::time::Duration;
 use bytes::BytesMut;
 use ferrolite_socket::Socket;
 use ferrolite_wire::{ErrorCode, Request, Response, Value, Version, decode_request};
+use tokio::time::Instant;
 
 use self::import::{Import, Preparing};
 use self::inbox::{Inbox, Received};
 use self::output::Output;
+use self::watch::Watch;
 use crate::backup::progress::Progress;
 use crate::certificates::Certificates;
 use crate::replica::handle::Handle;
@@ -80,10 +84,14 @@ pub(crate) async fn serve(
     log::debug!(caller:%; "a client has connected");
     let _present = context.handle.store.counters.dqlite.enter();
     let (mut connection, mut inbox) = Connection::new(context, version, received, socket, caller);
-    while let Some(message) = connection.next_of(&mut inbox).await {
+    let mut watch = connection.watch(None);
+    while let Some(message) = connection
+        .next_in_good_standing(&mut inbox, &mut watch)
+        .await
+    {
         let answered = tokio::select! {
             biased;
-            answered = connection.answer(message) => answered,
+            answered = connection.answer(message, &mut watch) => answered,
             never = inbox.watch() => match never {},
         };
         if let Err(reason) = answered {
@@ -105,8 +113,13 @@ pub(crate) async fn turn_away(
     let caller = Caller::default();
     let (mut connection, mut inbox) = Connection::new(context, version, received, socket, caller);
     connection.no_place = Some(reason);
-    while let Ok(Some(message)) = tokio::time::timeout(TURNED_AWAY_PAUSE, inbox.next()).await {
-        if let Err(reason) = connection.answer(message).await {
+    let mut watch = connection.watch(None);
+    loop {
+        let next = connection.next_in_good_standing(&mut inbox, &mut watch);
+        let Ok(Some(message)) = tokio::time::timeout(TURNED_AWAY_PAUSE, next).await else {
+            break;
+        };
+        if let Err(reason) = connection.answer(message, &mut watch).await {
             log::debug!(reason:%; "a client was turned away");
             break;
         }
@@ -126,6 +139,12 @@ struct Connection {
     preparing: Option<Preparing>,
     /// Why this client can have no database, if it cannot.
     no_place: Option<String>,
+    /// When the connection closes unless the client logs in.
+    login_deadline: Option<Instant>,
+    /// The answer to the next request, if work was rolled back while the client was silent.
+    revoked: Option<Failure>,
+    /// The present request was cancelled and gets no answer.
+    hangs_up: bool,
 }
 
 impl Connection {
@@ -149,44 +168,78 @@ impl Connection {
             importing: None,
             preparing: None,
             no_place: None,
+            login_deadline: None,
+            revoked: None,
+            hangs_up: false,
         };
         (connection, inbox)
     }
 
     /// Answers one message. An error is the reason to end the connection.
-    async fn answer(&mut self, message: Received) -> Result<(), String> {
-        let answered = match message {
-            Ok((header, body)) => match decode_request(header, body) {
-                Ok(request) => {
-                    let database = deletion::database_of(&request);
-                    let answered = self.handle(request).await;
-                    self.note_users(database).await;
-                    answered.map_err(|failure| self.explain(database, failure))
-                }
-                Err(error) => Err(Failure::from(error)),
-            },
+    async fn answer(&mut self, message: Received, watch: &mut Watch) -> Result<(), String> {
+        self.out.begin();
+        let request = message.and_then(|(header, body)| Ok(decode_request(header, body)?));
+        let database = request.as_ref().ok().and_then(deletion::database_of);
+        // Statements are frequent, and do not change what the connection depends on.
+        let is_statement = database.is_some() || matches!(request, Ok(Request::Finalize { .. }));
+        let answered = match request {
+            Ok(request) => self.handle(request, watch).await,
             Err(failure) => Err(failure),
         };
+        self.note_users(database).await;
         let mut end = None;
         if let Err(failure) = answered {
+            let failure = self.explain(database, failure);
+            if self.hangs_up {
+                return Err(failure.message);
+            }
             if let Err(error) = self.out.push(&failure.response()) {
                 return Err(error.message);
             }
             if failure.close {
-                end = Some(failure.message);
+                end = Some(failure);
             }
         }
-        self.out.flush().await.map_err(|error| error.to_string())?;
-        end.map_or(Ok(()), Err)
+        tokio::select! {
+            biased;
+            flushed = self.out.flush() => flushed.map_err(|error| error.to_string())?,
+            () = watch.fires() => return Err("the client has no access, and does not read".to_owned()),
+        }
+        let Some(failure) = end else {
+            if !is_statement {
+                *watch = self.watch(None);
+            }
+            return Ok(());
+        };
+        if failure.code == ErrorCode::AUTH {
+            self.abandon();
+            // The rest of a refused request may still be arriving.
+            self.out.part().await.map_err(|error| error.to_string())?;
+        }
+        Err(failure.message)
     }
 
-    async fn handle(&mut self, request: Request) -> Result<(), Failure> {
+    /// Checks that the client may make a request, and carries it out.
+    async fn handle(&mut self, request: Request, watch: &mut Watch) -> Result<(), Failure> {
         if let Some(reason) = &self.no_place
             && wants_a_database(&request)
         {
             return Err(Failure::new(ErrorCode::CANTOPEN, reason.clone()).closing());
         }
+        if self.access.may_have_changed() {
+            self.reassess(watch).await;
+        }
+        if let Some(failure) = self.revoked.take() {
+            return Err(failure);
+        }
         self.allow(&request).await?;
+        if let Some(dependency) = self.dependency_of(&request).await? {
+            *watch = self.watch(Some(dependency));
+        }
+        self.carry_out_until_revoked(request, watch).await
+    }
+
+    async fn carry_out(&mut self, request: Request) -> Result<(), Failure> {
         let response = match request {
             Request::Open { name, vfs, .. } => self.open(&name, &vfs).await?,
             Request::Prepare { db, sql, with_tail } => self.prepare(db, sql, with_tail).await?,
@@ -279,6 +332,7 @@ impl Connection {
         let staleness = Staleness::of_vfs(vfs)?.or(by_name);
         let mut database = ClientDatabase::new(
             name.to_owned(),
+            self.access.rights(name).await.database,
             self.context.handle.clone(),
             self.context.busy_timeout,
             Arc::clone(&self.interrupts),
@@ -289,7 +343,6 @@ impl Connection {
         } else {
             database = database.with(self.open_database(name.to_owned()).await?);
         }
-        database.restrict(self.access.rights(name).await.database);
         database.is_of(self.access.name().await);
         database.client.is(self.access.description());
         let id = u32::try_from(self.databases.len()).unwrap_or(u32::MAX);

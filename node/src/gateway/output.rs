@@ -17,6 +17,10 @@ const WRITE_BYTES: usize = 64 << 10;
 pub(super) struct Output {
     buffer: BytesMut,
     socket: Arc<Socket>,
+    /// A write is under way, or was cancelled after an unknown number of bytes.
+    is_writing: bool,
+    /// The present answer has rows, whose last message may be incomplete.
+    has_rows: bool,
 }
 
 impl Output {
@@ -24,7 +28,14 @@ impl Output {
         Self {
             buffer: BytesMut::new(),
             socket,
+            is_writing: false,
+            has_rows: false,
         }
+    }
+
+    /// Closes the connection without losing the last message to a reset.
+    pub(super) async fn part(&self) -> std::io::Result<()> {
+        self.socket.part().await
     }
 
     pub(super) fn push(&mut self, response: &Response) -> Result<(), Failure> {
@@ -35,8 +46,20 @@ impl Output {
         })
     }
 
+    /// The answer to the next request begins.
+    pub(super) fn begin(&mut self) {
+        self.has_rows = false;
+    }
+
+    /// Whether a cancelled request can still be answered with a message that the client will be able to read.
+    pub(super) fn is_between_messages(&self) -> bool {
+        !self.is_writing && !self.has_rows
+    }
+
     pub(super) async fn flush(&mut self) -> std::io::Result<()> {
+        self.is_writing = true;
         self.socket.write_all(&self.buffer).await?;
+        self.is_writing = false;
         if self.buffer.capacity() > KEPT_BYTES {
             self.buffer = BytesMut::new();
         } else {
@@ -48,6 +71,7 @@ impl Output {
 
 impl BatchSink for Output {
     async fn send(&mut self, batch: Bytes) -> Result<(), Failure> {
+        self.has_rows = true;
         if batch.len() > WRITE_BYTES {
             // A large value is not copied once more.
             self.flush().await.map_err(|error| gone(&error))?;

@@ -5,6 +5,8 @@
 //! CONNECT, a peer speaks; anything else is a client's first request. What begins in no such way is told so in a form that a
 //! person who mistook the port can read, and is shown out.
 //!
+//! If the cluster requires authentication, a client that its connection does not identify has a deadline for its first message.
+//!
 //! # When there is no place
 //!
 //! A node serves so many connections, and keeps some [file descriptors](crate::environment::descriptors) for itself. Who comes beyond that is let
@@ -12,6 +14,7 @@
 //! is. A client who wants a database is told why it cannot have one, and goes. Few of them are in at one time.
 
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,7 +36,8 @@ use super::binding::Entrance;
 use crate::environment::descriptors::{self, limit_reached_by};
 use crate::gateway::{self, Context};
 use crate::peers::{self, Addresses, Identity, Visitor};
-use crate::web::Web;
+use crate::users::Subject;
+use crate::web::{Gate, Web};
 
 /// Connections that a node serves at one time.
 const MAX_CONNECTIONS: usize = 8192;
@@ -203,18 +207,24 @@ impl Door {
         } = guest;
         let patience = Some(place.patience());
         let mut received = BytesMut::with_capacity(FIRST_BYTES);
-        if !fill(&socket, &mut received, 1, patience).await? {
+        let subject = Subject::of_connection(Arc::clone(&self.context.users), &caller);
+        let mut late = Box::pin(subject.misses_login());
+        if !fill(&socket, &mut received, 1, patience, late.as_mut()).await? {
             return Ok(());
         }
         let begins = received.first().copied().map(Opening::of);
         if speaks == Speaks::Http || begins == Some(Opening::Http) {
             match refusal {
                 Some(reason) => return show_out_http(&socket, reason).await,
-                None => self.web.serve(received.freeze(), socket, caller).await,
+                None => {
+                    drop(late);
+                    let (gate, visitor) = Gate::new(&self.context.users, &received, socket, caller);
+                    self.web.serve(received.freeze(), gate, visitor).await;
+                }
             }
             return Ok(());
         }
-        if !fill(&socket, &mut received, WORD_BYTES, patience).await? {
+        if !fill(&socket, &mut received, WORD_BYTES, patience, late.as_mut()).await? {
             return Ok(());
         }
         let word = received.first_chunk().copied().unwrap_or_default();
@@ -226,9 +236,18 @@ impl Door {
         // A pool of connections may be opened long before it is used.
         let is_awaited = matches!(place, Place::Free(_)) && refusal.is_none();
         let patience = patience.filter(|_| !is_awaited);
-        if !fill(&socket, &mut received, Header::LEN_BYTES, patience).await? {
+        if !fill(
+            &socket,
+            &mut received,
+            Header::LEN_BYTES,
+            patience,
+            late.as_mut(),
+        )
+        .await?
+        {
             return Ok(());
         }
+        drop(late);
         let is_peer = received
             .first_chunk::<{ Header::LEN_BYTES }>()
             .is_some_and(|word| Header::decode(*word).kind == Request::CONNECT);
@@ -269,15 +288,22 @@ impl Door {
     }
 }
 
-/// Reads until there are so many bytes, and says whether there are. Each read may take so long.
+/// Reads until there are so many bytes, and says whether there are. Each read may take so long, and none goes on once it is `late`.
 async fn fill(
     socket: &Socket,
     received: &mut BytesMut,
     len: usize,
     patience: Option<Duration>,
+    mut late: Pin<&mut impl Future<Output = ()>>,
 ) -> io::Result<bool> {
     while received.len() < len {
-        let read = socket.read(received);
+        let read = async {
+            tokio::select! {
+                biased;
+                read = socket.read(received) => read,
+                () = late.as_mut() => Ok(0),
+            }
+        };
         let read = match patience {
             None => read.await?,
             Some(patience) => timeout(patience, read).await.unwrap_or(Ok(0))?,

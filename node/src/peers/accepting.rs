@@ -9,7 +9,7 @@ use ferrolite_socket::Socket;
 use tokio::io::{AsyncReadExt, BufReader};
 use tokio::time::timeout;
 
-use super::framing::{holds_frame, put_frame, read_frame};
+use super::framing::{holds_frame, put_frame, read_frame, read_frame_within};
 use super::greeting::{Hello, Identity};
 use super::{Addresses, GREETING_TIMEOUT};
 use crate::buffers::Buffers;
@@ -17,6 +17,8 @@ use crate::messages::{LEAVES_ROLE, PageMessage, PeerMessage};
 use crate::replica::event::Event;
 use crate::replica::handle::Handle;
 
+/// The largest greeting. Until it is checked, the sender may be anyone.
+const GREETING_BYTES: u32 = 4 << 10;
 /// Bytes that are read from a peer at once, if its messages are small; a large one is read straight to where it is kept.
 const READ_BYTES: usize = 16 << 10;
 /// After this many small messages in a row, memory for large ones is let go of.
@@ -48,7 +50,8 @@ pub(crate) async fn accept(
     let received = std::io::Cursor::new(visitor.received.freeze());
     let stream = AsyncReadExt::chain(received, visitor.socket);
     let mut reader = BufReader::with_capacity(READ_BYTES, stream);
-    let hello = match timeout(GREETING_TIMEOUT, read_frame(&mut reader, &buffers)).await {
+    let greeting = read_frame_within(&mut reader, &buffers, GREETING_BYTES);
+    let hello = match timeout(GREETING_TIMEOUT, greeting).await {
         Ok(Ok(bytes)) => Hello::decode(bytes),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err("no greeting came in time".to_owned()),

@@ -65,10 +65,19 @@ pub(crate) async fn read_frame(
     reader: &mut (impl AsyncRead + Unpin),
     buffers: &Arc<Buffers>,
 ) -> io::Result<Bytes> {
+    read_frame_within(reader, buffers, MAX_FRAME_BYTES).await
+}
+
+/// Reads a frame whose body has at most `limit_bytes`.
+pub(super) async fn read_frame_within(
+    reader: &mut (impl AsyncRead + Unpin),
+    buffers: &Arc<Buffers>,
+    limit_bytes: u32,
+) -> io::Result<Bytes> {
     let invalid = |what| io::Error::new(io::ErrorKind::InvalidData, what);
     let len = reader.read_u32_le().await?;
     let crc = reader.read_u32_le().await?;
-    if len > MAX_FRAME_BYTES {
+    if len > limit_bytes {
         return Err(invalid("a frame is longer than any peer sends"));
     }
     let mut body = buffers.take(AT_ONCE_BYTES.min(len as usize));

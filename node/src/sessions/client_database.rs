@@ -20,6 +20,8 @@ mod answering;
 mod attempt;
 mod counting;
 mod execution;
+mod placeholder;
+mod reuse;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -32,6 +34,7 @@ use ferrolite_wire::{ErrorCode, Value};
 
 pub(super) use self::attempt::{Attempt, REOPEN_PAUSE, Source};
 use self::execution::Noting;
+pub(super) use self::placeholder::UNUSED_LOG_BYTES;
 use super::client_session::{ClientSession, Effect};
 use super::counters::SessionCounters;
 use super::failure::Failure;
@@ -65,6 +68,12 @@ pub(crate) struct ClientDatabase {
     user: Option<Arc<str>>,
     /// The present transaction [deletes](super::deletion) the database.
     pub(crate) deletes: bool,
+    /// The running statement may commit a write.
+    may_commit: bool,
+    /// The session is on a [`placeholder`].
+    is_placeholder: bool,
+    /// No statement has ruled out the [`reuse`] of the session.
+    is_stateless: bool,
 }
 
 /// Where the session of a database is.
@@ -90,34 +99,44 @@ pub(crate) trait BatchSink {
     async fn send(&mut self, batch: Bytes) -> Result<(), Failure>;
 }
 
+/// Registers a client in the list of open transactions.
+fn register(handle: &Handle, name: &str, interrupts: &Arc<Interrupts>) -> Arc<Client> {
+    let interrupts = Arc::clone(interrupts);
+    let transactions = &handle.store.counters.transactions;
+    transactions.register(name.to_owned(), move || interrupts.end())
+}
+
 impl ClientDatabase {
-    /// The database `name`, without a session so far.
+    /// The database `name` for a client with access at `level`, without a session so far.
     pub(crate) fn new(
         name: String,
+        level: Level,
         handle: Handle,
         busy_timeout: Duration,
         interrupts: Arc<Interrupts>,
         staleness: Option<Staleness>,
     ) -> Self {
-        let ended = Arc::clone(&interrupts);
-        let transactions = &handle.store.counters.transactions;
         Self {
             state: SessionState::Parked(Box::default()),
-            client: transactions.register(name.clone(), move || ended.end()),
+            client: register(&handle, &name, &interrupts),
             name,
             handle,
             busy_timeout,
             interrupts,
             staleness,
-            level: Level::Admin,
+            level,
             user: None,
             deletes: false,
+            may_commit: false,
+            is_placeholder: false,
+            is_stateless: true,
         }
     }
 
     /// The database with a session.
     pub(crate) fn with(mut self, session: ClientSession) -> Self {
         self.state = SessionState::Open(Box::new(session));
+        self.restrict(self.level);
         self
     }
 
@@ -125,7 +144,7 @@ impl ClientDatabase {
     pub(crate) fn restrict(&mut self, level: Level) {
         self.level = level;
         if let SessionState::Open(session) = &mut self.state {
-            session.refuses_writes = level < Level::Write;
+            session.refuses_writes = level < Level::Write || self.is_placeholder;
         }
     }
 
@@ -135,6 +154,19 @@ impl ClientDatabase {
             session.user.clone_from(&user);
         }
         self.user = user;
+    }
+
+    /// Lists the session's transactions under another client's description from now on.
+    pub(crate) fn list_as(&mut self, description: Option<String>) {
+        self.client = register(&self.handle, &self.name, &self.interrupts);
+        if let Some(description) = description {
+            self.client.is(description);
+        }
+    }
+
+    /// Whether a statement that was abandoned while it ran may have committed a write.
+    pub(crate) fn may_commit(&self) -> bool {
+        self.may_commit
     }
 
     /// By which name others are told of the client.
@@ -191,6 +223,7 @@ impl ClientDatabase {
 
     /// Lets go of the session, except for what the client has prepared, and what it is told of its earlier writes.
     pub(crate) fn park(&mut self) {
+        self.is_placeholder = false;
         self.state = match std::mem::replace(&mut self.state, SessionState::Away) {
             SessionState::Open(session) => SessionState::Parked(Box::new(Parked {
                 counters: session.counters.for_another(&session.sql),

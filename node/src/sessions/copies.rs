@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_sql::Copy;
+use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 use tokio::sync::mpsc;
 
@@ -85,6 +86,7 @@ impl Copied {
     ) -> Result<Self, Failure> {
         let mut client_database = ClientDatabase::new(
             name.to_owned(),
+            Level::Read,
             handle.clone(),
             busy_timeout,
             interrupts,

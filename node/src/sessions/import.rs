@@ -14,6 +14,7 @@
 
 mod aside;
 mod preparing;
+mod reserved;
 mod uploaded;
 
 use std::collections::VecDeque;
@@ -32,6 +33,7 @@ use tokio::sync::oneshot;
 
 use self::aside::Aside;
 pub(crate) use self::preparing::Preparing;
+pub(crate) use self::reserved::check_droppable;
 pub(crate) use self::uploaded::Uploaded;
 
 use super::copies::off;
@@ -215,6 +217,7 @@ impl Import {
                 .end()
                 .await?
         };
+        import.check_reserved().await?;
         // The last part commits: none of those before it may have been refused.
         import.wait(0).await?;
         if let Some(writer) = import.writer.take() {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use ferrolite_users::Level;
 use ferrolite_wire::{Header, Response, Value, decode_response};
 use tokio::time::Instant;
 
@@ -91,7 +92,14 @@ impl Session {
         let session = handle.workers.run(open).await;
         let session = session.map_err(|_| Failure::engine_failed())??;
         let interrupts = Arc::new(Interrupts::default());
-        let database = ClientDatabase::new(name.to_owned(), handle, busy_timeout, interrupts, None);
+        let database = ClientDatabase::new(
+            name.to_owned(),
+            Level::Admin,
+            handle,
+            busy_timeout,
+            interrupts,
+            None,
+        );
         Ok(Self {
             database: database.with(session),
         })

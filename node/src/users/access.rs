@@ -2,6 +2,8 @@
 //!
 //! A request about a database that is open needs no more than a look whether anything has changed since the last one.
 
+mod subject;
+
 use std::sync::Arc;
 
 use ferrolite_users::schema::{CHANGE_PASSWORD, DATABASE};
@@ -9,6 +11,7 @@ use ferrolite_users::{Claim, Level, Person, Rights, password};
 use ferrolite_wire::{ErrorCode, Request, Value};
 use tokio::sync::watch;
 
+pub(crate) use self::subject::{LOGIN_BYTES, LOGIN_TIMEOUT, Subject};
 use super::checking::Refused;
 use super::{Caller, Known, Users};
 use crate::sessions::failure::Failure;
@@ -65,56 +68,68 @@ impl<'r> Need<'r> {
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Access {
-    users: Arc<Users>,
+    subject: Subject,
     caller: Caller,
-    person: Person,
-    sees: watch::Receiver<Arc<Known>>,
+    /// Changes when the node has applied a change of the users.
+    applied: watch::Receiver<u64>,
+    /// Changes when it has loaded them, a moment later.
+    loaded: watch::Receiver<Arc<Known>>,
+    /// When the client's token expires, in seconds since 1970.
+    expiry: Option<u64>,
 }
 
 impl Access {
     /// That of a connection which has not said who makes it.
     pub(crate) fn new(users: Arc<Users>, caller: Caller) -> Self {
         Self {
-            person: caller.person(),
-            sees: users.known.subscribe(),
-            users,
+            applied: users.handle.store.users_changed.subscribe(),
+            loaded: users.known.subscribe(),
+            subject: Subject::of_connection(users, &caller),
             caller,
+            expiry: None,
         }
+    }
+
+    pub(crate) fn subject(&self) -> &Subject {
+        &self.subject
     }
 
     /// Takes the client for who it claims to be, if it is. Otherwise it is a stranger.
     pub(crate) async fn log_in(&mut self, claim: &Claim) -> Result<(), Failure> {
-        self.person = Person::Stranger;
-        let identified = self.users.identify(&self.caller, claim).await;
-        self.person = identified.map_err(|refused| {
+        self.subject.person = Person::Stranger;
+        let identified = self.subject.users.identify(&self.caller, claim).await;
+        self.subject.person = identified.map_err(|refused| {
             let code = match refused {
                 Refused::Wrong => ErrorCode::AUTH,
                 Refused::TooMany | Refused::NotNow => ErrorCode::BUSY,
             };
             Failure::new(code, refused.to_string())
         })?;
+        self.expiry = self.subject.expiry();
         Ok(())
     }
 
     /// What the client may do with a database.
     pub(crate) async fn rights(&self, database: &str) -> Rights {
-        let known = self.users.known().await;
-        self.users.rights_in(&known, &self.person, database)
+        self.subject.rights(database).await
     }
 
     /// By which name others may be told of the client.
     pub(crate) async fn name(&self) -> Option<Arc<str>> {
-        super::name_in(&*self.users.known().await, &self.person)
+        self.subject.name().await
     }
 
     /// Whether that may be something else than it was when this was last asked.
     pub(crate) fn may_have_changed(&mut self) -> bool {
-        let can_end = matches!(self.person, Person::Token(_) | Person::Bearer(_));
-        let has_changed = self.sees.has_changed().unwrap_or(false);
+        let has_changed = self.applied.has_changed().unwrap_or(false)
+            || self.loaded.has_changed().unwrap_or(false)
+            || self.expiry.is_some_and(|expiry| expiry <= super::now());
         if has_changed {
-            self.sees.mark_unchanged();
+            self.applied.mark_unchanged();
+            self.loaded.mark_unchanged();
+            self.expiry = self.subject.expiry();
         }
-        has_changed || can_end
+        has_changed
     }
 
     /// Whether the client changes its own password, or opens the database in which that is done. Who has a token of a user may not.
@@ -122,11 +137,11 @@ impl Access {
         let Person::User {
             name: own,
             password: shown,
-        } = &self.person
+        } = &self.subject.person
         else {
             return false;
         };
-        let known = Arc::clone(&self.users.known.borrow());
+        let known = Arc::clone(&self.subject.users.known.borrow());
         let directory = known.directory.as_ref();
         if directory.and_then(|known| known.password(own)) != Some(shown) {
             return false;
@@ -142,14 +157,14 @@ impl Access {
 
     /// Has the users read again, which the client may have changed: it is told that it has when that holds.
     pub(crate) async fn renew(&self) {
-        if let Err(failure) = self.users.renew().await {
+        if let Err(failure) = self.subject.users.renew().await {
             log::debug!(reason = failure.message; "the cluster's users are read again later");
         }
     }
 
     /// Who it is, if that is known.
     fn who(&self) -> Option<String> {
-        Some(match &self.person {
+        Some(match &self.subject.person {
             Person::Stranger => return None,
             Person::User { name, .. } => format!("the user {name:?}"),
             Person::Holder {
@@ -174,7 +189,7 @@ impl Access {
     pub(crate) fn refusal(&self, what: &str) -> Failure {
         let Some(who) = self.who() else {
             let has_users = {
-                let known = self.users.known.borrow();
+                let known = self.subject.users.known.borrow();
                 known
                     .directory
                     .as_ref()

@@ -1,11 +1,13 @@
 //! Sessions between two requests.
 //!
 //! To open a session costs more than a small statement, and one that has run a statement before need not compile it again. So a
-//! session that is as if it had just been opened waits here for the next client of its database, for a while.
+//! session that is as if it had just been opened waits here for the next client of its database, for a while. One that still has the
+//! engine's counters of earlier writes waits for the same user.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use ferrolite_http::Permit;
 use tokio::time::Instant;
 
 use crate::sessions::client_database::ClientDatabase;
@@ -20,6 +22,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 pub(super) struct Kept {
     pub(super) database: ClientDatabase,
     pub(super) interrupts: Arc<Interrupts>,
+    /// The permit of its present client, or of its last one.
+    pub(super) permit: Permit,
 }
 
 /// See the [module](self).
@@ -40,11 +44,14 @@ impl Pool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A session with the database `name`.
-    pub(super) fn take(&self, name: &str) -> Option<Kept> {
+    /// A session with the database `name`, for the holder of `permit`.
+    pub(super) fn take(&self, name: &str, permit: &Permit) -> Option<Kept> {
         let mut waiting = self.waiting();
         let mut sessions = waiting.sessions.iter();
-        let found = sessions.rposition(|(_, kept)| kept.database.name == name)?;
+        let found = sessions.rposition(|(_, kept)| {
+            kept.database.name == name
+                && (!kept.database.has_counters() || kept.permit.has_sender_of(permit))
+        })?;
         let (_, kept) = waiting.sessions.remove(found);
         drop(waiting);
         // It may have been closed, or deleted, meanwhile.

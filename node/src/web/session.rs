@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use ferrolite_http::{
-    Column, Description, Done, Extent, Failure, Head, Interrupter, Reads, Rows, Session, Statement,
+    Column, Description, Done, Extent, Failure, Head, Interrupter, Permit, Reads, Rows, Session,
+    Statement,
 };
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 
+use super::permit::level;
 use super::pool::{Kept, Pool};
 use crate::gateway::Context;
 use crate::sessions::client_database::ClientDatabase;
@@ -41,22 +43,39 @@ pub(super) fn staleness(reads: Reads) -> Option<Staleness> {
     }
 }
 
+impl Kept {
+    /// Runs the following statements for the holder of `permit`.
+    fn assign(&mut self, permit: &Permit) {
+        if self.database.user() != permit.user() {
+            let description = |user| format!("the user {user:?} over HTTP");
+            self.database.list_as(permit.user().map(description));
+            self.database.is_of(permit.user().cloned());
+        }
+        self.database.restrict(level(permit.rights()));
+        self.permit = permit.clone();
+    }
+}
+
 impl WebSession {
     pub(super) async fn open(
         context: &Context,
         pool: &Arc<Pool>,
+        permit: &Permit,
         name: &str,
         reads: Reads,
     ) -> Result<Self, Failure> {
+        if level(permit.rights()) < Level::Read {
+            return Err(Failure::new(ErrorCode::AUTH, "not authorized"));
+        }
         let staleness = staleness(reads);
-        let kept = match pool.take(name) {
-            Some(mut kept) => {
-                kept.database.set_staleness(staleness);
-                kept.database.is_of(None);
-                kept
-            }
-            None => Self::begin(context, name, staleness).await.map_err(told)?,
+        let mut kept = match pool.take(name, permit) {
+            Some(kept) => kept,
+            None => Self::begin(context, permit, name, staleness)
+                .await
+                .map_err(told)?,
         };
+        kept.database.set_staleness(staleness);
+        kept.assign(permit);
         Ok(Self {
             kept: Some(kept),
             pool: Arc::clone(pool),
@@ -67,12 +86,14 @@ impl WebSession {
 
     async fn begin(
         context: &Context,
+        permit: &Permit,
         name: &str,
         staleness: Option<Staleness>,
     ) -> Result<Kept, failure::Failure> {
         let interrupts = Arc::default();
         let mut database = ClientDatabase::new(
             name.to_owned(),
+            level(permit.rights()),
             context.handle.clone(),
             context.busy_timeout,
             Arc::clone(&interrupts),
@@ -81,13 +102,26 @@ impl WebSession {
         if staleness.is_some() {
             database.open_stale().await?;
         } else {
-            let attempt = database.attempt();
-            database.get_ready(&attempt).await?;
+            database.open_without_creating().await?;
         }
         Ok(Kept {
             database,
             interrupts,
+            permit: permit.clone(),
         })
+    }
+
+    /// The database, ready for a text that may go up to `extent` if the permit allows that.
+    fn database_for(&mut self, sql: &str, extent: Extent) -> Result<&mut ClientDatabase, Failure> {
+        let permitted = self.kept.as_ref().map(|kept| level(kept.permit.rights()));
+        let database = self.database()?;
+        database.note_statement(sql);
+        database.restrict(permitted.unwrap_or_default().min(match extent {
+            Extent::Reads => Level::Read,
+            Extent::Writes => Level::Write,
+            Extent::Replaces => Level::Admin,
+        }));
+        Ok(database)
     }
 
     fn database(&mut self) -> Result<&mut ClientDatabase, Failure> {
@@ -187,13 +221,9 @@ impl Session for WebSession {
         };
         // It stays so if this is dropped.
         self.is_busy = true;
-        let database = self.database()?;
-        database.restrict(match extent {
-            Extent::Reads => Level::Read,
-            Extent::Writes => Level::Write,
-            Extent::Replaces => Level::Admin,
-        });
+        let database = self.database_for(rest, extent)?;
         let ran = async {
+            database.leave_placeholder_for(&text).await?;
             if !is_alone {
                 database.expect_alone(&text).await?;
             }
@@ -220,7 +250,12 @@ impl Session for WebSession {
             at: 0,
         };
         self.is_busy = true;
-        let described = self.database()?.describe(&text).await;
+        let database = self.database_for(sql, Extent::Reads)?;
+        let described = async {
+            database.leave_placeholder_for(&text).await?;
+            database.describe(&text).await
+        };
+        let described = described.await;
         self.is_busy = false;
         let (found, end) = described.map_err(|failure| self.note(failure))?;
         Ok(Description {
@@ -229,9 +264,9 @@ impl Session for WebSession {
         })
     }
 
-    fn run_for(&mut self, user: Option<Arc<str>>) {
+    fn renew(&mut self, permit: &Permit) {
         if let Some(kept) = &mut self.kept {
-            kept.database.is_of(user);
+            kept.assign(permit);
         }
     }
 

@@ -6,20 +6,19 @@ use std::time::SystemTime;
 
 use ferrolite_consensus::{Change, Role as Given, State};
 use ferrolite_http::{
-    Check, Chunks, Credentials, Failure, Family, Follower, Following, Leader, Node, Reads, Refusal,
-    Report, Rights, Role, Status, Upload,
+    Check, Chunks, Credentials, Failure, Family, Follower, Following, Forwarded, Leader, Node,
+    Permit, Reads, Refusal, Report, Rights, Role, Status, Upload,
 };
 use ferrolite_socket::Socket;
-use ferrolite_users::{Claim, Level};
 
+use super::gate::Visitor;
 use super::overview::History;
 use super::pool::Pool;
 use super::session::{WebSession, told};
-use super::{Parts, backup, changes, counted, files, metrics, process};
+use super::{Parts, backup, changes, counted, files, metrics, permit, process};
 use crate::gateway::Context;
 use crate::replica::event;
 use crate::replica::handle::Handle;
-use crate::users::Caller;
 
 /// See the [module](self).
 pub(super) struct View {
@@ -77,42 +76,47 @@ fn role(given: Given) -> Role {
 impl Node for View {
     type Session = WebSession;
     type Stream = Socket;
-    type Caller = Caller;
+    type Caller = Visitor;
 
-    async fn rights(&self, caller: &Caller, who: &Credentials, database: &str) -> Rights {
-        self.rights_and_name(caller, who, None, database).await.0
+    async fn rights(&self, visitor: &Visitor, who: &Credentials, database: &str) -> Rights {
+        self.rights_and_name(visitor, who, None, database).await.0
     }
 
     async fn rights_and_name(
         &self,
-        caller: &Caller,
+        visitor: &Visitor,
         who: &Credentials,
         passed_on: Option<&str>,
         database: &str,
     ) -> (Rights, Option<Arc<str>>) {
-        let claim = match who {
-            Credentials::Nobody => Claim::Nobody,
-            Credentials::Password { name, password } => Claim::Password {
-                name: name.clone(),
-                password: password.clone(),
-            },
-            Credentials::Token(token) => Claim::Token(token.clone()),
-        };
-        let users = &self.context().users;
-        let found = users.rights_and_name(caller, &claim, passed_on, database);
+        let (users, claim) = (&self.context().users, permit::claim(who));
+        let found = users.rights_and_name(&visitor.caller, &claim, passed_on, database);
         let (rights, name) = found.await;
-        let rights = Rights {
-            read: rights.database >= Level::Read,
-            write: rights.database >= Level::Write,
-            replace: rights.database >= Level::Admin,
-            status: rights.status,
-            cluster: rights.cluster,
-        };
-        (rights, name)
+        (permit::rights(rights), name)
     }
 
+    async fn authorize(
+        &self,
+        visitor: &Visitor,
+        who: &Credentials,
+        forwarded: Forwarded<'_>,
+        database: &str,
+    ) -> Permit {
+        permit::issue(&self.context().users, visitor, who, forwarded, database).await
+    }
+
+    async fn open_for(
+        &self,
+        permit: &Permit,
+        database: &str,
+        reads: Reads,
+    ) -> Result<WebSession, Failure> {
+        WebSession::open(self.context(), &self.pool, permit, database, reads).await
+    }
+
+    /// Without a permit nothing can be opened.
     async fn open(&self, database: &str, reads: Reads) -> Result<WebSession, Failure> {
-        WebSession::open(self.context(), &self.pool, database, reads).await
+        self.open_for(&Permit::default(), database, reads).await
     }
 
     async fn leader(&self, is_wanted: impl Fn(Leader) -> bool + Send + Sync) -> Leader {

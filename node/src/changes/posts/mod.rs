@@ -7,7 +7,6 @@
 mod config;
 mod payload;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_wire::changes::{Changes, Position};
@@ -18,7 +17,6 @@ use tokio::time::Instant;
 pub use self::config::Posts;
 use self::payload::Message;
 use super::{Feed, Filter, Wish, first, follow};
-use crate::journal::SWITCH;
 use crate::replica::handle::Handle;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::failure::Failure;
@@ -230,8 +228,7 @@ impl Posting<'_> {
     }
 
     fn switch(&self) -> ClientDatabase {
-        let handle = self.handle.clone();
-        ClientDatabase::new(SWITCH.to_owned(), handle, PATIENCE, Arc::default(), None)
+        super::switch(&self.handle)
     }
 
     /// Up to where the receiver has everything, as was noted last.

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use ferrolite_wire::Value;
 
+use super::ClientDatabase;
 use super::execution::Noting;
-use super::{ClientDatabase, SessionState};
-use crate::sessions::counters::SessionCounters;
 use crate::sessions::failure::Failure;
 use crate::sessions::params::Params;
 use crate::sessions::staleness;
@@ -64,23 +63,5 @@ impl ClientDatabase {
         let text = text.clone();
         self.prepare_by(move |session| session.describe(&text))
             .await
-    }
-
-    /// Makes the database ready for another client, if it can be as if that had opened it.
-    pub(crate) fn pass_on(&mut self) -> bool {
-        let SessionState::Open(session) = &mut self.state else {
-            return false;
-        };
-        let settings = session.sql.settings();
-        let is_clean = !session.sql.is_bound()
-            && !session.sql.has_write_lock()
-            && session.counters.shares()
-            && !settings.matter()
-            && settings.busy_timeout().is_none()
-            && !session.database.sql.is_closed();
-        if is_clean {
-            session.counters = SessionCounters::for_next_client(&session.sql);
-        }
-        is_clean
     }
 }

@@ -102,7 +102,7 @@ impl ClientDatabase {
                 return Err(Failure::not_leader().closing());
             }
             if serves {
-                match self.open_live(true).await {
+                match self.open_live(self.level >= Level::Write).await {
                     // It is just being closed, or replaced.
                     Err(failure) if failure.code == ErrorCode::IOERR_NOT_LEADER => {}
                     opened => {

@@ -4,6 +4,7 @@
 
 use std::sync::atomic::Ordering;
 
+use ferrolite_users::Level;
 use ferrolite_wire::{ErrorCode, Value};
 use tokio::time::Instant;
 
@@ -95,9 +96,11 @@ impl ClientDatabase {
                 Text::Prepared(_) => self.client.begins(self.prepared_text(text)),
             }
         }
+        let writes = writes.map(|writes| writes || self.has_write_lock());
+        self.may_commit = self.level >= Level::Write && writes != Some(false);
         Ok(Begun {
             at: Instant::now(),
-            writes: writes.map(|writes| writes || self.has_write_lock()),
+            writes,
             is_noted,
         })
     }
@@ -112,7 +115,8 @@ impl ClientDatabase {
         }
     }
 
-    fn ends(&self, begun: &Begun, text: &Text, failure: Option<&Failure>) {
+    fn ends(&mut self, begun: &Begun, text: &Text, failure: Option<&Failure>) {
+        self.may_commit = false;
         if begun.is_noted {
             let in_transaction = self.in_transaction();
             self.client.ends(in_transaction, self.has_write_lock());

@@ -1,0 +1,130 @@
+//! The rights of a request's sender, and their revocation while the request runs.
+
+mod guard;
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use ferrolite_wire::ErrorCode;
+
+pub(crate) use self::guard::Guarded;
+use crate::access::{Credentials, Rights};
+use crate::node::Failure;
+
+/// A future that an [`Authority`] returns.
+pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// Tracks the rights of one authenticated sender on one database as they change.
+pub trait Authority: Send + Sync {
+    /// The sender's present rights, with every change that the node has applied.
+    fn rights(&self) -> Pending<'_, Rights>;
+
+    /// Completes when the sender no longer has all of the `needed` rights.
+    fn revoked(&self, needed: Rights) -> Pending<'_, ()>;
+}
+
+/// The sender of a request and their rights. The default permit allows nothing.
+#[derive(Clone, Default)]
+pub struct Permit {
+    rights: Rights,
+    user: Option<Arc<str>>,
+    /// Identifies a sender who has no user name.
+    token: Option<Arc<str>>,
+    /// None if the rights never change.
+    authority: Option<Arc<dyn Authority>>,
+}
+
+impl fmt::Debug for Permit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Permit")
+            .field("rights", &self.rights)
+            .field("user", &self.user)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Permits are equal if they give the same sender the same rights.
+impl PartialEq for Permit {
+    fn eq(&self, other: &Self) -> bool {
+        self.has_sender_of(other) && self.rights == other.rights
+    }
+}
+
+impl Eq for Permit {}
+
+impl Permit {
+    /// A permit for a sender who presented `credentials`. Its rights never change.
+    pub fn new(credentials: &Credentials, user: Option<Arc<str>>, rights: Rights) -> Self {
+        let token = match credentials {
+            Credentials::Token(token) if user.is_none() => Some(Arc::from(token.as_str())),
+            _ => None,
+        };
+        Self {
+            rights,
+            user,
+            token,
+            authority: None,
+        }
+    }
+
+    /// The same permit, which `authority` can revoke.
+    #[must_use]
+    pub fn revocable_by(self, authority: Arc<dyn Authority>) -> Self {
+        Self {
+            authority: Some(authority),
+            ..self
+        }
+    }
+
+    /// The sender's rights when the request arrived.
+    pub fn rights(&self) -> Rights {
+        self.rights
+    }
+
+    /// The user's name, if the sender has one.
+    pub fn user(&self) -> Option<&Arc<str>> {
+        self.user.as_ref()
+    }
+
+    /// Whether both permits were issued to the same user, or to bearers of the same token.
+    pub fn has_sender_of(&self, other: &Self) -> bool {
+        self.user == other.user && self.token == other.token
+    }
+
+    /// Fails if the sender no longer has the `needed` rights.
+    pub(crate) async fn check(&self, needed: Rights) -> Result<(), Failure> {
+        match &self.authority {
+            Some(authority) if !authority.rights().await.covers(needed) => Err(revocation()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Completes when the sender no longer has the `needed` rights.
+    pub(crate) async fn revoked(&self, needed: Rights) {
+        match &self.authority {
+            Some(authority) => authority.revoked(needed).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Runs `work`, and abandons it when the sender loses one of the `needed` rights.
+    pub(crate) async fn during<T, E: From<Failure>>(
+        &self,
+        needed: Rights,
+        work: Pin<&mut impl Future<Output = Result<T, E>>>,
+    ) -> Result<T, E> {
+        tokio::select! {
+            biased;
+            done = work => done,
+            () = self.revoked(needed) => Err(revocation().into()),
+        }
+    }
+}
+
+fn revocation() -> Failure {
+    Failure::new(
+        ErrorCode::AUTH,
+        "not authorized: access was revoked while the request ran; writes that were already being committed may have taken effect",
+    )
+}

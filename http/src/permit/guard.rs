@@ -1,0 +1,96 @@
+//! Response bodies that end when their receiver's access is revoked.
+//!
+//! A body is only polled while its client reads, so it cannot watch for revocation itself: a stalled client would keep its snapshot
+//! or write lock. A separate task drops the body instead, and with it the session, export or forwarded request behind it.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+
+use bytes::Bytes;
+use hyper::body::{Body as _, Frame};
+use tokio::task::AbortHandle;
+
+use super::{Permit, revocation};
+use crate::access::Rights;
+use crate::body::Body;
+
+/// See the [module](self).
+pub(crate) struct Guarded {
+    shared: Arc<Mutex<Shared>>,
+    watcher: AbortHandle,
+}
+
+struct Shared {
+    /// None after revocation.
+    body: Option<Body>,
+    /// Wakes the connection that waits for the next frame.
+    reader: Option<Waker>,
+}
+
+fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Permit {
+    /// Makes a body that is still being produced end when the sender loses one of the `needed` rights.
+    pub(crate) fn guard(self, needed: Rights, body: Body) -> Body {
+        if self.authority.is_none() || body.size_hint().exact().is_some() {
+            return body;
+        }
+        let shared = Arc::new(Mutex::new(Shared {
+            body: Some(body),
+            reader: None,
+        }));
+        let watched = Arc::downgrade(&shared);
+        let watcher = tokio::spawn(async move {
+            self.revoked(needed).await;
+            let Some(shared) = watched.upgrade() else {
+                return;
+            };
+            let (body, reader) = {
+                let mut shared = lock(&shared);
+                (shared.body.take(), shared.reader.take())
+            };
+            drop(body);
+            if let Some(reader) = reader {
+                reader.wake();
+            }
+        });
+        Body::Guarded(Guarded {
+            shared,
+            watcher: watcher.abort_handle(),
+        })
+    }
+}
+
+impl Guarded {
+    /// Indents JSON, as [`Body::indent`] does.
+    pub(crate) fn indent(&self) {
+        if let Some(body) = &mut lock(&self.shared).body {
+            body.indent();
+        }
+    }
+
+    pub(crate) fn poll_frame(
+        &self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let mut shared = lock(&self.shared);
+        let Some(body) = &mut shared.body else {
+            return Poll::Ready(Some(Err(io::Error::other(revocation().message))));
+        };
+        let frame = Pin::new(body).poll_frame(context);
+        if frame.is_pending() {
+            shared.reader = Some(context.waker().clone());
+        }
+        frame
+    }
+}
+
+impl Drop for Guarded {
+    fn drop(&mut self) {
+        self.watcher.abort();
+    }
+}

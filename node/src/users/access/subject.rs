@@ -1,0 +1,145 @@
+//! An identified client, whose rights can be read at any time and awaited as they change.
+//!
+//! Rights change for two reasons: the users are reloaded, or a token expires. Waiting needs one watch channel and at most one timer,
+//! so nothing polls.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use ferrolite_users::schema::DATABASE;
+use ferrolite_users::{Claim, Level, Person, Rights};
+
+use crate::users::{Caller, Known, Users, name_in, now};
+
+/// How long a connection may remain unauthenticated on a cluster that requires authentication.
+pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The largest LOGIN request or HTTP request head before authentication. It leaves room for the largest JWT, which has 16 KiB.
+pub(crate) const LOGIN_BYTES: usize = 32 << 10;
+/// How long work on the users database continues after revocation. The revocation may be that work's own commit, which must still
+/// be acknowledged.
+const OWN_COMMIT: Duration = Duration::from_millis(500);
+/// Expiry is wall-clock time, and timers are not: the clock is read again at least this often.
+const LONGEST_SLEEP: Duration = Duration::from_secs(3600);
+
+/// See the [module](self).
+#[derive(Debug, Clone)]
+pub(crate) struct Subject {
+    pub(super) users: Arc<Users>,
+    pub(super) person: Person,
+}
+
+impl Subject {
+    /// A client that has presented no credentials other than its connection.
+    pub(crate) fn of_connection(users: Arc<Users>, caller: &Caller) -> Self {
+        let person = caller.person();
+        Self { users, person }
+    }
+
+    /// The sender of a request. With wrong credentials it is anonymous.
+    pub(crate) async fn of_request(users: Arc<Users>, caller: &Caller, claim: &Claim) -> Self {
+        let person = users.identify(caller, claim).await.unwrap_or_default();
+        Self { users, person }
+    }
+
+    /// If this is a node, the client for which it forwards a request: `user`, or an anonymous one.
+    pub(crate) fn forwarding_for(&self, user: Option<&str>) -> Option<Self> {
+        // A node's certificate has all rights, and no user's name.
+        let is_node = matches!(self.person, Person::Holder { is_node: true, .. })
+            && self.loaded_rights("").cluster
+            && name_in(&self.loaded(), &self.person).is_none();
+        if !is_node {
+            return None;
+        }
+        let person = user.map_or(Person::Stranger, |name| Person::Holder {
+            name: Some(name.to_owned()),
+            is_node: false,
+        });
+        let users = Arc::clone(&self.users);
+        Some(Self { users, person })
+    }
+
+    /// The rights on a database, with every change that the node has applied.
+    pub(crate) async fn rights(&self, database: &str) -> Rights {
+        let known = self.users.known().await;
+        self.users.rights_in(&known, &self.person, database)
+    }
+
+    /// The user name under which changes are recorded.
+    pub(crate) async fn name(&self) -> Option<Arc<str>> {
+        name_in(&*self.users.known().await, &self.person)
+    }
+
+    fn loaded(&self) -> Arc<Known> {
+        Arc::clone(&self.users.known.borrow())
+    }
+
+    /// The rights according to the users as last loaded.
+    fn loaded_rights(&self, database: &str) -> Rights {
+        self.users.rights_in(&self.loaded(), &self.person, database)
+    }
+
+    /// Whether the client is authenticated, or the cluster does not require that.
+    pub(crate) fn is_admitted(&self) -> bool {
+        self.loaded_rights("").status
+    }
+
+    /// When the client's token expires, in seconds since 1970, if that lies ahead.
+    pub(super) fn expiry(&self) -> Option<u64> {
+        let expiry = self.loaded().directory.as_ref()?.expiry(&self.person)?;
+        (expiry > now()).then_some(expiry)
+    }
+
+    /// Waits until `find` returns something. It is called again whenever rights may have changed.
+    async fn until<T>(&self, find: impl Fn() -> Option<T>) -> T {
+        let mut reloads = self.users.known.subscribe();
+        loop {
+            // Read first: a token that expires after `find` must still set the timer.
+            let expiry = self.expiry();
+            if let Some(found) = find() {
+                return found;
+            }
+            tokio::select! {
+                biased;
+                // The sender lives as long as `self.users`.
+                _ = reloads.changed() => {}
+                () = reached(expiry) => {}
+            }
+        }
+    }
+
+    /// Waits until the client has less than the given level on one of these databases, and returns that entry.
+    pub(crate) async fn loses<'a>(&self, needed: &'a [(String, Level)]) -> &'a (String, Level) {
+        let is_lost = |(name, level): &&(String, Level)| self.loaded_rights(name).database < *level;
+        let lost = self.until(|| needed.iter().find(is_lost)).await;
+        if lost.0 == DATABASE {
+            tokio::time::sleep(OWN_COMMIT).await;
+        }
+        lost
+    }
+
+    /// Waits until the client is not [admitted](Self::is_admitted).
+    pub(crate) async fn loses_admission(&self) {
+        self.until(|| (!self.is_admitted()).then_some(())).await;
+    }
+
+    /// Waits until the client has gone without admission for [`LOGIN_TIMEOUT`].
+    pub(crate) async fn misses_login(&self) {
+        loop {
+            self.loses_admission().await;
+            tokio::time::sleep(LOGIN_TIMEOUT).await;
+            if !self.is_admitted() {
+                return;
+            }
+        }
+    }
+}
+
+/// Sleeps until about this second since 1970, or for ever.
+async fn reached(second: Option<u64>) {
+    let Some(second) = second else {
+        return std::future::pending().await;
+    };
+    let elapsed = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    let left = Duration::from_secs(second).saturating_sub(elapsed.unwrap_or_default());
+    tokio::time::sleep(left.min(LONGEST_SLEEP)).await;
+}

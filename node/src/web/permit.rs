@@ -1,0 +1,93 @@
+//! Authenticates HTTP requests, and tracks their senders' rights while they run.
+
+use std::sync::Arc;
+
+use ferrolite_http::{Authority, Credentials, Forwarded, Pending, Permit, Rights};
+use ferrolite_users::{Claim, Level, schema};
+
+use super::gate::Visitor;
+use crate::users::{Subject, Users};
+
+/// The sender of a request, and the database that the request is about.
+struct Sender {
+    subject: Subject,
+    database: String,
+}
+
+impl Authority for Sender {
+    fn rights(&self) -> Pending<'_, Rights> {
+        Box::pin(async { rights(self.subject.rights(&self.database).await) })
+    }
+
+    fn revoked(&self, needed: Rights) -> Pending<'_, ()> {
+        Box::pin(async move {
+            let needed = match level(needed) {
+                _ if needed.cluster => (schema::DATABASE.to_owned(), Level::Admin),
+                Level::None if needed.status => return self.subject.loses_admission().await,
+                level => (self.database.clone(), level),
+            };
+            self.subject.loses(&[needed]).await;
+        })
+    }
+}
+
+/// Authenticates a request, and issues its permit.
+pub(super) async fn issue(
+    users: &Arc<Users>,
+    visitor: &Visitor,
+    who: &Credentials,
+    forwarded: Forwarded<'_>,
+    database: &str,
+) -> Permit {
+    visitor.begin_check();
+    let mut subject = Subject::of_request(Arc::clone(users), &visitor.caller, &claim(who)).await;
+    // A node has all rights, so it is the client behind it whose rights have to be watched. A client without a name is anonymous,
+    // unless it has more rights than that: then it is local to the forwarding node, or a node itself.
+    if let Some(client) = subject.forwarding_for(forwarded.user) {
+        let is_client = match forwarded.rights {
+            _ if forwarded.user.is_some() => true,
+            Some(granted) => rights(client.rights(database).await).covers(granted),
+            None => false,
+        };
+        if is_client {
+            subject = client;
+        }
+    }
+    let granted = rights(subject.rights(database).await);
+    visitor.end_check(granted != Rights::default());
+    let permit = Permit::new(who, subject.name().await, forwarded.limit(granted));
+    let database = database.to_owned();
+    permit.revocable_by(Arc::new(Sender { subject, database }))
+}
+
+pub(super) fn claim(who: &Credentials) -> Claim {
+    match who {
+        Credentials::Nobody => Claim::Nobody,
+        Credentials::Password { name, password } => Claim::Password {
+            name: name.clone(),
+            password: password.clone(),
+        },
+        Credentials::Token(token) => Claim::Token(token.clone()),
+    }
+}
+
+/// Rights in the terms of the HTTP crate.
+pub(super) fn rights(rights: ferrolite_users::Rights) -> Rights {
+    Rights {
+        read: rights.database >= Level::Read,
+        write: rights.database >= Level::Write,
+        replace: rights.database >= Level::Admin,
+        status: rights.status,
+        cluster: rights.cluster,
+    }
+}
+
+/// The level on a database that these rights amount to.
+pub(super) fn level(rights: Rights) -> Level {
+    match rights {
+        Rights { replace: true, .. } => Level::Admin,
+        Rights { write: true, .. } => Level::Write,
+        Rights { read: true, .. } => Level::Read,
+        _ => Level::None,
+    }
+}
