@@ -3,8 +3,10 @@
 mod guard;
 
 use std::fmt;
-use std::pin::Pin;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 
 use ferrolite_wire::ErrorCode;
 
@@ -112,13 +114,26 @@ impl Permit {
     pub(crate) async fn during<T, E: From<Failure>>(
         &self,
         needed: Rights,
-        work: Pin<&mut impl Future<Output = Result<T, E>>>,
+        mut work: Pin<&mut impl Future<Output = Result<T, E>>>,
     ) -> Result<T, E> {
-        tokio::select! {
-            biased;
-            done = work => done,
-            () = self.revoked(needed) => Err(revocation().into()),
-        }
+        let mut revoked = pin!(self.revoked(needed));
+        let mut has_begun = false;
+        poll_fn(|context| {
+            // Work that completes at once is never watched. Later the watch comes first, because busy work would use up the task's
+            // budget before it.
+            let mut is_revoked = has_begun && revoked.as_mut().poll(context).is_ready();
+            if !is_revoked && let Poll::Ready(done) = work.as_mut().poll(context) {
+                return Poll::Ready(done);
+            }
+            if !std::mem::replace(&mut has_begun, true) {
+                is_revoked = revoked.as_mut().poll(context).is_ready();
+            }
+            match is_revoked {
+                true => Poll::Ready(Err(revocation().into())),
+                false => Poll::Pending,
+            }
+        })
+        .await
     }
 }
 

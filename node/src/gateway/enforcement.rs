@@ -114,9 +114,10 @@ impl Connection {
     ) -> Result<(), Failure> {
         let (database, commits) = (deletion::database_of(&request), commits(&request));
         let (name, level) = tokio::select! {
+            // In this order a busy request cannot use up the task's budget before the watch is polled.
             biased;
-            done = self.carry_out(request) => return done,
             lost = watch.revoked() => lost,
+            done = self.carry_out(request) => return done,
         };
         let database = database.and_then(|db| self.database(db).ok());
         // An error would claim that nothing was written. A lost connection means that the outcome is unknown.

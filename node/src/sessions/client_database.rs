@@ -31,6 +31,7 @@ use bytes::Bytes;
 use ferrolite_sql::Settings;
 use ferrolite_users::Level;
 use ferrolite_wire::{ErrorCode, Value};
+use tokio::task::coop::consume_budget;
 
 pub(super) use self::attempt::{Attempt, REOPEN_PAUSE, Source};
 use self::execution::Noting;
@@ -471,6 +472,10 @@ impl ClientDatabase {
                 sql: Arc::clone(&sql),
                 at,
             };
+            if at > 0 {
+                // Small statements never wait, so a long script would otherwise not notice a revocation.
+                consume_budget().await;
+            }
             let rest = sql.get(at..).unwrap_or_default();
             let mut later = Vec::new();
             if !params.is_empty() && may_have_tail(rest) {

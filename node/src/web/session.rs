@@ -8,6 +8,7 @@ use ferrolite_http::{
 };
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
+use tokio::task::coop::consume_budget;
 
 use super::permit::level;
 use super::pool::{Kept, Pool};
@@ -204,6 +205,8 @@ impl Session for WebSession {
             extent,
             alone,
         } = statement;
+        // Small statements never wait, so a long batch would otherwise not notice a revocation.
+        consume_budget().await;
         self.database()?;
         if let Some(kept) = &self.kept {
             kept.interrupts.forget();

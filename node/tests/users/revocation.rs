@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use bytes::BytesMut;
-use ferrolite_node::{Node, Options};
+use ferrolite_node::{Node, NodeBuilder, Options};
 use ferrolite_users::TokenHash;
 use ferrolite_users::schema::DATABASE;
 use ferrolite_wire::{ChangesFrom, ErrorCode, Request, Value};
@@ -20,15 +20,18 @@ const COUNTING: &str = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 
 const DEMOTE_ANN: &str = "UPDATE allowed SET level = 'read' WHERE user = 'ann'";
 const PROMOTE_ANN: &str = "UPDATE allowed SET level = 'write' WHERE user = 'ann'";
 
-/// A leader and a follower with the usual users and the table `app.t`. No timeout ends a transaction or a wait during a test.
-pub async fn patient_cluster(root: &Path) -> Vec<Node> {
+/// A node on which no timeout ends a transaction or a wait during a test.
+pub fn patient(root: &Path, id: u64) -> NodeBuilder {
     let mut options = Options::default();
     options.idle_transaction = Duration::from_secs(3600);
     options.idle_writer = options.idle_transaction;
     options.busy_timeout = options.idle_transaction;
-    let builder = |id: u64| {
-        Node::builder(id, "127.0.0.1:0", root.join(id.to_string())).options(options.clone())
-    };
+    Node::builder(id, "127.0.0.1:0", root.join(id.to_string())).options(options)
+}
+
+/// A patient leader and follower with the usual users and the table `app.t`.
+pub async fn patient_cluster(root: &Path) -> Vec<Node> {
+    let builder = |id| patient(root, id);
     let leader = builder(1).bootstrap().start().await.unwrap();
     let follower = builder(2).join([leader.address()]).start().await.unwrap();
     let mut anybody = Wire::connect(&leader).await;
@@ -369,12 +372,10 @@ async fn transfers_end() {
     assert_eq!(committed, Some(ErrorCode::AUTH));
 
     let mut load = announce(leader, "ann", "POST /app/db/load", 1 << 20).await;
-    let script = "DELETE FROM t;".repeat(10);
+    let script = "DELETE FROM t;\n".repeat(10);
     load.write_all(script.as_bytes()).await.unwrap();
-    let mut probe = Wire::open(leader, "root", "app").await;
-    eventually("the script has the write lock", async || {
-        let locks = probe.runs("PRAGMA busy_timeout = 0; BEGIN IMMEDIATE; COMMIT", vec![]);
-        (locks.await == Some(ErrorCode::BUSY)).then_some(())
+    eventually("the script is in its transaction", async || {
+        (running(leader).await == ["ann"]).then_some(())
     })
     .await;
     administer(leader, DEMOTE_ANN).await;

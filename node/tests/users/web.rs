@@ -56,7 +56,7 @@ pub async fn read_until(stream: &mut TcpStream, text: &str) {
 }
 
 /// The status and body of the response.
-pub async fn response(stream: TcpStream) -> (u16, Vec<u8>) {
+pub async fn response(stream: impl AsyncReadExt + Unpin) -> (u16, Vec<u8>) {
     let mut head = rest(stream).await;
     let end = head.windows(4).position(|four| four == b"\r\n\r\n");
     let body = head.split_off(end.unwrap() + 4);

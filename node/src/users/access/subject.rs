@@ -111,7 +111,7 @@ impl Subject {
     pub(crate) async fn loses<'a>(&self, needed: &'a [(String, Level)]) -> &'a (String, Level) {
         let is_lost = |(name, level): &&(String, Level)| self.loaded_rights(name).database < *level;
         let lost = self.until(|| needed.iter().find(is_lost)).await;
-        if lost.0 == DATABASE {
+        if needed.iter().any(|(name, _)| name == DATABASE) {
             tokio::time::sleep(OWN_COMMIT).await;
         }
         lost
