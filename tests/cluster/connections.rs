@@ -272,8 +272,11 @@ async fn databases_beyond_the_limit_are_refused() {
     };
     assert_eq!(code, ErrorCode::CANTOPEN);
     assert!(message.contains("another database"), "{message}");
-    let request =
-        "GET /one-more/db/query?q=SELECT%201 HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n";
+    let create = r#"["CREATE TABLE t(a)"]"#;
+    let request = format!(
+        "POST /one-more/db/execute HTTP/1.1\r\nHost: node\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{create}",
+        create.len()
+    );
     let answer = say(&address, request.as_bytes()).await;
     let answer = String::from_utf8(answer).unwrap();
     assert!(answer.contains("another database"), "{answer}");

@@ -228,7 +228,7 @@ impl Posting<'_> {
     }
 
     fn switch(&self) -> ClientDatabase {
-        super::switch(&self.handle)
+        super::switch(self.handle)
     }
 
     /// Up to where the receiver has everything, as was noted last.
