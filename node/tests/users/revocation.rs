@@ -26,6 +26,8 @@ pub fn patient(root: &Path, id: u64) -> NodeBuilder {
     options.idle_transaction = Duration::from_secs(3600);
     options.idle_writer = options.idle_transaction;
     options.busy_timeout = options.idle_transaction;
+    // The first node stays the leader, however busy endless queries keep the machine.
+    options.voters = 1;
     Node::builder(id, "127.0.0.1:0", root.join(id.to_string())).options(options)
 }
 
