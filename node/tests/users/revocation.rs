@@ -130,6 +130,12 @@ async fn running_queries_end() {
     let endless = format!("{COUNTING} SELECT x, hex(zeroblob(5000)) FROM c");
     // The next user of this pooled session must not be listed as root.
     post(leader, "root", "/app/db/query", &["SELECT 1"]).await;
+    // Password checks come first: they are slow once the queries run, and a stalled HTTP client is dropped after 30 seconds.
+    let mut silent_wire = Wire::open(follower, "bob", "app?stale").await;
+    let mut stalled_wire = Wire::open(leader, "bob", "app").await;
+    let mut bystander = Wire::open(leader, "ann", "app").await;
+    let insert = "BEGIN; INSERT INTO t VALUES (1)";
+    assert_eq!(bystander.runs(insert, vec![]).await, None);
 
     let mut waiting = Vec::new();
     for (node, path, body) in [
@@ -143,17 +149,12 @@ async fn running_queries_end() {
         let request = format!("POST /app/db/query?level={level}");
         stalled.push(send(node, "bob", &request, json!([endless]).to_string()).await);
     }
-    let mut silent_wire = Wire::open(follower, "bob", "app?stale").await;
     silent_wire.start_query(&silent).await;
-    let mut stalled_wire = Wire::open(leader, "bob", "app").await;
     stalled_wire.start_query(&endless).await;
-    let mut bystander = Wire::open(leader, "ann", "app").await;
-    let insert = "BEGIN; INSERT INTO t VALUES (1)";
-    assert_eq!(bystander.runs(insert, vec![]).await, None);
     let all = [&["ann"][..], &["bob"; 7]].concat();
-    eventually("all are listed", async || {
+    soon(eventually("all are listed", async || {
         (running(leader).await == all).then_some(())
-    })
+    }))
     .await;
 
     administer(leader, "DELETE FROM user WHERE name = 'bob'").await;
