@@ -25,6 +25,7 @@ mod metrics;
 mod node;
 mod page;
 mod parameters;
+mod permit;
 mod pretty;
 mod refusal;
 mod reply;
@@ -36,7 +37,7 @@ mod target;
 mod unseen;
 mod upload;
 
-pub use self::access::{Credentials, Extent, Rights};
+pub use self::access::{Credentials, Extent, Forwarded, Rights};
 pub use self::browsers::Browsers;
 pub use self::limits::Limits;
 pub use self::metrics::{Family, Kind, Sample};
@@ -45,6 +46,7 @@ pub use self::node::{
     Leader, Node, Reads, Role, Rows, Session, Statement, Status,
 };
 pub use self::page::{Database, Disk, Load, Report, RoundTrip, Seat, Times, Transaction, Warning};
+pub use self::permit::{Authority, Pending, Permit};
 pub use self::refusal::Refusal;
 pub use self::server::{Options, Server, is_http};
 pub use self::upload::Upload;

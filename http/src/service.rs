@@ -1,6 +1,7 @@
 //! What every request goes through: where it leads to, who has to answer it, and how a refusal is told.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use hyper::header::{HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 
-use crate::access::{Credentials, Rights};
+use crate::access::{Credentials, Forwarded, Rights};
 use crate::body::Body;
 use crate::browsers::Browsers;
 use crate::forward::{self, FORWARDED, Forwarder, Sender, UNDONE};
@@ -18,6 +19,7 @@ use crate::guard::Guard;
 use crate::metrics::Requests;
 use crate::node::{Leader, Node};
 use crate::parameters::Parameters;
+use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::room::Room;
@@ -57,6 +59,8 @@ pub(crate) struct Call {
     pub(crate) rights: Rights,
     /// The user who has sent it, if one has.
     pub(crate) user: Option<Arc<str>>,
+    /// Needed to open a session.
+    pub(crate) permit: Permit,
     pub(crate) parameters: Parameters,
     pub(crate) headers: HeaderMap,
     pub(crate) upload: Upload,
@@ -67,6 +71,7 @@ struct Asked<'a> {
     route: &'static str,
     database: &'a str,
     sender: Sender,
+    permit: &'a Permit,
     parameters: Parameters,
 }
 
@@ -83,6 +88,7 @@ impl Asked<'_> {
             database: self.database.to_owned(),
             rights: self.sender.rights,
             user: self.sender.user.clone(),
+            permit: self.permit.clone(),
             parameters: self.parameters.clone(),
             headers: head.headers,
             upload,
@@ -183,15 +189,13 @@ impl<N: Node> Service<N> {
             .route
             .ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, ""))?;
         let who = Credentials::of(request.headers());
-        let passed_on = forward::user(request.headers());
-        let found = self
+        let forwarded = Forwarded::of(request.headers());
+        let permit = self
             .node
-            .rights_and_name(caller, &who, passed_on, &target.database);
-        let (mut rights, user) = found.await;
-        if let Some(told) = request.headers().get(FORWARDED) {
-            rights = rights.within(told);
-        }
-        access::check(route, request.method(), rights)?;
+            .authorize(caller, &who, forwarded, &target.database);
+        let permit = permit.await;
+        let (rights, user) = (permit.rights(), permit.user().cloned());
+        let needed = access::check(route, request.method(), rights)?;
         // They are made without being asked for. But a number is one.
         parameters.integer("retries")?;
         let (head, body) = request.into_parts();
@@ -208,8 +212,24 @@ impl<N: Node> Service<N> {
             route,
             database: &target.database,
             sender: Sender { rights, user },
+            permit: &permit,
             parameters,
         };
+        let response = {
+            let answering = pin!(self.dispatch(asked, head, body));
+            permit.during(needed, answering).await?
+        };
+        Ok(response.map(|body| permit.guard(needed, body)))
+    }
+
+    /// Answers an authorized request, here or at the leader.
+    async fn dispatch(
+        &self,
+        asked: Asked<'_>,
+        head: request::Parts,
+        body: Incoming,
+    ) -> Result<Response<Body>, Refusal> {
+        let route = asked.route;
         let pace = self.options.limits.patience;
         if !forward::needs_leader(route, &head.method, &asked.parameters) {
             let again = (route == "/db/changes").then(|| head.clone());

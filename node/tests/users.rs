@@ -4,6 +4,19 @@
 #[allow(dead_code, reason = "each file of tests uses some of it")]
 mod support;
 
+#[path = "users/forwarding.rs"]
+mod forwarding;
+#[path = "users/reserved.rs"]
+mod reserved;
+#[path = "users/revocation.rs"]
+mod revocation;
+#[path = "users/strangers.rs"]
+mod strangers;
+#[path = "users/traces.rs"]
+mod traces;
+#[path = "users/web.rs"]
+mod web;
+
 use std::fs;
 use std::path::Path;
 use std::time::Duration;

@@ -200,6 +200,16 @@ impl Directory {
         }
     }
 
+    /// The first second since 1970 at which a person's token has expired, if it ever does.
+    #[must_use]
+    pub fn expiry(&self, person: &Person) -> Option<u64> {
+        match person {
+            Person::Token(hash) => self.tokens.get(hash)?.until,
+            Person::Bearer(bearer) => bearer.expiry(),
+            _ => None,
+        }
+    }
+
     fn of_user(&self, name: &str, database: &str) -> Rights {
         match self.users.get(name) {
             Some(user) => self.with_everybody(user.grants.rights(database), database),

@@ -102,6 +102,11 @@ pub struct Bearer {
 }
 
 impl Bearer {
+    /// The first second at which the token no longer [holds](Self::holds).
+    pub(crate) fn expiry(&self) -> Option<u64> {
+        Some(self.until?.saturating_add(LEEWAY + 1))
+    }
+
     /// Whether the token still holds.
     pub(crate) fn holds(&self, now: u64) -> bool {
         let until = self.until;

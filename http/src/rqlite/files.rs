@@ -15,7 +15,7 @@ use super::run::Wishes;
 use super::script::Script;
 use crate::access;
 use crate::body::{self, Body, Output};
-use crate::node::{Chunks, Failure, Node, Reads, Session};
+use crate::node::{Chunks, Failure, Node, Reads};
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::service::{Call, Service};
@@ -91,7 +91,7 @@ pub(super) async fn backup<N: Node>(
         let tables = parameters.get("tables").filter(|tables| !tables.is_empty());
         let tables: Option<Vec<String>> =
             tables.map(|tables| tables.split(',').map(str::to_owned).collect());
-        let mut session = node.open(&database, reads).await?;
+        let mut session = node.open_for(&call.permit, &database, reads).await?;
         let body = body::written(move |mut out| async move {
             dump::write(&mut session, tables.as_deref(), &mut out).await?;
             Ok(out)
@@ -133,8 +133,10 @@ pub(super) async fn load<N: Node>(
     let begun = Instant::now();
     // It comes in parts, and its length does not matter.
     let held = service.room.enter(0)?;
-    let mut session = service.node.open(&call.database, Reads::Newest).await?;
-    session.run_for(call.user);
+    let session = service
+        .node
+        .open_for(&call.permit, &call.database, Reads::Newest)
+        .await?;
     let ran = Script::new(session, call.rights.extent())
         .run(&mut call.upload, held)
         .await?;

@@ -33,7 +33,7 @@ use crate::access::{Extent, Rights};
 use crate::arguments::Arguments;
 use crate::body::{self, Body};
 use crate::json;
-use crate::node::{Node, Reads, Session};
+use crate::node::{Node, Reads};
 use crate::parameters::Parameters;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
@@ -175,10 +175,9 @@ async fn statements<N: Node>(
         .parameters
         .has("raft_index")
         .then(|| Arc::clone(&service.node));
-    let (database, user) = (call.database.clone(), call.user.clone());
+    let (database, permit) = (call.database.clone(), call.permit.clone());
     let asked = asked(service, call).await?;
-    let mut session = service.node.open(&database, reads).await?;
-    session.run_for(user);
+    let mut session = service.node.open_for(&permit, &database, reads).await?;
     let left_off = foreign_keys::are_left_off(
         &asked.statements,
         wishes.wrapping(),

@@ -3,6 +3,7 @@
 //! A number is of this node, and rises from the time in nanoseconds at its start. What waits here is in memory alone: it is lost with
 //! the node, as its clients have agreed to.
 
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -16,10 +17,12 @@ use super::request::{self, Asked};
 use super::run::{self, Wishes};
 use super::state::{State, Wrapping};
 use super::{PATIENCE, Sent, asked, sql};
+use crate::access::Rights;
 use crate::arguments::Arguments;
 use crate::body::{self, Body};
 use crate::forward::{FORWARDED, Forwarder};
-use crate::node::{Leader, Node, Reads, Session};
+use crate::node::{Leader, Node, Reads};
+use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply;
 use crate::service::{Call, Service};
@@ -47,7 +50,7 @@ struct Whose {
     database: String,
     /// For the leader, if it is another node.
     authorization: Option<HeaderValue>,
-    user: Option<Arc<str>>,
+    permit: Permit,
 }
 
 /// See the [module](self).
@@ -149,8 +152,9 @@ pub(super) async fn enqueue<N: Node>(
     let whose = Whose {
         database: call.database.clone(),
         authorization: call.headers.get(AUTHORIZATION).cloned(),
-        user: call.user.clone(),
+        permit: call.permit.clone(),
     };
+    let permit = call.permit.clone();
     let were_off = foreign_keys::are_off(&call.headers);
     let mut asked = match asked(service, call).await {
         // With nothing to write, it is waited for what was sent before.
@@ -182,6 +186,8 @@ pub(super) async fn enqueue<N: Node>(
     if wait {
         let written = tokio::time::timeout(patience, service.queue.reach(number)).await;
         written.map_err(|_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "queue wait timeout"))?;
+        // The queue also moves past writes that it has discarded.
+        permit.check(Rights::WRITE).await?;
     }
     let mut response = reply::json(format!(r#"{{"results":[],"sequence_number":{number}}}"#));
     foreign_keys::report(
@@ -222,7 +228,7 @@ async fn write_all<N: Node>(mut start: Start, node: Arc<N>, forwarder: Arc<Forwa
                 }
             }
         }
-        while let Err(refusal) = write(&*node, &forwarder, &whose, &statements).await {
+        while let Err(refusal) = write_permitted(&*node, &forwarder, &whose, &statements).await {
             let reason = refusal.message.as_str();
             if refusal.status != StatusCode::SERVICE_UNAVAILABLE || start.items.is_closed() {
                 log::error!(reason; "queued writes are lost: they cannot be written");
@@ -241,6 +247,18 @@ async fn next(ahead: &mut Option<Item>, items: &mut mpsc::Receiver<Item>) -> Opt
         Some(item) => Some(item),
         None => items.recv().await,
     }
+}
+
+/// Writes a batch, unless its sender has lost the right to since it was queued.
+async fn write_permitted<N: Node>(
+    node: &N,
+    forwarder: &Forwarder,
+    whose: &Whose,
+    statements: &[Asked],
+) -> Result<(), Refusal> {
+    whose.permit.check(Rights::WRITE).await?;
+    let writing = pin!(write(node, forwarder, whose, statements));
+    whose.permit.during(Rights::WRITE, writing).await
 }
 
 /// Writes a batch, wherever the leader is. What is wrong with single statements nobody is told.
@@ -264,7 +282,7 @@ async fn write<N: Node>(
                     leader,
                     &path,
                     whose.authorization.as_ref(),
-                    whose.user.clone(),
+                    whose.permit.user().cloned(),
                     body,
                 )
                 .await?;
@@ -284,8 +302,8 @@ async fn write_here<N: Node>(
     whose: &Whose,
     statements: Vec<Asked>,
 ) -> Result<(), Refusal> {
-    let mut session = node.open(&whose.database, Reads::Newest).await?;
-    session.run_for(whose.user.clone());
+    let session = node.open_for(&whose.permit, &whose.database, Reads::Newest);
+    let mut session = session.await?;
     let body = body::written(move |mut out| async move {
         run::perform(&mut session, &statements, &Wishes::QUEUED, &mut out).await?;
         Ok(out)

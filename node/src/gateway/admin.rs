@@ -204,9 +204,6 @@ impl Connection {
 impl Connection {
     /// Refuses what the client may not do.
     pub(super) async fn allow(&mut self, request: &Request) -> Result<(), Failure> {
-        if self.access.may_have_changed() {
-            self.restrict().await?;
-        }
         match Need::of(request) {
             Need::Nothing => Ok(()),
             Need::Opened(db) => {
@@ -270,7 +267,11 @@ impl Connection {
 
     /// The database that a request names: what stands behind a `?` is no part of a name, unless a database that is to be copied has
     /// all of it for its name.
-    async fn meant<'n>(&self, request: &Request, written: &'n str) -> Result<&'n str, Failure> {
+    pub(super) async fn meant<'n>(
+        &self,
+        request: &Request,
+        written: &'n str,
+    ) -> Result<&'n str, Failure> {
         let is_copied = matches!(request, Request::Dump { .. } | Request::Export { .. });
         if !is_copied && !matches!(request, Request::Open { .. }) {
             return Ok(written);
@@ -285,21 +286,6 @@ impl Connection {
     async fn has_database(&self, name: &str) -> Result<bool, Failure> {
         let (handle, name) = (self.context.handle.clone(), name.to_owned());
         Ok(off(move || handle.has_database(&name)).await??)
-    }
-
-    /// Looks anew what the client may do with the databases that it has open.
-    async fn restrict(&mut self) -> Result<(), Failure> {
-        let user = self.access.name().await;
-        for database in &mut self.databases {
-            let level = self.access.rights(&database.name).await.database;
-            if level < Level::Write && database.keeps_write_lock_of().is_some() {
-                let what = format!("change the database {:?} any more", database.name);
-                return Err(self.access.refusal(&what).closing());
-            }
-            database.restrict(level);
-            database.is_of(user.clone());
-        }
-        Ok(())
     }
 
     /// The client says who it is.

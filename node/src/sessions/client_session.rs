@@ -165,7 +165,7 @@ impl ClientSession {
             working,
             attached,
             linearizable: true,
-            refuses_writes: false,
+            refuses_writes: true,
             user: None,
             only_read: true,
             opening: None,

@@ -21,6 +21,8 @@ pub(crate) struct SessionCounters {
     rows: i64,
     /// All rows that were changed for it by others.
     total: i64,
+    /// The rows that the engine has counted for earlier clients of the session.
+    inherited: i64,
 }
 
 impl Default for SessionCounters {
@@ -30,6 +32,7 @@ impl Default for SessionCounters {
             rowid: 0,
             rows: 0,
             total: 0,
+            inherited: 0,
         }
     }
 }
@@ -40,7 +43,8 @@ impl SessionCounters {
         let shared = if self.shares { self.total } else { 0 };
         Self {
             shares: !session.settings().matter(),
-            total: shared + session.total_changes(),
+            total: shared + session.total_changes() - self.inherited,
+            inherited: 0,
             ..*self
         }
     }
@@ -48,10 +52,14 @@ impl SessionCounters {
     /// The account of the next client of a session that is [as it was opened](Self::shares).
     pub(super) fn for_next_client(session: &Session) -> Self {
         Self {
-            // So that it is told nothing of what others did.
-            total: i64::from(session.total_changes() > 0),
+            inherited: session.total_changes(),
             ..Self::default()
         }
+    }
+
+    /// Whether the engine's counters include the writes of earlier clients.
+    pub(super) fn has_inherited(&self) -> bool {
+        self.inherited > 0
     }
 
     /// What is said of a statement that has changed nothing.
@@ -84,7 +92,7 @@ impl SessionCounters {
             return Ok(());
         }
         self.shares = false;
-        if self.total == 0 {
+        if self.total == 0 && self.inherited == 0 {
             return Ok(());
         }
         let total = self.total + session.total_changes();

@@ -72,6 +72,7 @@ impl Users {
     async fn read(&self, from: Index) -> Result<Directory, Failure> {
         let mut database = ClientDatabase::new(
             DATABASE.to_owned(),
+            Level::Read,
             self.handle.clone(),
             OPENING,
             Arc::default(),

@@ -26,7 +26,7 @@ use ferrolite_consensus::Index;
 use ferrolite_users::{Claim, Directory, Guesses, Level, Person, Remembered, Rights};
 use tokio::sync::watch;
 
-pub(crate) use self::access::{Access, Need};
+pub(crate) use self::access::{Access, LOGIN_BYTES, LOGIN_TIMEOUT, Need, Subject};
 pub(crate) use self::caller::Caller;
 use self::hashing::Hashing;
 use crate::error::Error;

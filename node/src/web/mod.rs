@@ -8,8 +8,10 @@ mod backup;
 mod changes;
 mod counted;
 mod files;
+mod gate;
 mod metrics;
 mod overview;
+mod permit;
 mod pool;
 mod process;
 mod progress;
@@ -26,13 +28,14 @@ use ferrolite_http::{Browsers, Options, Server};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
+pub(crate) use self::gate::Gate;
+use self::gate::Visitor;
 use self::overview::History;
 use self::progress::Written;
 use self::view::View;
 use crate::gateway::Context;
 use crate::peers::{Addresses, Calls, Identity};
 use crate::replica::handle::Handle;
-use crate::users::Caller;
 
 /// What the HTTP side is made of.
 #[derive(Debug)]
@@ -88,7 +91,7 @@ impl Web {
         &self,
         received: Bytes,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        caller: Caller,
+        caller: Visitor,
     ) {
         let _present = self.handle.store.counters.http.enter();
         let stream = self.written.on(stream);

@@ -66,17 +66,6 @@ fn leader(status: &event::Status, own: u64) -> Leader {
     }
 }
 
-fn claim(who: &Credentials) -> Claim {
-    match who {
-        Credentials::Nobody => Claim::Nobody,
-        Credentials::Password { name, password } => Claim::Password {
-            name: name.clone(),
-            password: password.clone(),
-        },
-        Credentials::Token(token) => Claim::Token(token.clone()),
-    }
-}
-
 fn role(given: Given) -> Role {
     match given {
         Given::Voter => Role::Voter,
@@ -254,12 +243,14 @@ impl Node for View {
 
     async fn readable(
         &self,
-        caller: &Caller,
+        visitor: &Visitor,
         who: &Credentials,
         databases: BTreeSet<String>,
     ) -> BTreeSet<String> {
         let users = &self.context().users;
-        users.readable(caller, &claim(who), databases).await
+        users
+            .readable(&visitor.caller, &permit::claim(who), databases)
+            .await
     }
 
     fn report(&self) -> Report {

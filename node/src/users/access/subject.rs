@@ -43,11 +43,7 @@ impl Subject {
 
     /// If this is a node, the client for which it forwards a request: `user`, or an anonymous one.
     pub(crate) fn forwarding_for(&self, user: Option<&str>) -> Option<Self> {
-        // A node's certificate has all rights, and no user's name.
-        let is_node = matches!(self.person, Person::Holder { is_node: true, .. })
-            && self.loaded_rights("").cluster
-            && name_in(&self.loaded(), &self.person).is_none();
-        if !is_node {
+        if !self.users.is_node(&self.loaded(), &self.person) {
             return None;
         }
         let person = user.map_or(Person::Stranger, |name| Person::Holder {
