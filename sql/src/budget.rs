@@ -365,6 +365,16 @@ pub(crate) fn note_compilation() {
     });
 }
 
+/// Stops a write that has an allowance at once, because it is about to read something that a restart could not restore.
+pub(crate) fn restart_now() -> Result<(), LimboError> {
+    enforce(|state| match state.run.kind {
+        Stoppable::WithTransaction | Stoppable::WithJournal if state.run.allowance.is_some() => {
+            Err(Error::AllowanceExceeded)
+        }
+        _ => Ok(()),
+    })
+}
+
 /// Accounts for a database page that was read. A long chain of overflow pages is a large value that the engine is assembling.
 pub(crate) fn note_page(page: &[u8]) -> Result<(), LimboError> {
     // An overflow page starts with the number of the next one, which is zero at the end of the chain. A b-tree page starts with

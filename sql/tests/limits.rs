@@ -23,6 +23,8 @@ const SCHEMA: &str = "
     CREATE TABLE keyed(k TEXT PRIMARY KEY, n) WITHOUT ROWID
     CREATE TABLE plain(n)
     CREATE TABLE audit(n)
+    CREATE TABLE linked(n)
+    CREATE TRIGGER previous BEFORE INSERT ON linked BEGIN INSERT INTO plain VALUES (last_insert_rowid()); END
     CREATE TEMP TABLE scratch(n)
     CREATE VIEW numbers AS SELECT n FROM plain
     CREATE TRIGGER redirect INSTEAD OF DELETE ON numbers BEGIN DELETE FROM plain WHERE n = old.n; END
@@ -51,6 +53,7 @@ const WRITES: &[&str] = &[
     "INSERT OR FAIL INTO parent SELECT n + 5, 'p' || (13 - n) FROM plain",
     "INSERT OR IGNORE INTO parent SELECT n, 'q' || n FROM plain",
     "INSERT INTO parent SELECT n + 5, 'p' || (13 - n) FROM plain",
+    "INSERT INTO linked SELECT id FROM parent",
     "UPDATE plain SET n = -n RETURNING n",
     "DELETE FROM numbers WHERE n % 2",
     "UPDATE scratch SET n = n * 2",

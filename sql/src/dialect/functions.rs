@@ -169,7 +169,7 @@ fn execute_own(
         _ => {}
     }
     if name == last_rowid::FUNCTION {
-        return Ok(last_rowid::answer(connection));
+        return last_rowid::answer(connection);
     }
     upserts::answer(connection, name, arguments)
         .or_else(|| call(name, arguments))

@@ -6,7 +6,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use limbo_core::{Connection, Value};
+use limbo_core::{Connection, LimboError, Value};
 
 pub(super) const FUNCTION: &str = "last_insert_rowid";
 
@@ -52,11 +52,13 @@ impl LastRowid {
 }
 
 /// What the SQL function answers.
-pub(super) fn answer(connection: &Connection) -> Value {
+pub(super) fn answer(connection: &Connection) -> Result<Value, LimboError> {
+    // A trigger may ask before the statement's first insert.
+    crate::budget::restart_now()?;
     let client = super::asked::running();
     let last = client.map_or_else(
         || connection.last_insert_rowid(),
         |client| client.last_rowid.get(connection),
     );
-    Value::from_i64(last)
+    Ok(Value::from_i64(last))
 }

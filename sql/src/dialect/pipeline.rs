@@ -122,7 +122,10 @@ fn apply(
         .then(|| declared::types(stmt, scope))
         .flatten();
     // The text of a definition is made of its tree, and stays as it was written.
-    let defines = matches!(stmt, Stmt::CreateTable { .. } | Stmt::CreateIndex { .. });
+    let defines = matches!(
+        stmt,
+        Stmt::CreateTable { .. } | Stmt::CreateIndex { .. } | Stmt::AlterTable(_)
+    );
     if survey.rowid && !defines {
         walk::statement(stmt, scope, &mut rowid_alias::RowidAlias)?;
     }

@@ -103,3 +103,15 @@ fn a_join_with_a_union_keeps_its_conditions_apart() {
         SELECT a.id, t.up FROM t JOIN (SELECT id, up FROM u UNION ALL SELECT id, up FROM t) AS a ON t.id = a.id LEFT JOIN u ON u.id = a.up WHERE t.id IN (3, 4) => 3|7 4|8 3|7 4|8",
     );
 }
+
+/// Flattening drops the unused column, and the client still sends a value for its parameter.
+#[test]
+fn a_parameter_that_a_rewrite_removes_is_counted() {
+    let (_directory, _database, mut session) = crate::support::open();
+    crate::support::run(&mut session, "CREATE TABLE t(a)").unwrap();
+    let statement = session.prepare("SELECT a FROM (SELECT a, ? FROM t)");
+    let mut statement = statement.unwrap().unwrap();
+    assert_eq!(statement.parameter_count(), 1);
+    let values = [ferrolite_sql::ValueRef::Integer(1)];
+    statement.bind(values.into_iter()).unwrap();
+}
