@@ -36,7 +36,7 @@ enum Command {
     #[cfg(feature = "shell")]
     Playground(commands::playground::PlaygroundArgs),
     /// Run a node
-    Serve(commands::serve::ServeArgs),
+    Serve(Box<commands::serve::ServeArgs>),
     /// Show what is in the data directory of a node that does not run
     #[cfg(feature = "shell")]
     Inspect(commands::inspect::InspectArgs),
@@ -86,7 +86,7 @@ fn main() -> ExitCode {
         match program.command {
             #[cfg(feature = "shell")]
             Command::Playground(args) => commands::playground::run(args).await,
-            Command::Serve(args) => commands::serve::run(args).await,
+            Command::Serve(args) => commands::serve::run(*args).await,
             #[cfg(feature = "shell")]
             Command::Inspect(args) => commands::inspect::inspect(&args),
             #[cfg(feature = "shell")]

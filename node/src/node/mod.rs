@@ -353,3 +353,6 @@ impl Drop for Node {
         self.handle.send(Event::Stop);
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -65,7 +65,7 @@ fn a_commit_that_was_waited_for_does_not_confirm_a_read() {
 fn a_shared_session_does_not_keep_its_database() {
     let directory = tempfile::tempdir().unwrap();
     let database = Arc::new(database(directory.path()));
-    let session = SharedSession::new(&database).unwrap();
+    let session = SharedSession::new(&database, crate::thresholds::Thresholds::new(false)).unwrap();
     let kept = Arc::downgrade(&database);
     drop(database);
     assert!(kept.upgrade().is_none());

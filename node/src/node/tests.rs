@@ -1,0 +1,60 @@
+#![allow(clippy::unwrap_used)]
+use std::sync::Arc;
+use std::time::Duration;
+
+use ferrolite_users::Level;
+use ferrolite_wire::{ErrorCode, Value};
+
+use super::Node;
+use crate::sessions::client_database::ClientDatabase;
+use crate::sessions::queries::query;
+
+async fn session(node: &Node, name: &str, sql: &str) -> ClientDatabase {
+    let (handle, patience) = (node.handle.clone(), Duration::from_secs(60));
+    let mut database = ClientDatabase::new(
+        name.to_owned(),
+        Level::Write,
+        handle,
+        patience,
+        Arc::default(),
+        None,
+    );
+    database.exec_text(sql, Vec::new()).await.unwrap();
+    database
+}
+
+async fn sum(database: &mut ClientDatabase) -> Value {
+    let rows = query(database, "SELECT sum(n) FROM t", Vec::new()).await;
+    rows.unwrap().remove(0).remove(0)
+}
+
+/// A panic costs its database the open transactions and nothing that was committed. Other databases notice nothing.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_panic_affects_one_database() {
+    let directory = tempfile::tempdir().unwrap();
+    let builder = || Node::builder(1, "127.0.0.1:0", directory.path()).bootstrap();
+    let node = builder().start().await.unwrap();
+    let script = "CREATE TABLE t(n); INSERT INTO t VALUES (1); BEGIN; INSERT INTO t VALUES (10)";
+    let mut other = session(&node, "other", script).await;
+    let mut neighbour = session(&node, "failing", script).await;
+    let mut idle = session(&node, "failing", "SELECT 1").await;
+
+    let mut culprit = session(&node, "failing", "SELECT 1").await;
+    let engine = Arc::clone(&culprit.session().unwrap().database);
+    let panicked = culprit.run(|_| panic!("a fault of the engine")).await;
+    assert_eq!(panicked.unwrap_err().code, ErrorCode::INTERNAL);
+    engine.closed().await;
+
+    other.exec_text("COMMIT", Vec::new()).await.unwrap();
+    assert_eq!(sum(&mut other).await, Value::Integer(11));
+    assert!(neighbour.exec_text("COMMIT", Vec::new()).await.is_err());
+    let insert = "INSERT INTO t VALUES (100)";
+    idle.exec_text(insert, Vec::new()).await.unwrap();
+    assert_eq!(sum(&mut idle).await, Value::Integer(101));
+
+    drop((other, neighbour, idle, culprit, engine));
+    node.shutdown().await.unwrap();
+    let node = builder().start().await.unwrap();
+    let mut reopened = session(&node, "failing", "SELECT 1").await;
+    assert_eq!(sum(&mut reopened).await, Value::Integer(101));
+}
