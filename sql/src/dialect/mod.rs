@@ -116,6 +116,7 @@ pub(crate) use owed::has_deferred_actions;
 pub(crate) use prohibited::check_stored;
 pub use rewriter::Rewriter;
 pub(crate) use trees::Orphans;
+pub(crate) use unfolding::check_stored_views;
 pub(crate) use view_trigger::ViewTriggers;
 pub(crate) use views::{
     check_size as check_view_size, columns as columns_of_view, remember as remember_views,

@@ -271,7 +271,7 @@ fn load(rows: &[Vec<Value>]) -> Result<Schema> {
 }
 
 /// A view whose columns the engine cannot list.
-fn unresolved_view(name: &str, sql: &str) -> Option<View> {
+pub(super) fn unresolved_view(name: &str, sql: &str) -> Option<View> {
     let Stmt::CreateView {
         select, columns, ..
     } = super::definition(sql)?

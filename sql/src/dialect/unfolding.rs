@@ -17,8 +17,8 @@ mod queries;
 use std::cell::Cell;
 use std::collections::HashMap;
 
-use limbo_core::LimboError;
 use limbo_core::schema::Schema;
+use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{
     AlterTable, AlterTableBody, CommonTableExpr, CreateTableBody, InsertBody, Name, QualifiedName,
     Stmt, Update,
@@ -174,6 +174,27 @@ pub(super) fn check_actions(stmt: &Stmt, schemas: &Schemas, foreign_keys: bool) 
 /// Checks one view before it is expanded.
 pub(super) fn check_view(schema: &Schema, name: &QualifiedName) -> Result {
     Measure::new(schema).table(name, Place::default()).map(drop)
+}
+
+/// Checks the views of a file before the engine loads them, which expands their columns and common table expressions. `objects` are
+/// the file's tables and views by name, with the text of each view. Returns the name of one that is too large, and the error.
+pub(crate) fn check_stored_views<'a>(
+    objects: &[(&'a str, Option<&str>)],
+) -> Option<(&'a str, LimboError)> {
+    let mut schema = Schema::new();
+    for (name, sql) in objects {
+        // One column in place of a table's is enough to show growth.
+        let sql = sql.unwrap_or("CREATE VIEW t AS SELECT 1");
+        if let Some(view) = temporary::unresolved_view(name, sql) {
+            // The engine reports a duplicate name when it loads the file.
+            drop(schema.add_view(NamespaceId::ROOT, view));
+        }
+    }
+    let mut measure = Measure::new(&schema);
+    objects.iter().find_map(|(name, _)| {
+        let qualified = QualifiedName::single(Name::exact((*name).to_owned()));
+        Some((*name, measure.table(&qualified, Place::default()).err()?))
+    })
 }
 
 fn refuse<T>(message: String) -> Result<T> {

@@ -7,18 +7,35 @@ use ferrolite_pager::validate::SchemaEntry;
 
 use super::{AUTOMATIC, Obstacle, obstacle};
 use crate::dialect;
+use crate::error::Error;
 use crate::guard;
 
 /// The first object with such a statement.
 pub(crate) fn misread<'e>(entries: impl IntoIterator<Item = &'e SchemaEntry>) -> Option<Obstacle> {
-    entries.into_iter().find_map(|entry| {
+    let entries: Vec<_> = entries.into_iter().collect();
+    let alone = entries.iter().find_map(|entry| {
         let is_automatic = entry.kind == "index" && entry.name.starts_with(AUTOMATIC);
         let reason = match &entry.sql {
             Some(sql) => reason(sql),
             None => (!is_automatic).then(|| "its statement is too long".to_owned()),
         };
         Some(obstacle(entry, reason?))
-    })
+    });
+    alone.or_else(|| expands_too_far(&entries))
+}
+
+/// The first view that expands to more than can be compiled.
+fn expands_too_far(entries: &[&SchemaEntry]) -> Option<Obstacle> {
+    let objects = entries
+        .iter()
+        .filter_map(|entry| match entry.kind.as_str() {
+            "table" => Some((entry.name.as_str(), None)),
+            "view" => Some((entry.name.as_str(), entry.sql.as_deref())),
+            _ => None,
+        });
+    let (name, error) = dialect::check_stored_views(&objects.collect::<Vec<_>>())?;
+    let entry = entries.iter().find(|entry| entry.name == name)?;
+    Some(obstacle(entry, Error::from(error).to_string()))
 }
 
 /// Why a statement must not be read.
@@ -50,6 +67,25 @@ mod tests {
             let reason = reason(&sql).unwrap();
             assert!(reason.contains(why), "{reason:.100}");
         }
+    }
+
+    /// The engine would expand these views while it loads the schema, on every node that opens the database.
+    #[test]
+    fn views_that_double_at_each_level() {
+        let view = |level: usize| {
+            let below = level - 1;
+            (
+                format!("v{level}"),
+                format!("CREATE VIEW v{level} AS SELECT * FROM v{below} a, v{below} b"),
+            )
+        };
+        let views: Vec<_> = (1..40).map(view).collect();
+        let mut objects = vec![("v0", None)];
+        objects.extend(views.iter().map(|(name, sql)| (&**name, Some(&**sql))));
+        let (_, error) = dialect::check_stored_views(&objects).unwrap();
+        assert!(error.to_string().contains("too many"), "{error}");
+        objects.truncate(6);
+        assert!(dialect::check_stored_views(&objects).is_none());
     }
 
     /// Protects: databases that came from Access or SQL Server.
