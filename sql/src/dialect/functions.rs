@@ -17,6 +17,7 @@ mod joined;
 mod json;
 mod options;
 mod pattern;
+pub(super) mod percentile;
 mod recompile;
 mod search;
 mod strings;

@@ -321,6 +321,13 @@ impl limbo_core::Dialect for Dialect {
         tables::register(schema)
     }
 
+    fn register_native_extensions(
+        &self,
+        options: limbo_core::OpenOptions,
+    ) -> limbo_core::OpenOptions {
+        functions::percentile::register(options)
+    }
+
     fn resolve_function(&self, name: &str, arguments: usize) -> Result<Option<Func>> {
         functions::resolve(name, arguments)
     }
