@@ -54,6 +54,8 @@ thread_local! {
     static CURRENT: RefCell<Option<Arc<Budget>>> = const { RefCell::new(None) };
     /// The value limit of the current budget, where functions can read it without a lock.
     static MAX_VALUE_BYTES: Cell<usize> = const { Cell::new(limits::MAX_VALUE_BYTES) };
+    /// The current budget does not apply; see [`unstoppable`].
+    static SUSPENDED: Cell<bool> = const { Cell::new(false) };
     /// Bytes read so far of the current chain of overflow pages.
     static CHAIN_BYTES: Cell<usize> = const { Cell::new(0) };
     static CHECKS: Cell<u32> = const { Cell::new(0) };
@@ -204,6 +206,11 @@ impl Budget {
         self.0.lock().run.recompiled
     }
 
+    /// Whether the last run has reserved memory for a large value.
+    pub(crate) fn had_large_values(&self) -> bool {
+        self.0.lock().run.copies.is_some()
+    }
+
     /// Approximate number of instructions of the last run, including triggers and nested statements.
     pub(crate) fn instructions(&self) -> u64 {
         self.0.lock().instructions()
@@ -291,6 +298,9 @@ fn stack_position() -> usize {
 }
 
 fn with_current<T>(act: impl FnOnce(&mut State) -> T) -> Option<T> {
+    if SUSPENDED.get() {
+        return None;
+    }
     CURRENT.with_borrow(|budget| Some(act(&mut budget.as_ref()?.0.lock())))
 }
 
@@ -304,10 +314,15 @@ fn enforce(check: impl FnOnce(&mut State) -> Result<(), Error>) -> Result<(), Li
 
 /// Runs `work` outside of any budget: it cannot be stopped.
 pub(crate) fn unstoppable<T>(work: impl FnOnce() -> T) -> T {
-    let _scope = Scope {
-        outer: CURRENT.take(),
-        outer_value_bytes: MAX_VALUE_BYTES.get(),
-    };
+    struct Resume(bool);
+
+    impl Drop for Resume {
+        fn drop(&mut self) {
+            SUSPENDED.set(self.0);
+        }
+    }
+
+    let _resume = Resume(SUSPENDED.replace(true));
     work()
 }
 

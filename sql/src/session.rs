@@ -246,31 +246,30 @@ impl Session {
     /// an error the statement is reset, and has changed nothing. Its transaction is as it was before, or
     /// [lost](Self::lose).
     pub fn step(&self, statement: &mut Statement) -> Result<Step, Error> {
-        let admitted = self
-            .transaction
-            .admit(statement.kind, statement.needs_write_lock())?;
+        let needs_lock = statement.needs_write_lock();
+        let admitted = self.transaction.admit(statement.kind, needs_lock)?;
         if admitted == Admitted::Done {
             return Ok(Step::Done);
         }
-        if statement.needs_write_lock() && self.is_query_only() {
+        if needs_lock && self.is_query_only() {
             return Err(Error::statement(
                 code::READONLY,
                 "attempt to write a readonly database",
             ));
         }
-        if self.lacks_write_lock(statement) {
+        if needs_lock && self.lacks_write_lock(statement) {
             return Err(Error::Busy);
         }
         self.cache.wake(&self.connection);
         let _budget = self.enter_budget();
-        let stepped = self.step_admitted(statement);
+        let stepped = self.step_admitted(statement, needs_lock);
         if !matches!(stepped, Ok(Step::Row)) {
             self.budget.end_run();
         }
         stepped
     }
 
-    fn step_admitted(&self, statement: &mut Statement) -> Result<Step, Error> {
+    fn step_admitted(&self, statement: &mut Statement, needs_lock: bool) -> Result<Step, Error> {
         let is_first = statement.inner.row().is_none();
         let was_open = self.in_transaction();
         if is_first {
@@ -283,7 +282,8 @@ impl Session {
         if statement.kind == Kind::Vacuum {
             vacuum::check(&self.connection, self.database.view())?;
         }
-        if !was_open {
+        // Only a statement that controls a transaction looks at the savepoints, or begins one.
+        if !was_open && statement.is_transaction_control() {
             self.savepoints.forget();
         }
         if let Some(triggers) = &statement.findings.triggers {
@@ -291,11 +291,14 @@ impl Session {
         }
         let keeps_rowid = statement.findings.keeps_rowid;
         let last_rowid = keeps_rowid.then(|| self.last_insert_rowid());
-        let result = if let Some(table) = self.to_be_emptied(statement) {
+        let is_query =
+            statement.kind == Kind::Query && !needs_lock && !statement.writes_temporary();
+        let result = if is_query {
+            let _nested = was_open.then(|| Nested::query(&self.connection));
+            self.advance(statement)
+        } else if let Some(table) = self.to_be_emptied(statement) {
             self.empty_and_drop(&table, statement)
         } else {
-            let is_query = statement.kind == Kind::Query && !statement.needs_write_lock();
-            let _nested = (was_open && is_query).then(|| Nested::query(&self.connection));
             self.run(statement)
         };
         if let Some(last_rowid) = last_rowid {
@@ -308,7 +311,7 @@ impl Session {
         }
         match result {
             Ok(step) => {
-                let began = !was_open && self.in_transaction();
+                let began = !was_open && !is_query && self.in_transaction();
                 self.transaction.ran(statement.kind, began);
                 if statement.kind == Kind::Control {
                     self.savepoints.ran(statement.inner.get_sql(), was_open);

@@ -165,9 +165,9 @@ fn put_terminated(out: &mut BytesMut, text: &str) {
     out.put_bytes(0, zeros);
 }
 
-/// Whether a text holds a NUL, found as fast as the C library would.
+/// Whether a text holds a NUL. Without an early exit the loop is vectorized.
 pub(crate) fn holds_nul(text: &str) -> bool {
-    CStr::from_bytes_until_nul(text.as_bytes()).is_ok()
+    text.bytes().fold(false, |found, byte| found | (byte == 0))
 }
 
 pub(crate) fn put_blob(out: &mut BytesMut, blob: &[u8]) {

@@ -2,8 +2,11 @@
 //!
 //! A watch is a snapshot of what the connection depends on. It is replaced when that changes, not for each statement.
 
-use std::future::pending;
+use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker, ready};
 
 use ferrolite_users::Level;
 use tokio::time::Instant;
@@ -13,22 +16,57 @@ use crate::users::Subject;
 /// A database, and the level of access that the connection depends on.
 pub(super) type Dependency = (String, Level);
 
-/// A future that keeps its result, so that it can be awaited any number of times.
+/// A future that keeps its result, so that it can be awaited any number of times. Each request polls it, so it polls its inner
+/// future only after that has been woken.
 enum Event<T> {
     Never,
-    Awaited(Pin<Box<dyn Future<Output = T> + Send + Sync>>),
+    Awaited {
+        future: Pin<Box<dyn Future<Output = T> + Send + Sync>>,
+        relay: Option<Arc<Relay>>,
+    },
     Happened(T),
 }
 
+/// Wakes a task, and records that it has.
+struct Relay {
+    task: Waker,
+    is_woken: AtomicBool,
+}
+
+impl Wake for Relay {
+    fn wake(self: Arc<Self>) {
+        self.is_woken.store(true, Ordering::Release);
+        self.task.wake_by_ref();
+    }
+}
+
 impl<T: Clone> Event<T> {
-    async fn happens(&mut self) -> T {
-        let result = match self {
-            Self::Never => pending().await,
-            Self::Awaited(future) => future.await,
-            Self::Happened(result) => return result.clone(),
+    fn of(future: impl Future<Output = T> + Send + Sync + 'static) -> Self {
+        Self::Awaited {
+            future: Box::pin(future),
+            relay: None,
+        }
+    }
+
+    fn poll(&mut self, context: &Context<'_>) -> Poll<T> {
+        let (future, relay) = match self {
+            Self::Never => return Poll::Pending,
+            Self::Awaited { future, relay } => (future, relay),
+            Self::Happened(result) => return Poll::Ready(result.clone()),
         };
+        if relay.as_ref().is_some_and(|relay| {
+            !relay.is_woken.load(Ordering::Acquire) && relay.task.will_wake(context.waker())
+        }) {
+            return Poll::Pending;
+        }
+        let relay = relay.insert(Arc::new(Relay {
+            task: context.waker().clone(),
+            is_woken: AtomicBool::new(false),
+        }));
+        let waker = Waker::from(Arc::clone(relay));
+        let result = ready!(future.as_mut().poll(&mut Context::from_waker(&waker)));
         *self = Self::Happened(result.clone());
-        result
+        Poll::Ready(result)
     }
 }
 
@@ -48,7 +86,7 @@ impl Watch {
         if !dependencies.is_empty() {
             let lost = async move { subject.loses(&dependencies).await.clone() };
             return Self {
-                revocation: Event::Awaited(Box::pin(lost)),
+                revocation: Event::of(lost),
                 admission: Event::Never,
             };
         }
@@ -60,21 +98,20 @@ impl Watch {
         };
         Self {
             revocation: Event::Never,
-            admission: Event::Awaited(Box::pin(admission)),
+            admission: Event::of(admission),
         }
     }
 
     /// Waits until a dependency is revoked, and returns it.
-    pub(super) async fn revoked(&mut self) -> Dependency {
-        self.revocation.happens().await
+    pub(super) fn revoked(&mut self) -> impl Future<Output = Dependency> {
+        poll_fn(|context| self.revocation.poll(context))
     }
 
     /// Waits for any of the events.
-    pub(super) async fn fires(&mut self) {
-        tokio::select! {
-            biased;
-            _ = self.revocation.happens() => {}
-            () = self.admission.happens() => {}
-        }
+    pub(super) fn fires(&mut self) -> impl Future<Output = ()> {
+        poll_fn(|context| match self.revocation.poll(context) {
+            Poll::Ready(_) => Poll::Ready(()),
+            Poll::Pending => self.admission.poll(context),
+        })
     }
 }

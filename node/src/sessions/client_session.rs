@@ -349,7 +349,10 @@ impl ClientSession {
         let took = cached.statement.instructions().saturating_sub(before);
         let took = took.max(self.sql.last_instructions());
         self.weigh(cached, took, ended && self.is_light(pace, took, begun));
-        if params.is_large() || std::mem::take(&mut cached.had_large_rows) {
+        if params.is_large()
+            || std::mem::take(&mut cached.had_large_rows)
+            || self.sql.had_large_values()
+        {
             cached.renew(&self.sql);
         }
         if by_itself {

@@ -215,6 +215,11 @@ impl SharedSession {
             0
         };
         kept.is_known = true;
+        if self.session.had_large_values()
+            && let Ok(Some(renewed)) = self.session.prepare(&kept.sql)
+        {
+            kept.statement = renewed;
+        }
         result?;
         let rows = self.session.changes();
         let inserted = kept.statement.inserts() && rows > 0;

@@ -53,6 +53,13 @@ impl Session {
         self.budget.instructions()
     }
 
+    /// Whether the last statement has handled large values. The engine keeps those until the statement is dropped. Known only with
+    /// [`Limits::resources`].
+    #[must_use]
+    pub fn had_large_values(&self) -> bool {
+        self.budget.had_large_values()
+    }
+
     /// Makes the session's budget current on this thread.
     pub(super) fn enter_budget(&self) -> budget::Scope {
         self.budget
@@ -77,50 +84,63 @@ impl Session {
         statement: &mut Statement,
         in_transaction: bool,
     ) -> Result<(), Error> {
-        let writes = statement.writes();
-        let kind = match (writes, in_transaction) {
-            _ if statement.is_transaction_control() => Stoppable::Never,
-            (false, _) => Stoppable::Anywhere,
-            _ if statement.is_ordinary() && !statement.repeats() => Stoppable::Never,
-            (true, false) => Stoppable::WithTransaction,
-            (true, true) => Stoppable::WithJournal,
+        let (kind, may_recurse) = if statement.is_transaction_control() {
+            (Stoppable::Never, false)
+        } else if statement.writes() {
+            (
+                self.prepare_write(statement, in_transaction)?,
+                statement.may_recurse(),
+            )
+        } else {
+            (Stoppable::Anywhere, false)
         };
-        let may_restart = writes && kind != Stoppable::Never && self.budget.has_allowance();
-        if writes && statement.is_ordinary() {
-            statement.keep_journal(may_restart);
-        }
-        if statement.writes_temporary() && self.lacks_temporary_journal() {
-            statement.drop_journal();
-        }
-        if writes {
-            statement.counters = Counters {
-                changes: self.changes(),
-                total_changes: self.total_changes(),
-            };
-            self.bound_temporary_tables(statement)?;
-        }
-        let may_recurse = writes && statement.may_recurse();
         let program = statement.inner.get_program().prepared();
         if let Some(instructions) = self.budget.begin_run(program, kind, may_recurse) {
             self.connection
                 .set_progress_handler(instructions, Some(Box::new(budget::tick)));
         }
-        // The last rowid cannot be restored, and the deletion from a tree is compiled again without a statement journal.
-        let cannot_restart = statement.marks.observes
-            || statement.findings.tree.is_some()
-            || in_transaction && statement.writes_temporary();
-        if may_restart && cannot_restart {
-            return Err(Error::AllowanceExceeded);
-        }
         budget::admit_value(statement.largest_parameter_bytes)
             .map_err(|error| self.explain_write(error))
     }
 
-    /// The engine writes temporary tables through an I/O of its own, so their limit is a page count.
-    fn bound_temporary_tables(&self, statement: &Statement) -> Result<(), Error> {
-        if !statement.writes_temporary() {
-            return Ok(());
+    /// Prepares a write so that it can be undone, and returns where it may be stopped.
+    fn prepare_write(
+        &self,
+        statement: &mut Statement,
+        in_transaction: bool,
+    ) -> Result<Stoppable, Error> {
+        let kind = match in_transaction {
+            _ if statement.is_ordinary() && !statement.repeats() => Stoppable::Never,
+            false => Stoppable::WithTransaction,
+            true => Stoppable::WithJournal,
+        };
+        let may_restart = kind != Stoppable::Never && self.budget.has_allowance();
+        let is_temporary = statement.writes_temporary();
+        // The last rowid cannot be restored, and the deletion from a tree is compiled again without a statement journal.
+        let cannot_restart = statement.marks.observes
+            || statement.findings.tree.is_some()
+            || in_transaction && is_temporary;
+        if may_restart && cannot_restart {
+            return Err(Error::AllowanceExceeded);
         }
+        if statement.is_ordinary() {
+            statement.keep_journal(may_restart);
+        }
+        if is_temporary {
+            if self.lacks_temporary_journal() {
+                statement.drop_journal();
+            }
+            self.bound_temporary_tables()?;
+        }
+        statement.counters = Counters {
+            changes: self.changes(),
+            total_changes: self.total_changes(),
+        };
+        Ok(kind)
+    }
+
+    /// The engine writes temporary tables through an I/O of its own, so their limit is a page count.
+    fn bound_temporary_tables(&self) -> Result<(), Error> {
         let limits = self.budget.limits();
         let Some(bytes) = budget::temporary::table_bytes(&limits, self.database.bytes()) else {
             return Ok(());
