@@ -3,10 +3,11 @@
 //! The figures come from Linux's `/proc` and cgroup files. Where those are missing, memory is not measured.
 
 use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use ferrolite_sql::{Host, Limits, Memory, Resources};
 use rustix::process::{Resource, getrlimit};
@@ -23,18 +24,22 @@ const TEMPORARY_PER_DATABASE_BYTE: u64 = 4;
 /// The engine recurses for each level of a statement, which needs up to 5 MiB, and for each level of a cascade.
 const STACK_BYTES: RangeInclusive<u64> = 16 << 20..=64 << 20;
 
-/// The resources and the total memory of this process. All nodes in the process share them.
-static PROCESS: LazyLock<(Arc<Resources>, Option<u64>)> = LazyLock::new(|| {
-    let machine = Machine::new();
-    let total_bytes = machine.memory().map(|memory| memory.total_bytes);
-    (Resources::new(machine), total_bytes)
-});
+/// The resources of this process. All its nodes share them, and the last one to close releases their descriptor.
+fn resources() -> Arc<Resources> {
+    static SHARED: Mutex<Weak<Resources>> = Mutex::new(Weak::new());
+    let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
+    shared.upgrade().unwrap_or_else(|| {
+        let resources = Resources::new(Machine::new());
+        *shared = Arc::downgrade(&resources);
+        resources
+    })
+}
 
 /// The memory that this process may use, in bytes: the lowest of the machine's memory, the limit of its cgroup, and its own limits
 /// for data and address space. `None` where that cannot be measured.
 #[must_use]
 pub fn memory_limit() -> Option<u64> {
-    PROCESS.1
+    Some(resources().host().memory()?.total_bytes)
 }
 
 /// The stack of a thread that runs SQL. Only the used part takes memory, but `ulimit -d` and `-v` count all of it.
@@ -46,10 +51,10 @@ pub(crate) fn sql_stack_bytes() -> usize {
 
 /// The limits that `options` set for statements. With `on_this_machine`, those that it leaves open follow the machine.
 pub(crate) fn statement_limits(options: &Options, on_this_machine: bool) -> Limits {
-    let process = on_this_machine.then(|| &*PROCESS);
-    let mut limits = limits_for(options, process.and_then(|(_, total_bytes)| *total_bytes));
-    if let Some((resources, _)) = process {
-        limits.resources = Some(Arc::clone(resources));
+    let resources = on_this_machine.then(resources);
+    let mut limits = limits_for(options, on_this_machine.then(memory_limit).flatten());
+    if resources.is_some() {
+        limits.resources = resources;
         limits.stack_bytes = sql_stack_bytes() / 6;
     }
     limits
@@ -57,7 +62,7 @@ pub(crate) fn statement_limits(options: &Options, on_this_machine: bool) -> Limi
 
 /// How much more memory this process can allocate, if the operating system provides the figure.
 pub(crate) fn available_memory_bytes() -> Option<u64> {
-    Some(PROCESS.0.host().memory()?.available_bytes)
+    Some(resources().host().memory()?.available_bytes)
 }
 
 fn limits_for(options: &Options, memory_bytes: Option<u64>) -> Limits {
@@ -94,7 +99,7 @@ struct Machine {
 
 impl Machine {
     fn new() -> Self {
-        let page_bytes = rustix::param::page_size() as u64;
+        let page_bytes = page_size().unwrap_or(4096);
         let huge = read("/sys/kernel/mm/transparent_hugepage/enabled").contains("[always]");
         let huge_bytes = read("/sys/kernel/mm/transparent_hugepage/hpage_pmd_size");
         let huge_bytes = huge_bytes.trim().parse().ok().filter(|_| huge);
@@ -164,6 +169,18 @@ fn memory(statm: &str, page_bytes: u64, limits: [u64; 3]) -> Option<Memory> {
         mapped_bytes,
         available_bytes: left.map(|(limit, used)| limit.saturating_sub(used)).min()?,
         total_bytes: limits.into_iter().min()?,
+    })
+}
+
+/// Not from the auxiliary vector: under an emulator or valgrind, the kernel's copy describes another process image.
+fn page_size() -> Option<u64> {
+    let lines = BufReader::new(File::open("/proc/self/smaps").ok()?).lines();
+    lines.map_while(Result::ok).find_map(|line| {
+        let size = line
+            .strip_prefix("KernelPageSize:")?
+            .split_whitespace()
+            .next()?;
+        Some(size.parse::<u64>().ok()? << 10)
     })
 }
 

@@ -61,11 +61,11 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "a write that is alone in its shared transaction is run twice",
         edits: &[text(
             "node/src/sessions/shared_session.rs",
-            "self.allowance.store(INLINE_ALLOWANCE, Ordering::Relaxed);
-            let changed = self.change(&mut kept, write);",
-            "self.allowance.store(INLINE_ALLOWANCE, Ordering::Relaxed);
-            if ON { drop(self.change(&mut kept, write)); }
-            let changed = self.change(&mut kept, write);",
+            "let changed = self.change(&mut kept, write);
+        let verdict = match changed {",
+            "if ON { drop(self.change(&mut kept, write)); }
+        let changed = self.change(&mut kept, write);
+        let verdict = match changed {",
         )],
     },
     Mutant {
