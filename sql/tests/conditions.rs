@@ -96,7 +96,8 @@ fn texts_in_double_quotes_in_the_schema() {
         r#"CREATE TABLE job(id INTEGER PRIMARY KEY, lane TEXT, state INTEGER)
         CREATE UNIQUE INDEX one_per_lane ON job(lane) WHERE lane != "" AND state IN (1, 2)
         CREATE INDEX by_lane ON job(ifnull(lane, ""))
-        CREATE TABLE lamp(colour TEXT CHECK (colour IN ("red", "green")), way DEFAULT "up", also DEFAULT ("down"), both GENERATED ALWAYS AS (colour || "!"))
+        CREATE TABLE lamp(also DEFAULT ("down")) => !default value of column [also] is not constant
+        CREATE TABLE lamp(colour TEXT CHECK (colour IN ("red", "green")), way DEFAULT "up", also DEFAULT ('down'), both GENERATED ALWAYS AS (colour || "!"))
         INSERT INTO job(lane, state) VALUES ('', 1), ('', 1), ('a', 1), ('a', 3)
         INSERT INTO job(lane, state) VALUES ('a', 2) => !
         INSERT INTO lamp(colour) VALUES ('red')

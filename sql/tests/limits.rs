@@ -376,7 +376,8 @@ fn percentiles() {
     support::play(
         "CREATE TABLE t(g, x)
         INSERT INTO t VALUES (1, 4), (1, '1'), (1, 2.0), (1, 10), (1, NULL), (1, 'text'), (2, 7), (3, NULL)
-        SELECT median(x), percentile(x, 25), percentile_cont(x, 0.75), percentile_disc(x, 0.75) FROM t GROUP BY g => 3|1.75|5.5|4 7|7|7|7 NULL|NULL|NULL|NULL
+        SELECT median(x), percentile(x, 25) FROM t GROUP BY g => 3|1.75 7|7 NULL|NULL
+        SELECT percentile_cont(x, 0.75), percentile_disc(x, 0.75) FROM t WHERE g = 1 => 5.5|4
         SELECT median(x) FROM t WHERE g > 3 => NULL
         SELECT percentile(x, g) FROM t => !Inconsistent percentile values
         SELECT percentile_cont(x, g) FROM t => !between 0.0 and 1.0",

@@ -55,7 +55,7 @@ pub(crate) fn statement_limits(options: &Options, on_this_machine: bool) -> Limi
     let mut limits = limits_for(options, on_this_machine.then(memory_limit).flatten());
     if resources.is_some() {
         limits.resources = resources;
-        limits.stack_bytes = sql_stack_bytes() / 6;
+        limits.stack_bytes = sql_stack_bytes() / 4;
     }
     limits
 }

@@ -97,8 +97,10 @@ pub(super) fn all_rows(connection: &Arc<Connection>) -> Result<Vec<Row>> {
 }
 
 fn read(connection: &Arc<Connection>, is_temporary: bool, last: i64) -> Result<Vec<Row>> {
+    // The engine can scan a temporary database that has no page yet, but it cannot seek in it.
+    let rowid = if is_temporary { "+rowid" } else { "rowid" };
     let select = format!(
-        "SELECT rowid, type, name, tbl_name, sql FROM {}.sqlite_schema WHERE rowid > {last} ORDER BY rowid",
+        "SELECT rowid, type, name, tbl_name, sql FROM {}.sqlite_schema WHERE {rowid} > {last} ORDER BY rowid",
         database(is_temporary)
     );
     let rows = connection.prepare(select)?.run_collect_rows()?;

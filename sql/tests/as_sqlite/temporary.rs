@@ -88,6 +88,32 @@ fn reading_the_temporary_schema_leaves_an_open_query_alone() {
     assert_eq!(rest.count(), 4999);
 }
 
+/// Protects: ORMs, which look for a temporary table before they create a permanent one. The lookup opens an empty temporary database.
+#[test]
+fn schema_statements_work_beside_an_empty_temporary_database() {
+    for (begin, end) in [("SELECT 1 => 1", "SELECT 1 => 1"), ("BEGIN", "COMMIT")] {
+        play(&format!(
+            "{begin}
+            PRAGMA temp.table_info(t) =>
+            CREATE TABLE t(id INTEGER PRIMARY KEY, a, parent REFERENCES t ON DELETE CASCADE)
+            CREATE INDEX i ON t(a)
+            CREATE VIEW v AS SELECT id FROM t
+            CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END
+            ALTER TABLE t ADD b
+            ALTER TABLE t RENAME a TO c
+            ALTER TABLE t DROP b
+            ALTER TABLE t RENAME TO u
+            INSERT INTO u VALUES (1, 2, NULL)
+            DELETE FROM u
+            DROP VIEW v
+            DROP TABLE u
+            CREATE TEMP TABLE s(a)
+            {end}
+            SELECT name FROM sqlite_temp_schema => s"
+        ));
+    }
+}
+
 /// Protects: the schema tables, which the engine guards only under their permanent names.
 #[test]
 fn the_temporary_schema_table_is_read_only() {
@@ -130,12 +156,12 @@ fn the_optimizer_can_be_switched_off() {
                 .unwrap();
                 // The node runs the writes of such a session in that session.
                 assert_eq!(session.settings().matter(), reads_all);
-                let before = statement.instructions();
                 session.take_write_lock(session.database().write_queue().try_take().unwrap());
                 while session.step(&mut statement).unwrap() == Step::Row {}
                 statement.reset().unwrap();
                 session.settle(drop);
-                let instructions = statement.instructions() - before;
+                // A change of the setting recompiles the statement, which restarts its counter.
+                let instructions = statement.instructions();
                 assert_eq!(
                     instructions > 2000,
                     reads_all,

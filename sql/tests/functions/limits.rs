@@ -107,7 +107,7 @@ fn the_limit_is_exact() {
 fn the_limit_holds_wherever_an_expression_stands() {
     for large in [
         "(hex(zeroblob(X)) || hex(zeroblob(X)))",
-        "lpad('', X * 4)",
+        "replace(hex(zeroblob(X)), '0', '00')",
         "json_array(hex(zeroblob(X)), hex(zeroblob(X)))",
     ] {
         for (schema, statement) in [
