@@ -15,7 +15,7 @@ use super::limits::{Exceeded, Memory, Resources};
 const MAX_RESERVE_BYTES: u64 = 1 << 30;
 /// A smaller statement may use the first half of the reserve.
 const LARGE_STATEMENT_BYTES: u64 = 16 << 20;
-/// A smaller statement is never stopped because of others. It covers a page cache and a sort buffer.
+/// A smaller statement may use most of the reserve. It covers a page cache and a sort buffer.
 const SMALL_STATEMENT_BYTES: u64 = 6 << 20;
 
 /// The memory of one run of a statement.
@@ -64,7 +64,9 @@ impl Meter {
             SMALL_STATEMENT_BYTES..LARGE_STATEMENT_BYTES => reserve_bytes / 2,
             _ => reserve_bytes,
         };
-        if left_bytes < kept_bytes {
+        // A large statement that reuses freed memory looks small, so the last quarter of the reserve is kept from all growth.
+        let takes_the_rest = account.used_bytes > 0 && now.available_bytes < reserve_bytes / 4;
+        if left_bytes < kept_bytes || takes_the_rest {
             self.0 = None;
             return Err(Exceeded::NodeMemory {
                 total_bytes: now.total_bytes,
@@ -181,6 +183,18 @@ mod tests {
         process.grow(1, true);
         let limit_bytes = 100 * MIB;
         assert_eq!(measure(), Err(Exceeded::Memory { limit_bytes }));
+    }
+
+    #[test]
+    fn no_statement_may_grow_a_process_that_is_almost_full() {
+        let process = Process::default();
+        let (resources, mut meter) = (Resources::new(process.clone()), Meter::default());
+        let mut measure = || meter.reserve(&resources, 100 * MIB, 0);
+        process.grow(970, false);
+        assert_eq!([measure(), measure()], [Ok(()), Ok(())]);
+        process.grow(1, true);
+        let total_bytes = 1024 * MIB;
+        assert_eq!(measure(), Err(Exceeded::NodeMemory { total_bytes }));
     }
 
     #[test]
