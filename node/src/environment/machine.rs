@@ -51,12 +51,13 @@ pub(crate) fn sql_stack_bytes() -> usize {
 
 /// The limits that `options` set for statements. With `on_this_machine`, those that it leaves open follow the machine.
 pub(crate) fn statement_limits(options: &Options, on_this_machine: bool) -> Limits {
-    let resources = on_this_machine.then(resources);
-    let mut limits = limits_for(options, on_this_machine.then(memory_limit).flatten());
-    if resources.is_some() {
-        limits.resources = resources;
-        limits.stack_bytes = sql_stack_bytes() / 4;
+    if !on_this_machine {
+        return limits_for(options, None);
     }
+    let resources = resources();
+    let mut limits = limits_for(options, memory_limit());
+    limits.resources = Some(resources);
+    limits.stack_bytes = sql_stack_bytes() / 4;
     limits
 }
 
