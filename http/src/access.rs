@@ -2,8 +2,8 @@
 //!
 //! A request says who sends it, in one of the ways that clients have; the node knows what that one may do. A node that follows asks,
 //! and the leader to which it passes the request on asks again. The leader may take the connection for that of a node, which may do
-//! everything, so it is told what the sender may, and allows no more. Both nodes end the request if its [permit](crate::Permit) is
-//! revoked.
+//! everything, so the follower forwards the sender's rights, and the leader allows no more. Both nodes end the request if its
+//! [permit](crate::Permit) is revoked.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -249,7 +249,7 @@ impl Certificates {
         let changed = self.credentials.refresh();
         let error = changed.as_ref().err().map(ToString::to_string);
         if let Some(error) = error.as_ref().filter(|_| *logged != error) {
-            log::warn!(error:%; "the node's new certificates cannot be used: it goes on with the old ones");
+            log::warn!(error:%; "the node's new certificates cannot be used; it keeps the old ones");
         }
         *logged = error;
         let have_changed = matches!(changed, Ok(true));

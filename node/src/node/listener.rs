@@ -287,7 +287,7 @@ impl Door {
     }
 }
 
-/// Reads until there are so many bytes, and says whether there are. Each read may take so long, and none goes on once it is `late`.
+/// Reads until `received` holds `len` bytes. Returns false if the stream ends, a read exceeds `patience`, or `late` completes.
 async fn fill(
     socket: &Socket,
     received: &mut BytesMut,
