@@ -104,6 +104,11 @@ pub(super) fn admit_scratch(size: usize) -> Result {
     admit_memory(size as u64)
 }
 
+/// Admits a function whose result is at most `FACTOR` times as long as its arguments.
+pub(super) fn admit_growth<const FACTOR: usize>(arguments: Arguments<'_>) -> Result {
+    admit_scratch(sum(arguments.iter().map(|it| bytes(it).len())).saturating_mul(FACTOR))
+}
+
 /// Checks for an interrupt in a loop that has processed `size` bytes. Each [`check_interrupt`] stands for a short step, so a long step makes
 /// several.
 pub(super) fn account(size: usize) -> Result {

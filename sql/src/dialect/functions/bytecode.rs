@@ -27,7 +27,7 @@ use limbo_core::{
     Statement, Value,
 };
 
-use super::arguments::{Arguments, Result, bytes, check_size, checked, sum};
+use super::arguments::{Arguments, Result, bytes, check_size, checked, sum, text_size};
 use super::table::{self, Admit, Guard, Run};
 use super::{json, strings};
 use crate::budget::admit_value;
@@ -126,7 +126,7 @@ fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
         Insn::Cast {
             reg,
             affinity: Affinity::Text,
-        } => surround(None, result(reg)),
+        } => surround(Some((admit_cast, (reg, 1))), None),
         Insn::Function {
             start_reg,
             dest,
@@ -167,7 +167,11 @@ fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
             dest_reg: dest,
             ref func,
         } if accumulates(func.as_str()) => {
-            surround(Some((admit_accumulated, (state, 1))), result(dest))
+            let admit = match func.as_str().starts_with("json_") {
+                true => json::admit_accumulated,
+                false => admit_accumulated,
+            };
+            surround(Some((admit, (state, 1))), result(dest))
         }
         Insn::VFilter {
             cursor_id,
@@ -175,7 +179,7 @@ fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
             arg_count,
             ..
         } if reads_json(program, cursor_id) => {
-            surround(Some((json::admit_paths, (args_reg, arg_count))), None)
+            surround(Some((json::admit_selected, (args_reg, arg_count))), None)
         }
         Insn::VColumn {
             cursor_id, dest, ..
@@ -204,6 +208,14 @@ fn join_ends<const REVERSED: bool>(_: &Connection, arguments: Arguments<'_>) -> 
         strings::join(last, first)
     } else {
         strings::join(first, last)
+    }
+}
+
+/// Only a blob grows when it is cast to text.
+fn admit_cast(arguments: Arguments<'_>) -> Result {
+    match arguments.get(0) {
+        blob @ Value::Blob(_) => admit_value(text_size(blob)),
+        _ => Ok(()),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The sizes of JSON results.
 //!
-//! Before a call, a lower bound of the result's size is admitted, so that no result that fits is refused. The true size is at most six
-//! times that bound, and is checked after the call.
+//! The size of a result is computed from the arguments and admitted before the call. Where only parsing would tell it, the call is
+//! admitted for the most memory that it can need, and the size is checked afterwards.
 
 mod binary;
 mod edit;
@@ -16,6 +16,12 @@ use crate::budget::{admit_value, max_value_bytes};
 use binary::Node;
 
 pub(super) use edit::{BINARY, TEXT, insert, patch, remove, replace, set};
+
+/// JSONB is at most this many times as long as the same document as text.
+const BINARY_GROWTH: usize = 2;
+
+/// A shorter document cannot grow to a size that matters.
+const SHORT_BYTES: usize = 16 << 10;
 
 /// The string, if a value is one that did not come from a JSON function.
 fn plain_string(value: &Value) -> Option<&str> {
@@ -35,27 +41,59 @@ fn quoted_size(string: &[u8]) -> usize {
     sum(escaped).saturating_add(2)
 }
 
-/// A lower bound of what a value adds to a document. JSONB can be longer than the same document as text, and the reverse.
+/// What a value adds to a document as text.
 fn embedded_size(value: &Value) -> usize {
-    plain_string(value).map_or(bytes(value).len() / 2, str::len)
-}
-
-/// Admits `jsonb_array()` and `jsonb_object()`.
-pub(super) fn admit_binary(arguments: Arguments<'_>) -> Result {
-    admit_value(sum(arguments.iter().map(embedded_size)))
+    match (value, plain_string(value)) {
+        (_, Some(string)) => quoted_size(string.as_bytes()),
+        (Value::Blob(blob), _) if binary::is_document(blob) => binary::text_size(blob),
+        _ => bytes(value).len(),
+    }
 }
 
 /// Admits `json_array()`, `json_object()` and `json_quote()`.
 pub(super) fn admit_text(arguments: Arguments<'_>) -> Result {
-    /// Escapes in shorter strings are not worth counting.
-    const SHORT: usize = 4096;
+    admit_value(sum(arguments.iter().map(embedded_size)))
+}
 
-    admit_value(sum(arguments.iter().map(|value| {
-        match plain_string(value) {
-            Some(string) if string.len() > SHORT => quoted_size(string.as_bytes()),
-            _ => embedded_size(value),
+/// Admits `jsonb_array()` and `jsonb_object()`.
+pub(super) fn admit_binary(arguments: Arguments<'_>) -> Result {
+    let is_parsed =
+        |value: &&Value| matches!(value, Value::Text(_)) && plain_string(value).is_none();
+    let size = |value| bytes(value).len();
+    let parsed = sum(arguments.iter().filter(is_parsed).map(size));
+    admit_value(sum(arguments.iter().map(size)) - parsed)?;
+    admit_scratch(parsed.saturating_mul(BINARY_GROWTH))
+}
+
+/// Admits `jsonb()`.
+pub(super) fn admit_parsed(arguments: Arguments<'_>) -> Result {
+    admit_scratch(bytes(arguments.get(0)).len().saturating_mul(BINARY_GROWTH))
+}
+
+/// Admits `json()`. Text can shrink by its white space, and grow by the escapes and quotes that JSON5 leaves out.
+pub(super) fn admit_rendered(arguments: Arguments<'_>) -> Result {
+    match arguments.get(0) {
+        short if bytes(short).len() < SHORT_BYTES => Ok(()),
+        Value::Blob(blob) if binary::is_document(blob) => admit_value(binary::text_size(blob)),
+        text => admit_scratch(quoted_size(bytes(text)).max(bytes(text).len().saturating_mul(2))),
+    }
+}
+
+/// Admits the end of `json_group_array()` and `json_group_object()`, which accumulate JSONB.
+pub(super) fn admit_accumulated(arguments: Arguments<'_>) -> Result {
+    let document = arguments.accumulator().first().map(bytes);
+    admit_value(binary::text_size(document.unwrap_or_default()))
+}
+
+/// Admits a function that returns a part of a document as text.
+pub(super) fn admit_selected(arguments: Arguments<'_>) -> Result {
+    admit_paths(arguments)?;
+    match arguments.get(0) {
+        document @ Value::Blob(blob) if blob.len() >= SHORT_BYTES => {
+            admit_scratch(embedded_size(document))
         }
-    })))
+        _ => admit_rendered(arguments),
+    }
 }
 
 /// Admits the lookup of paths, which follow the document in the arguments.
@@ -81,7 +119,7 @@ pub(super) fn admit_paths(arguments: Arguments<'_>) -> Result {
 
 /// Admits `json_extract()`, where each path can select the whole document.
 pub(super) fn admit_extract(arguments: Arguments<'_>) -> Result {
-    admit_paths(arguments)?;
+    admit_selected(arguments)?;
     let (document, paths) = (arguments.get(0), arguments.len().saturating_sub(1));
     if paths < 2 || bytes(document).len().saturating_mul(paths) <= max_value_bytes() {
         return Ok(());
@@ -105,7 +143,10 @@ pub(super) fn pretty(_: &Connection, arguments: Arguments<'_>) -> Result<Value> 
     let indent = arguments.get(1).cast_text_ref().unwrap_or("    ".into());
     let document = json::convert_dbtype_to_raw_jsonb(document, Conv::Strict)?;
     let indents = count_indents(&document)?;
-    admit_value(indents.saturating_mul(indent.len()))?;
+    admit_value(sum([
+        indents.saturating_mul(indent.len()),
+        binary::text_size(&document),
+    ]))?;
     json::get_json(&Value::Blob(document), Some(&indent))
 }
 

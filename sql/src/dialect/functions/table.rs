@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 
 use limbo_core::{Connection, Value};
 
-use super::arguments::{Arguments, Result};
+use super::arguments::{Arguments, Result, admit_growth};
 use super::json::{BINARY, TEXT};
 use super::{extensions, json, search, strings};
 use Guard::{Accumulated, Admitted, Bounded, Checked, Counted, Replaced, Swapped, Volatile};
@@ -23,9 +23,9 @@ pub(super) enum Guard {
     Bounded,
     /// As `Bounded`, with the least and most arguments. The engine does not count them, and panics if one is missing.
     Counted(usize, usize),
-    /// The result is at most a few times as long as the arguments, and is checked after the call.
+    /// The result is a few bytes for each argument or column, and is checked after the call.
     Checked,
-    /// As `Checked`, once the arguments are admitted.
+    /// The result is admitted before the call, and its exact size is checked afterwards.
     Admitted(Admit),
     /// The compiled call is swapped for ours, which does not copy the arguments.
     Swapped(Run),
@@ -43,8 +43,8 @@ const ANY: usize = usize::MAX;
 /// Sorted by name.
 #[rustfmt::skip]
 const GUARDED: &[(&str, Guard)] = &[
-    ("->", Admitted(json::admit_paths)),
-    ("->>", Admitted(json::admit_paths)),
+    ("->", Admitted(json::admit_selected)),
+    ("->>", Admitted(json::admit_selected)),
     ("array_agg", Accumulated),
     ("array_append", Admitted(extensions::admit_arrays)),
     ("array_cat", Admitted(extensions::admit_arrays)),
@@ -59,7 +59,7 @@ const GUARDED: &[(&str, Guard)] = &[
     ("array_slice", Admitted(extensions::admit_arrays)),
     ("array_to_string", Admitted(extensions::admit_array_text)),
     ("array_upper", Admitted(extensions::admit_array_dimension)),
-    ("bin_record_json_object", Checked),
+    ("bin_record_json_object", Admitted(admit_growth::<6>)),
     ("btrim", Swapped(search::trim)),
     ("char", Checked),
     ("chr", Checked),
@@ -72,7 +72,7 @@ const GUARDED: &[(&str, Guard)] = &[
     ("group_concat", Accumulated),
     ("hex", Replaced(strings::hex, 1, 1)),
     ("instr", Swapped(search::instr)),
-    ("json", Checked),
+    ("json", Admitted(json::admit_rendered)),
     ("json_array", Admitted(json::admit_text)),
     ("json_array_length", Admitted(json::admit_paths)),
     ("json_extract", Admitted(json::admit_extract)),
@@ -87,7 +87,7 @@ const GUARDED: &[(&str, Guard)] = &[
     ("json_replace", Replaced(json::replace::<TEXT>, 0, ANY)),
     ("json_set", Replaced(json::set::<TEXT>, 0, ANY)),
     ("json_type", Admitted(json::admit_paths)),
-    ("jsonb", Checked),
+    ("jsonb", Admitted(json::admit_parsed)),
     ("jsonb_array", Admitted(json::admit_binary)),
     ("jsonb_extract", Admitted(json::admit_extract)),
     ("jsonb_group_array", Accumulated),
@@ -165,7 +165,7 @@ const GUARDED: &[(&str, Guard)] = &[
     ("time_until", Admitted(extensions::admit_time)),
     ("trim", Swapped(search::trim)),
     ("unhex", Swapped(search::unhex)),
-    ("unistr", Checked),
+    ("unistr", Admitted(admit_growth::<3>)),
     ("unistr_quote", Replaced(strings::unistr_quote, 1, 1)),
     ("upper", Swapped(strings::upper)),
     ("vector", Admitted(extensions::admit_dense::<32>)),
@@ -174,7 +174,7 @@ const GUARDED: &[(&str, Guard)] = &[
     ("vector32_sparse", Admitted(extensions::admit_sparse)),
     ("vector64", Admitted(extensions::admit_dense::<64>)),
     ("vector8", Admitted(extensions::admit_dense::<8>)),
-    ("vector_concat", Checked),
+    ("vector_concat", Admitted(admit_growth::<1>)),
     ("vector_extract", Admitted(extensions::admit_vector_text)),
     ("zeroblob", Replaced(strings::zeroblob, 1, 1)),
 ];

@@ -4,9 +4,13 @@ use std::borrow::Cow;
 
 use limbo_core::{LimboError, Value, json};
 
-use super::super::arguments::Result;
+use super::super::arguments::{Result, sum};
 
 pub(super) const NULL: u8 = 0;
+const TRUE: u8 = 1;
+const FALSE: u8 = 2;
+/// A string that needs no escapes.
+const TEXT: u8 = 7;
 /// A string with the escapes of JSON.
 const TEXT_JSON: u8 = 8;
 /// A string with the escapes of JSON5.
@@ -129,18 +133,51 @@ pub(super) fn node(kind: u8, payload: &[u8]) -> Vec<u8> {
     [&header(kind, payload.len()), payload].concat()
 }
 
-/// The number of nodes in a blob. One that is not JSONB is read as text and has at most one for each byte.
-pub(super) fn count_nodes(blob: &[u8]) -> usize {
-    if Node::read(blob, 0).is_none_or(|root| root.end != blob.len()) {
-        return blob.len();
-    }
-    let nodes = std::iter::successors(Node::read(blob, 0), |node| {
+/// Whether a blob is one node. Any other is read as text.
+pub(super) fn is_document(blob: &[u8]) -> bool {
+    Node::read(blob, 0).is_some_and(|root| root.end == blob.len())
+}
+
+/// All nodes of a document, each container before its children.
+fn nodes(document: &[u8]) -> impl Iterator<Item = Node> {
+    std::iter::successors(Node::read(document, 0), |node| {
         let next = if node.is_container() {
             node.payload
         } else {
             node.end
         };
-        Node::read(blob, next)
+        Node::read(document, next)
+    })
+}
+
+/// The number of nodes in a blob. One that is not JSONB has at most one for each byte.
+pub(super) fn count_nodes(blob: &[u8]) -> usize {
+    match is_document(blob) {
+        true => nodes(blob).count(),
+        false => blob.len(),
+    }
+}
+
+/// The size of a document as JSON text, without the closing brackets. JSON5 numbers and escapes can differ by a few bytes each.
+pub(super) fn text_size(document: &[u8]) -> usize {
+    let sizes = nodes(document).map(|node| {
+        let payload = document.get(node.payload..node.end).unwrap_or_default();
+        // Each node but the first follows a bracket, a comma or a colon.
+        1 + match node.kind {
+            NULL | TRUE => 4,
+            FALSE => 5,
+            TEXT | TEXT_JSON => payload.len() + 2,
+            TEXT_RAW => super::quoted_size(payload),
+            TEXT_JSON5 => {
+                super::quoted_size(payload)
+                    - payload
+                        .iter()
+                        .filter(|it| matches!(it, b'\\' | b'"'))
+                        .count()
+            }
+            ARRAY | OBJECT => 0,
+            _ => payload.len(),
+        }
     });
-    nodes.count()
+    sum(sizes).saturating_sub(1)
 }

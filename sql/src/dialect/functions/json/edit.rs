@@ -152,7 +152,7 @@ impl Document {
         if as_jsonb {
             return Ok(Value::Blob(self.0));
         }
-        admit_value(self.0.len() / 2)?;
+        admit_value(binary::text_size(&self.0))?;
         json::get_json(&Value::Blob(self.0), None)
     }
 
