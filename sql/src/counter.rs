@@ -21,6 +21,7 @@ const ENGINES: &str = "__turso_internal_seq___turso_internal_autoincrement_";
 /// The counter of a table that a statement inserts into.
 #[derive(Debug)]
 pub(crate) struct Counter {
+    pub(crate) database: &'static str,
     /// The table's name as it was written.
     pub(crate) table: String,
     /// What [`Changes`] were when its name was right.
@@ -49,10 +50,13 @@ impl Counter {
             return Ok(());
         }
         let name = Value::build_text(self.table.clone());
-        if !has_name(connection, &name)? {
-            let rename = "UPDATE main.sqlite_sequence SET name = ?1 WHERE name = ?1 COLLATE NOCASE";
+        let database = self.database;
+        if !has_name(connection, database, &name)? {
+            let rename = format!(
+                "UPDATE {database}.sqlite_sequence SET name = ?1 WHERE name = ?1 COLLATE NOCASE"
+            );
             begun(connection, "BEGIN IMMEDIATE", || {
-                Ok(nested(connection, rename, &[name])?)
+                Ok(nested(connection, &rename, &[name])?)
             })?;
         }
         self.seen = now;
@@ -60,8 +64,13 @@ impl Counter {
     }
 }
 
-fn has_name(connection: &Arc<Connection>, name: &Value) -> Result<bool, LimboError> {
-    let mut select = connection.prepare("SELECT 1 FROM main.sqlite_sequence WHERE name = ?1")?;
+fn has_name(
+    connection: &Arc<Connection>,
+    database: &str,
+    name: &Value,
+) -> Result<bool, LimboError> {
+    let select = format!("SELECT 1 FROM {database}.sqlite_sequence WHERE name = ?1");
+    let mut select = connection.prepare(select)?;
     select.bind_at(NonZero::<usize>::MIN, name.clone())?;
     Ok(!select.run_collect_rows()?.is_empty())
 }

@@ -29,11 +29,12 @@ use crate::error::Error;
 use crate::session::Step;
 
 pub(crate) use rows::{has_temporary_schema, nested, remove};
+pub(crate) use steps::is_set_aside;
 pub(crate) use temporary::{table as temporary_table, tables as temporary_tables};
 pub(crate) use texts::means_the_same_but;
 
 use altered::Alteration;
-use rows::{Row, last_row, put, rows, table_name};
+use rows::{Row, has_counters, last_row, put, rows, table_name, temporary_rows};
 use steps::Steps;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -61,13 +62,15 @@ pub(crate) enum Definition {
     Drop {
         kind: &'static str,
         name: String,
+        is_temporary: bool,
     },
     Vacuum,
 }
 
 impl Definition {
-    /// What a statement that a client sends defines, in the words `sql`.
+    /// What a statement that a client sends defines, in the words `sql`. `schema` holds the object that it changes.
     pub(crate) fn of(stmt: &Stmt, sql: &str, client: &Client, schema: &Schema) -> Option<Self> {
+        let is_temporary = dialect::database_of(schema) == "temp";
         let create = |name: &QualifiedName, on: Option<&QualifiedName>, counts| {
             Some(Self::Create {
                 text: text::kept(sql),
@@ -92,10 +95,12 @@ impl Definition {
             Stmt::DropView { view_name, .. } => Some(Self::Drop {
                 kind: "view",
                 name: view_name.name.as_str().to_owned(),
+                is_temporary,
             }),
             Stmt::DropTrigger { trigger_name, .. } => Some(Self::Drop {
                 kind: "trigger",
                 name: trigger_name.name.as_str().to_owned(),
+                is_temporary,
             }),
             Stmt::Vacuum { into: None, .. } => Some(Self::Vacuum),
             _ => None,
@@ -144,10 +149,14 @@ impl Definition {
         };
         let done = act()?;
         let put = match self {
-            Self::Create { text, name, .. } => self
-                .put_new(client, last.0)
-                .and_then(|()| temporary::put_new(connection, last.1, name, text.as_deref())),
-            Self::Drop { kind, name } => remove(connection, kind, name),
+            Self::Create { .. } => rows(connection, last.0)
+                .and_then(|new| self.put_new(client, &new))
+                .and_then(|()| self.put_new(client, &temporary_rows(connection, last.1)?)),
+            Self::Drop {
+                kind,
+                name,
+                is_temporary,
+            } => remove(connection, kind, name, *is_temporary),
             _ => Ok(()),
         };
         if let Err(error) = put {
@@ -160,8 +169,8 @@ impl Definition {
         Ok(done)
     }
 
-    /// After a CREATE: `last` is the last row before it.
-    fn put_new(&self, client: &Client, last: i64) -> Result {
+    /// After a CREATE: `new` are the rows that it has added to one of the schema tables.
+    fn put_new(&self, client: &Client, new: &[Row]) -> Result {
         let connection = &client.connection;
         let Self::Create {
             text,
@@ -172,19 +181,18 @@ impl Definition {
         else {
             return Ok(());
         };
-        let spelled = client.spelled(name);
-        let new = rows(connection, last)?;
         let is_it = |row: &&Row| row.name.eq_ignore_ascii_case(name);
         let Some(made) = new.iter().find(is_it) else {
             // IF NOT EXISTS: there is one.
             return Ok(());
         };
+        let spelled = made.spelled(client, name);
         let table = match (made.kind.as_str(), on) {
-            ("index", _) => table_name(connection, &made.table)?,
-            (_, Some(on)) => Some(client.spelled(on)),
+            ("index", _) => table_name(connection, made)?,
+            (_, Some(on)) => Some(made.spelled(client, on)),
             _ => Some(spelled.clone()),
         };
-        for row in &new {
+        for row in new {
             let mut wanted = row.clone();
             if row.rowid == made.rowid {
                 wanted.name.clone_from(&spelled);
@@ -192,6 +200,9 @@ impl Definition {
                     wanted.sql = match text {
                         // The dialect has seen to it.
                         Some(_) if row.kind == "table" => wanted.sql,
+                        Some(text) if row.is_temporary && row.kind == "index" => {
+                            texts::with_texts_of(text, engines).or(wanted.sql)
+                        }
                         Some(text) => {
                             Some(texts::of_new(text, engines, &connection.current_schema()))
                         }
@@ -204,23 +215,24 @@ impl Definition {
                 wanted.name = automatic_name(&wanted.name, &wanted.table);
             }
             if let Some(sql) = &wanted.sql {
-                dialect::check_stored(sql, false)?;
+                dialect::check_stored(sql, row.is_temporary)?;
             }
             put(connection, row, &wanted)?;
-            if row.rowid == made.rowid && row.kind == "view" {
+            if row.rowid == made.rowid && row.kind == "view" && !row.is_temporary {
                 // Of its own words the engine would take other names for the columns.
                 let text = wanted.sql.clone().map(|text| (wanted.name.clone(), text));
                 dialect::remember_views(connection, text.into_iter())?;
             }
         }
         if *counts {
-            if !connection
-                .current_schema()
-                .has_table(MAIN, "sqlite_sequence")
-            {
-                nested(connection, "CREATE TABLE sqlite_sequence(name,seq)", &[])?;
+            let database = made.database();
+            let create = format!("CREATE TABLE {database}.sqlite_sequence(name,seq)");
+            if !has_counters(connection, made.is_temporary)? {
+                nested(connection, &create, &[])?;
             }
-            counter::name_counter(connection, &spelled)?;
+            if !made.is_temporary {
+                counter::name_counter(connection, &spelled)?;
+            }
         }
         Ok(())
     }

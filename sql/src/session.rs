@@ -165,7 +165,7 @@ impl Session {
                     sql.get(..tail).unwrap_or(sql),
                     inner.parameters_count(),
                 ),
-                inner: dialect::guard_functions(inner)?,
+                inner: dialect::finish(inner)?,
                 kind,
                 marks,
                 tail,
@@ -296,8 +296,8 @@ impl Session {
         let result = if is_query {
             let _nested = was_open.then(|| Nested::query(&self.connection));
             self.advance(statement)
-        } else if let Some(table) = self.to_be_emptied(statement) {
-            self.empty_and_drop(&table, statement)
+        } else if let Some((table, is_temporary)) = self.to_be_emptied(statement) {
+            self.empty_and_drop(&table, is_temporary, statement)
         } else {
             self.run(statement)
         };
@@ -370,7 +370,7 @@ impl Session {
             if !was_open {
                 self.connection.execute("BEGIN IMMEDIATE")?;
             }
-            triggers.run(&self.connection)?;
+            triggers.run(&self.client)?;
             if !was_open {
                 self.connection.execute("COMMIT")?;
             }
@@ -416,7 +416,8 @@ impl Session {
             }
             // Where keys act, all children without parents are noted.
             if statement.findings.acts
-                && !dialect::has_deferred_actions(&self.connection.current_schema())
+                && (statement.writes_temporary()
+                    || !dialect::has_deferred_actions(&self.connection.current_schema()))
             {
                 self.client.owed.doubt();
             }

@@ -19,11 +19,9 @@ CREATE TABLE n(a CHECK (uuid_str(a))); CREATE TABLE n(a COLLATE de UNIQUE); CREA
 -- @ a table-valued function cannot be altered
 ALTER TABLE json_tree RENAME TO tree; SELECT count(*) FROM json_tree('[1]');
 -- @ a column is renamed beside an INSTEAD OF trigger
--- differs when temporary: temporary INSTEAD OF triggers are refused
 CREATE TABLE t(a, b); CREATE VIEW v AS SELECT a FROM t; CREATE TRIGGER g INSTEAD OF INSERT ON v BEGIN INSERT INTO t(a) VALUES (NEW.a); END;
 ALTER TABLE t RENAME b TO c; INSERT INTO v VALUES (1); SELECT * FROM t;
 -- @ tables are altered beside triggers with WITH and a table-valued function
--- differs when temporary: the engine cannot analyse these triggers, and only permanent ones can be set aside
 CREATE TABLE t(a, b); CREATE TABLE log(n); CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO log SELECT value FROM json_each('[1]'); END;
 CREATE TRIGGER h AFTER DELETE ON t BEGIN UPDATE log SET n = (WITH c AS (SELECT a AS x FROM t) SELECT max(x) FROM c); END;
 ALTER TABLE t RENAME TO u; ALTER TABLE u DROP b; INSERT INTO u VALUES (5), (6); DELETE FROM u WHERE a = 6; SELECT * FROM log;

@@ -52,7 +52,6 @@ DELETE FROM pool WHERE id = 1;
 COMMIT;
 SELECT * FROM setting;
 -- @ hidden tables
--- differs when temporary: the temporary schema table lists the engine's counter table for AUTOINCREMENT
 -- What a program sees that lists all tables: none but its own and SQLite's
 CREATE TABLE item(id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT);
 SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%';
@@ -62,7 +61,6 @@ CREATE TABLE pair(a INT, b INT, CONSTRAINT only_once UNIQUE (a, b), CONSTRAINT l
 ALTER TABLE pair ADD COLUMN c INT;
 SELECT sql LIKE '%only_once%', sql LIKE '%low%' FROM sqlite_master WHERE name = 'pair';
 -- @ names keep their case
--- differs when temporary: the temporary schema table has names in lowercase
 -- The schema table holds names as they were written; programs ask it whether their table or index is there
 CREATE TABLE "VersionInfo"(id INTEGER PRIMARY KEY, "AppliedOn" TEXT);
 CREATE INDEX "IDX_Applied" ON "VersionInfo"("AppliedOn");
@@ -119,7 +117,6 @@ INSERT INTO revision VALUES (2, 'x', "left" || "right");
 INSERT INTO revision VALUES (3, upper("abc"), 'y');
 SELECT * FROM revision ORDER BY number;
 -- @ rename with legacy alter
--- differs when temporary: legacy_alter_table does not apply to temporary objects
 -- A table is built anew while a trigger of another table names it
 PRAGMA legacy_alter_table = ON;
 CREATE TABLE disk(id INTEGER PRIMARY KEY, name TEXT);

@@ -33,7 +33,6 @@ DELETE FROM machine WHERE uuid = 'b';
 SELECT max(c.id), c.edit, n.name, c.changed FROM change_log AS c JOIN change_edit AS n ON n.id = c.edit WHERE c.id > 0 GROUP BY c.space, c.changed ORDER BY c.id;
 WITH latest AS (SELECT space, changed, max(id) AS id FROM change_log GROUP BY space, changed) SELECT l.id, c.edit, c.at FROM latest AS l JOIN change_log AS c ON c.id = l.id ORDER BY l.id DESC;
 -- @ instances with their configuration, snapshots and profiles
--- differs when temporary: the temporary schema table lists the engine's counter table for AUTOINCREMENT
 CREATE TABLE "nodes"(id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT NULL, address TEXT NOT NULL, UNIQUE(name), UNIQUE(address));
 CREATE TABLE "projects"(id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT NULL, description TEXT, UNIQUE(name));
 CREATE TABLE "instances"(id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL, name TEXT NOT NULL, type INTEGER NOT NULL DEFAULT 0, ephemeral INTEGER NOT NULL DEFAULT 0, creation_date DATETIME NOT NULL DEFAULT 0, project_id INTEGER NOT NULL, UNIQUE(project_id, name), FOREIGN KEY(node_id) REFERENCES "nodes"(id) ON DELETE CASCADE, FOREIGN KEY(project_id) REFERENCES "projects"(id) ON DELETE CASCADE);
@@ -51,7 +50,6 @@ DELETE FROM projects WHERE name = 'web';
 SELECT (SELECT count(*) FROM instances), (SELECT count(*) FROM instances_config), (SELECT count(*) FROM instances_snapshots);
 SELECT sql FROM sqlite_master WHERE type IN ('table', 'index', 'view', 'trigger') AND name != 'sqlite_sequence' AND name != 'sqlite_stat1' ORDER BY name;
 -- @ a table made anew by Django
--- differs when temporary: the temporary schema table lists the engine's counter table for AUTOINCREMENT
 PRAGMA foreign_keys = ON;
 CREATE TABLE "shop_author" ("id" integer NOT NULL PRIMARY KEY AUTOINCREMENT, "name" varchar(100) NOT NULL);
 CREATE TABLE "shop_book" ("id" integer NOT NULL PRIMARY KEY AUTOINCREMENT, "title" varchar(200) NOT NULL, "author_id" bigint NOT NULL REFERENCES "shop_author" ("id") DEFERRABLE INITIALLY DEFERRED);

@@ -12,9 +12,9 @@ use turso_parser::ast::{
 };
 
 use super::qualifiers::{self, is_named};
-use super::rows::{Row, all_rows, nested, put, read_again, rows, text_value};
-use super::{MAIN, Result, automatic_name, dependents, steps, temporary, texts, undone_on_error};
-use crate::dialect::{self, Client, text};
+use super::rows::{Row, all_rows, has_counters, nested, put, read_again, rows, text_value};
+use super::{Result, automatic_name, dependents, steps, temporary, texts, undone_on_error};
+use crate::dialect::{self, Client, RenamedColumn, text};
 use crate::error::Error;
 use crate::pragma::known;
 use crate::session::Step;
@@ -32,6 +32,23 @@ struct Before<'a> {
     /// The row of the altered table.
     target: &'a Row,
     schema: &'a Schema,
+    /// The schema in which temporary objects resolve their names.
+    visible: &'a Schema,
+}
+
+impl Before<'_> {
+    /// Whether a row is the altered table, or one of its indexes or triggers.
+    fn belongs_to_target(&self, row: &Row) -> bool {
+        let is_named = |it: &Row| it.table.eq_ignore_ascii_case(&self.target.name);
+        // A temporary trigger is on a permanent table unless a temporary one of that name was there before it.
+        let mut older = self
+            .rows
+            .iter()
+            .filter(|it| it.is_temporary && it.rowid <= row.rowid);
+        let is_on_temporary =
+            row.is_temporary && older.any(|it| it.kind == "table" && is_named(it));
+        row.kind != "view" && is_named(row) && is_on_temporary == self.target.is_temporary
+    }
 }
 
 impl Alteration {
@@ -87,10 +104,12 @@ impl Alteration {
             false => dependents::valid_views(client, &rows, self.table()),
         };
         let schema = connection.current_schema();
+        let visible = client.temporary.visible(Arc::clone(&schema))?;
         let before = Before {
             rows: &rows,
             target,
             schema: &schema,
+            visible: &visible,
         };
         undone_on_error(connection, || {
             dialect::before_change(client)?;
@@ -153,23 +172,18 @@ impl Alteration {
             .iter()
             .map(|it| ((it.is_temporary, it.rowid), it))
             .collect();
-        let mut recreated = Vec::new();
+        let mut edited_views = Vec::new();
         // Permanent objects cannot refer to a temporary table.
         let rows = before.rows.iter();
         for row in rows.filter(|row| row.is_temporary || !before.target.is_temporary) {
             let Some(now) = now.get(&(row.is_temporary, row.rowid)) else {
                 continue;
             };
-            let mut wanted = match row.is_temporary {
-                true => self.wanted_temporary(row, now),
-                false => self.wanted(client, row, now, before.schema),
-            };
-            let completed = self.completed(client, row, &wanted, before);
-            if row.is_temporary && row.kind != "table" && completed != wanted.sql {
-                recreated.extend(completed.map(|sql| (wanted, sql)));
-                continue;
+            let mut wanted = self.wanted(client, row, now, before);
+            wanted.sql = self.completed(client, row, &wanted, before);
+            if row.is_temporary && row.kind == "view" && (now.sql != row.sql || wanted != *row) {
+                edited_views.push(row.name.clone());
             }
-            wanted.sql = completed;
             match &self.change {
                 AlterTableBody::DropColumn(column) if row == before.target => {
                     dependents::check_dropped(row, &wanted, column.as_str())?;
@@ -178,12 +192,12 @@ impl Alteration {
             }
             put(connection, now, &wanted)?;
         }
+        self.rename_counter(client, before.target)?;
         if !before.target.is_temporary {
-            self.reload(client, before.schema)?;
+            reload(connection)?;
         }
-        for (row, sql) in recreated {
-            steps::run(client, &temporary::drop_statement(&row))?;
-            steps::run(client, &temporary::create_statement(&row, &sql))?;
+        if before.rows.iter().any(|row| row.is_temporary) {
+            dialect::reload_temporary(client, &edited_views)?;
         }
         Ok(())
     }
@@ -217,6 +231,19 @@ impl Alteration {
             });
             sql = texts::of_view(&sql, table, new, is_hidden).unwrap_or(sql);
         }
+        if let AlterTableBody::RenameColumn { old, new } = &self.change
+            && row.is_temporary
+            && row.kind == "trigger"
+            && row.mentions(old.as_str())
+        {
+            let renamed = RenamedColumn {
+                schema: before.visible,
+                table: &self.name,
+                old: old.as_str(),
+                new,
+            };
+            sql = texts::of_trigger(&sql, &renamed, before.belongs_to_target(row)).unwrap_or(sql);
+        }
         let paths = qualifiers::paths(&sql).into_iter().filter(|path| {
             let is_in_database = path.database.is_some_and(|it| is_named(&it, database));
             is_named(&path.table, table) && (is_its_index || is_in_database)
@@ -239,43 +266,35 @@ impl Alteration {
         })
     }
 
-    /// Has the engine read the main schema again. `schema` is what it was before.
-    fn reload(&self, client: &Client, schema: &Schema) -> Result {
+    fn rename_counter(&self, client: &Client, target: &Row) -> Result {
         let connection = &client.connection;
         if let AlterTableBody::RenameTo(name) = &self.change
-            && schema.has_table(MAIN, "sqlite_sequence")
+            && has_counters(connection, target.is_temporary)?
         {
-            let rename = "UPDATE sqlite_sequence SET name = ?1 \
-                          WHERE name = ?1 COLLATE NOCASE OR name = ?2 COLLATE NOCASE";
-            let name = client.spelled(name.as_str());
+            let rename = format!(
+                "UPDATE {}.sqlite_sequence SET name = ?1 \
+                 WHERE name = ?1 COLLATE NOCASE OR name = ?2 COLLATE NOCASE",
+                target.database()
+            );
+            let name = target.spelled(client, name.as_str());
             let names = [text_value(&name), text_value(self.table())];
-            nested(connection, rename, &names)?;
+            nested(connection, &rename, &names)?;
         }
-        // The engine has made words of its own for what it remembers.
-        read_again(connection)?;
-        let views = rows(connection, 0)?.into_iter();
-        let views = views.filter(|row| row.kind == "view");
-        let texts = views.filter_map(|row| Some((row.name, row.sql?)));
-        dialect::remember_views(connection, texts)
+        Ok(())
     }
 
-    fn wanted_temporary(&self, row: &Row, now: &Row) -> Row {
-        let mut wanted = now.clone();
-        if now.sql != row.sql
-            && let (Some(written), Some(engines)) = (&row.sql, &now.sql)
-        {
-            wanted.sql = Some(texts::altered(written, engines, &self.sql, &self.change));
-        }
-        wanted
-    }
-
-    fn wanted(&self, client: &Client, row: &Row, now: &Row, schema: &Schema) -> Row {
+    /// What `row` is to become. `now` is what the engine has made of it.
+    fn wanted(&self, client: &Client, row: &Row, now: &Row, before: &Before<'_>) -> Row {
         let mut wanted = row.clone();
+        let is_its = before.belongs_to_target(row);
+        let schema = match row.is_temporary {
+            true => before.visible,
+            false => before.schema,
+        };
         if let AlterTableBody::RenameTo(new) = &self.change
-            && row.table.eq_ignore_ascii_case(self.table())
-            && row.kind != "view"
+            && is_its
         {
-            wanted.table = client.spelled(new.as_str());
+            wanted.table = row.spelled(client, new.as_str());
             wanted.name = match row.kind.as_str() {
                 "table" => wanted.table.clone(),
                 _ => automatic_name(&row.name, &wanted.table),
@@ -292,7 +311,6 @@ impl Alteration {
             && client.is_on(known::LEGACY_ALTER_TABLE)
             && !(row.kind == "table" && client.connection.foreign_keys_enabled())
         {
-            let is_its = row.table.eq_ignore_ascii_case(self.table()) && row.kind != "view";
             if is_its && let Some(text) = &row.sql {
                 wanted.sql = text::with_table(text, new.as_str());
             }
@@ -305,4 +323,13 @@ impl Alteration {
         }
         wanted
     }
+}
+
+/// Has the engine read the main schema again: it remembers the changed definitions in words of its own.
+fn reload(connection: &Arc<Connection>) -> Result {
+    read_again(connection)?;
+    let views = rows(connection, 0)?.into_iter();
+    let views = views.filter(|row| row.kind == "view");
+    let texts = views.filter_map(|row| Some((row.name, row.sql?)));
+    dialect::remember_views(connection, texts)
 }

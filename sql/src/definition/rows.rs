@@ -6,7 +6,7 @@ use std::sync::Arc;
 use limbo_core::{Connection, NamespaceId, Numeric, Value};
 
 use super::Result;
-use crate::dialect::text;
+use crate::dialect::{Client, text};
 use crate::transaction::Nested;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -26,6 +26,14 @@ pub(super) struct Row {
 impl Row {
     pub(super) fn database(&self) -> &'static str {
         database(self.is_temporary)
+    }
+
+    /// A name as it is written into this row's schema table. No other node reads the temporary one.
+    pub(super) fn spelled(&self, client: &Client, name: &str) -> String {
+        match self.is_temporary {
+            true => name.to_owned(),
+            false => client.spelled(name),
+        }
     }
 
     /// Whether the text contains this name or word.
@@ -128,11 +136,25 @@ fn read(connection: &Arc<Connection>, is_temporary: bool, last: i64) -> Result<V
     Ok(rows.collect())
 }
 
-/// The name of a table as it was written.
-pub(super) fn table_name(connection: &Arc<Connection>, name: &str) -> Result<Option<String>> {
-    let select = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE";
+/// Whether the main or the temporary schema has the table `sqlite_sequence`.
+pub(super) fn has_counters(connection: &Arc<Connection>, is_temporary: bool) -> Result<bool> {
+    const NAME: &str = "sqlite_sequence";
+    Ok(match is_temporary {
+        true => temporary_rows(connection, 0)?
+            .iter()
+            .any(|row| row.name == NAME),
+        false => connection.current_schema().has_table(MAIN, NAME),
+    })
+}
+
+/// The name of an index's table as it was written.
+pub(super) fn table_name(connection: &Arc<Connection>, index: &Row) -> Result<Option<String>> {
+    let select = format!(
+        "SELECT name FROM {}.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE",
+        index.database()
+    );
     let mut statement = connection.prepare(select)?;
-    statement.bind_at(NonZero::<usize>::MIN, text_value(name))?;
+    statement.bind_at(NonZero::<usize>::MIN, text_value(&index.table))?;
     let rows = statement.run_collect_rows()?;
     Ok(rows.first().and_then(|row| match row.first()? {
         Value::Text(name) => Some(name.as_str().to_owned()),
@@ -160,17 +182,25 @@ pub(super) fn put(connection: &Arc<Connection>, now: &Row, wanted: &Row) -> Resu
 }
 
 /// Removes the row of a view or trigger that is no more. The engine looks for its name in lower case.
-pub(crate) fn remove(connection: &Arc<Connection>, kind: &str, name: &str) -> Result {
+pub(crate) fn remove(
+    connection: &Arc<Connection>,
+    kind: &str,
+    name: &str,
+    is_temporary: bool,
+) -> Result {
     let schema = connection.current_schema();
     let is_there = match kind {
         "view" => schema.get_view(MAIN, name).is_some(),
         _ => schema.get_trigger(MAIN, name).is_some(),
     };
-    if is_there {
+    if is_there && !is_temporary {
         return Ok(());
     }
-    let delete = "DELETE FROM sqlite_schema WHERE type = ?1 AND name = ?2 COLLATE NOCASE";
-    nested(connection, delete, &[text_value(kind), text_value(name)])
+    let delete = format!(
+        "DELETE FROM {}.sqlite_schema WHERE type = ?1 AND name = ?2 COLLATE NOCASE",
+        database(is_temporary)
+    );
+    nested(connection, &delete, &[text_value(kind), text_value(name)])
 }
 
 /// Has the engine read the schema anew, in the open transaction, which has written.

@@ -5,7 +5,8 @@
 //! - Triggers are set aside where the engine would look into them in vain: before a column is dropped those that ask views, of which
 //!   it does not know the columns, and before a table gets another name all of them, if `legacy_alter_table` says that they do not
 //!   matter. So are triggers that the engine [cannot analyse](is_opaque), unless they name the column that changes.
-//! - Temporary triggers are dropped before a column is renamed, and created again.
+//!
+//! For a temporary table the dialect hides the same keys and triggers from the engine.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use turso_parser::ast::{
 };
 
 use super::rows::{Row, rows, temporary_rows};
-use super::{MAIN, qualifiers, temporary, undone_on_error};
+use super::{MAIN, undone_on_error};
 use crate::dialect::{self, Client, text};
 use crate::error::Error;
 use crate::pragma::known;
@@ -48,21 +49,14 @@ impl Steps {
         let AlterTable { name, body } = alter;
         // If they cannot be read, the change itself reports that.
         let temporary = temporary_rows(&client.connection, 0).ok()?;
-        let is_temporary =
-            temporary::find_table(&temporary, name.namespace.as_ref(), &name.name).is_some();
-        let table = schema
-            .get_btree_table(MAIN, name.name.as_str())
-            .filter(|_| !is_temporary);
-        if table.is_none() && !is_temporary {
-            return None;
-        }
-        let aside = |is_such: &dyn Fn(&Trigger) -> bool| match is_temporary {
-            true => Vec::new(),
-            false => triggers(schema, is_such),
-        };
+        let is_temporary = dialect::database_of(schema) == "temp";
+        let table = schema.get_btree_table(MAIN, name.name.as_str())?;
         let temporary = temporary.iter().filter(|row| row.kind == "trigger");
         let mut steps = Self {
             sql: vec![sql.to_owned()],
+            aside: triggers(schema, |it| {
+                !is_temporary && is_set_aside(client, body, it, schema)
+            }),
             ..Self::default()
         };
         match body {
@@ -71,36 +65,23 @@ impl Steps {
                 if from != to && from.eq_ignore_ascii_case(to) {
                     return Some(Self::through_other_name(name, old, new));
                 }
-                let is_quoted = text::begins_with_quote(to);
                 let names_it = |trigger: &Trigger| text::mentions(&trigger.sql, from);
-                steps.aside = aside(&|it| !names_it(it) && (is_quoted || is_opaque(it, schema)));
-                if is_quoted
-                    && (!aside(&names_it).is_empty()
+                if text::begins_with_quote(to)
+                    && (!triggers(schema, names_it).is_empty()
                         || temporary.clone().any(|it| it.mentions(from)))
                 {
                     steps.refusal = Some(quote_refusal(to));
                 }
-                for trigger in temporary {
-                    steps.recreate(trigger, &name.name, old, new);
-                }
             }
             AlterTableBody::DropColumn(column) => {
                 let column = column.as_str();
-                steps.forgets = table.and_then(|table| {
-                    let mut children = table.foreign_keys.iter().flat_map(|key| &key.child_columns);
-                    let has_parent = children.any(|child| child.eq_ignore_ascii_case(column));
-                    has_parent.then(|| (table.name.clone(), column.to_owned()))
-                });
-                steps.aside = aside(&|it| {
-                    asks_view(it, schema)
-                        || is_opaque(it, schema) && !text::mentions(&it.sql, column)
-                });
+                let mut children = table.foreign_keys.iter().flat_map(|key| &key.child_columns);
+                if !is_temporary && children.any(|child| child.eq_ignore_ascii_case(column)) {
+                    steps.forgets = Some((table.name.clone(), column.to_owned()));
+                }
             }
             AlterTableBody::RenameTo(new) => {
                 let (from, to) = (name.name.as_str(), new.as_str());
-                let are_all =
-                    client.is_on(known::LEGACY_ALTER_TABLE) || text::begins_with_quote(to);
-                steps.aside = aside(&|it| are_all || is_opaque(it, schema));
                 let mut names = temporary.flat_map(|it| {
                     let is_its = it.table.eq_ignore_ascii_case(from);
                     [it.name.as_str(), if is_its { to } else { &it.table }]
@@ -111,10 +92,8 @@ impl Steps {
             }
             AlterTableBody::AddColumn(_) | AlterTableBody::AlterColumn { .. } => {}
         }
-        let is_needed = steps.refusal.is_some()
-            || steps.forgets.is_some()
-            || !steps.aside.is_empty()
-            || steps.sql.len() > 1;
+        let is_needed =
+            steps.refusal.is_some() || steps.forgets.is_some() || !steps.aside.is_empty();
         is_needed.then_some(steps)
     }
 
@@ -132,19 +111,6 @@ impl Steps {
                 rename(MEANWHILE, &new),
             ],
             ..Self::default()
-        }
-    }
-
-    /// Takes a temporary trigger out of the way of RENAME COLUMN, if it names the column only after NEW and OLD, or not at all.
-    fn recreate(&mut self, trigger: &Row, table: &Name, old: &Name, new: &Name) {
-        let sql = trigger.sql.as_deref().unwrap_or_default();
-        let is_its = trigger.table.eq_ignore_ascii_case(table.as_str());
-        let paths = qualifiers::paths(sql).into_iter();
-        let paths = paths.filter(|path| is_its && path.is_of_row(old.as_str()));
-        let sql = qualifiers::replaced(sql, paths.map(|path| path.column), new, false);
-        if !text::mentions(&sql, old.as_str()) || !text::mentions(&sql, table.as_str()) {
-            self.sql.insert(0, temporary::drop_statement(trigger));
-            self.sql.push(temporary::create_statement(trigger, &sql));
         }
     }
 
@@ -176,6 +142,30 @@ impl Steps {
             })??;
         }
         done
+    }
+}
+
+/// Whether the engine must not see a trigger while it makes this change.
+pub(crate) fn is_set_aside(
+    client: &Client,
+    change: &AlterTableBody,
+    trigger: &Trigger,
+    schema: &Schema,
+) -> bool {
+    let names = |column: &Name| text::mentions(&trigger.sql, column.as_str());
+    match change {
+        AlterTableBody::RenameColumn { old, new } => {
+            !names(old) && (text::begins_with_quote(new.as_str()) || is_opaque(trigger, schema))
+        }
+        AlterTableBody::DropColumn(column) => {
+            asks_view(trigger, schema) || is_opaque(trigger, schema) && !names(column)
+        }
+        AlterTableBody::RenameTo(new) => {
+            client.is_on(known::LEGACY_ALTER_TABLE)
+                || text::begins_with_quote(new.as_str())
+                || is_opaque(trigger, schema)
+        }
+        AlterTableBody::AddColumn(_) | AlterTableBody::AlterColumn { .. } => false,
     }
 }
 
@@ -212,7 +202,7 @@ fn quote_refusal(name: &str) -> String {
 }
 
 /// Runs a change as if the client had sent it.
-pub(super) fn run(client: &Arc<Client>, sql: &str) -> std::result::Result<(), Error> {
+fn run(client: &Arc<Client>, sql: &str) -> std::result::Result<(), Error> {
     let parse = || client.connection.consume_stmt(sql);
     let (prepared, findings) = client.on_behalf(sql.as_ptr().addr(), parse);
     let Some((mut statement, _)) = prepared? else {

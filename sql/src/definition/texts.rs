@@ -6,7 +6,7 @@ use turso_parser::ast::{
     AlterTableBody, Cmd, ColumnConstraint, CreateTableBody, Name, Stmt, TableConstraint,
 };
 
-use crate::dialect::{self, text};
+use crate::dialect::{self, RenamedColumn, text};
 
 /// The text of a new row: as written, unless the engine could not read that again.
 pub(super) fn of_new(written: &str, engines: &str, schema: &Schema) -> String {
@@ -49,6 +49,21 @@ pub(super) fn of_view(written: &str, old: &str, new: &Name, is_hidden: bool) -> 
         dialect::rename_table(select, old, new, is_hidden).ok()?;
     }
     let change = AlterTableBody::RenameTo(new.clone());
+    Some(altered(written, &stmt.to_string(), "", &change))
+}
+
+/// The text of a temporary trigger after a column has been renamed.
+pub(super) fn of_trigger(
+    written: &str,
+    renamed: &RenamedColumn<'_>,
+    is_on_table: bool,
+) -> Option<String> {
+    let mut stmt = parsed(written)?;
+    renamed.in_trigger(&mut stmt, is_on_table).ok()?;
+    let change = AlterTableBody::RenameColumn {
+        old: Name::exact(renamed.old.to_owned()),
+        new: renamed.new.clone(),
+    };
     Some(altered(written, &stmt.to_string(), "", &change))
 }
 

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use limbo_core::Connection;
 use limbo_core::schema::Schema;
+use turso_parser::ast::Stmt;
 
 use super::declared::Shown;
 use super::in_time::First;
@@ -137,6 +138,23 @@ impl Client {
     /// Whether the client has switched something on that is off for others, and matters.
     pub(crate) fn is_on(&self, setting: &str) -> bool {
         self.settings_matter.load(Ordering::Relaxed) && self.settings().is_on(setting)
+    }
+
+    /// Whether all foreign keys are deferred at the moment.
+    pub(super) fn defers_keys(&self) -> bool {
+        !self.connection.get_auto_commit() && self.is_on(known::DEFER_FOREIGN_KEYS)
+    }
+
+    /// Makes the engine compile each prepared statement again, which it does after any change of a setting.
+    pub(crate) fn recompile_statements(&self) {
+        let enforced = self.connection.foreign_keys_enabled();
+        self.connection.set_foreign_keys_enabled(enforced);
+    }
+
+    /// The schema that holds the table which a statement changes.
+    pub(super) fn schema_of_target(&self, stmt: &Stmt) -> Arc<Schema> {
+        let temporary = self.temporary.of_target(stmt);
+        temporary.unwrap_or_else(|| self.connection.current_schema())
     }
 
     /// Whether the rewrites that only save time are applied to the client's statements.

@@ -50,20 +50,10 @@ fn words(body: &mut CreateTableBody) -> impl Iterator<Item = &mut bool> {
 
 /// Takes the word out of a CREATE TABLE, if it may stand there. Says whether it did.
 pub(super) fn take(stmt: &mut Stmt) -> Result<bool> {
-    let Stmt::CreateTable {
-        temporary: false,
-        tbl_name,
-        body,
-        ..
-    } = stmt
-    else {
+    let Stmt::CreateTable { tbl_name, body, .. } = stmt else {
         return Ok(false);
     };
-    let is_temporary = tbl_name
-        .namespace
-        .as_ref()
-        .is_some_and(|schema| schema.as_str().eq_ignore_ascii_case("temp"));
-    if is_temporary || !words(body).any(|word| *word) {
+    if !words(body).any(|word| *word) {
         return Ok(false);
     }
     let table = BTreeTable::from_create_table_ast(tbl_name, body, 0, false)?;
@@ -91,6 +81,7 @@ pub(super) fn counter(stmt: &Stmt, schema: &Schema) -> Option<Counter> {
     let sequence = schema.get_sequence(MAIN, &autoincrement_sequence_name(&table.name))?;
     let written = sequence.name.strip_prefix(AUTOINCREMENT_SEQ_PREFIX)?;
     (written != table.name).then(|| Counter {
+        database: super::database_of(schema),
         table: written.to_owned(),
         seen: None,
     })

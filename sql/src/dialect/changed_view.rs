@@ -10,6 +10,7 @@ use turso_parser::ast::{
 };
 
 use super::instead_of::{self, Event, columns, select};
+use super::temporary;
 use super::walk::Result;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -17,6 +18,7 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 /// The view that a statement changes, as the statement calls it.
 struct Target {
     view: Arc<View>,
+    database: &'static str,
     triggers: Vec<Arc<Trigger>>,
     /// The table that stands for it.
     table: Name,
@@ -30,6 +32,7 @@ impl Target {
         let triggers = instead_of::triggers(schema, &view, event);
         (!triggers.is_empty()).then(|| Self {
             table: Name::exact(event.stand_in(&view.name)),
+            database: temporary::database_of(schema),
             triggers,
             view,
             alias,
@@ -58,7 +61,7 @@ impl Target {
     ) -> Select {
         // A temporary table may have the same name.
         let name = QualifiedName::fullname(
-            Name::exact("main".to_owned()),
+            Name::exact(self.database.to_owned()),
             Name::exact(self.view.name.clone()),
         );
         let mut from = FromClause {

@@ -144,7 +144,7 @@ fn exchange(connection: &Arc<Connection>, wanted: Vec<Trigger>) -> Result<bool> 
 }
 
 /// The triggers that the schema needs.
-fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
+pub(super) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
     let mut triggers = owed::triggers(schema)?;
     for key in keys(schema, None) {
         let columns = key.pairs.iter().map(|pair| pair.parent.as_str());
@@ -162,7 +162,8 @@ fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
     Ok(triggers)
 }
 
-fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> {
+/// The triggers that a statement needs because it may delete rows to make room for others.
+pub(super) fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> {
     let mut triggers = Vec::new();
     for replacing in replacement::replacing(schema, stmt) {
         let Replacing { table, inserts, .. } = &replacing;
@@ -314,8 +315,15 @@ impl Pair {
 
 /// The engine's tree of a trigger.
 pub(super) fn parsed(name: &str, sql: String) -> Result<Trigger> {
-    let (parsed, _) = SqliteDialect.parse(&sql)?;
-    let Some(Cmd::Stmt(Stmt::CreateTrigger {
+    match SqliteDialect.parse(&sql)?.0 {
+        Some(Cmd::Stmt(stmt)) => trigger_of(name, stmt, sql),
+        _ => Err(LimboError::InternalError(format!("no trigger: {sql}"))),
+    }
+}
+
+/// The trigger that a CREATE TRIGGER with the text `sql` makes.
+pub(super) fn trigger_of(name: &str, stmt: Stmt, sql: String) -> Result<Trigger> {
+    let Stmt::CreateTrigger {
         time,
         event,
         tbl_name,
@@ -323,7 +331,7 @@ pub(super) fn parsed(name: &str, sql: String) -> Result<Trigger> {
         when_clause,
         commands,
         ..
-    })) = parsed
+    } = stmt
     else {
         return Err(LimboError::InternalError(format!("no trigger: {sql}")));
     };

@@ -12,7 +12,6 @@ use turso_parser::ast::RefAct;
 
 use super::asked::Client;
 use super::walk::Result;
-use crate::pragma::known;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -22,7 +21,7 @@ const MARK: usize = 1 << (usize::BITS - 1);
 /// Defers the foreign keys of a schema, if the client has asked for it.
 pub(super) fn see_to(client: &Client) -> Result {
     let connection = &client.connection;
-    if connection.get_auto_commit() || !client.is_on(known::DEFER_FOREIGN_KEYS) {
+    if !client.defers_keys() {
         return Ok(());
     }
     if client.deferred.is_replaced_by(&connection.current_schema()) {
@@ -95,14 +94,12 @@ pub(crate) fn without<T>(client: &Client, table: &str, act: impl FnOnce() -> T) 
     remove(client, table, |key| {
         key.deferred && !key.parent_table.eq_ignore_ascii_case(table)
     })?;
-    // What was compiled before is compiled anew.
-    let enforced = client.connection.foreign_keys_enabled();
-    client.connection.set_foreign_keys_enabled(enforced);
+    client.recompile_statements();
     let done = act();
     if let Some(known) = known {
         put(client, known)?;
     }
-    client.connection.set_foreign_keys_enabled(enforced);
+    client.recompile_statements();
     Ok(done)
 }
 
@@ -113,11 +110,7 @@ pub(crate) fn take_counted(
     is_counted: impl Fn(&BTreeTable, &ForeignKey) -> bool,
 ) -> Result<Vec<Arc<BTreeTable>>> {
     let schema = client.connection.current_schema();
-    let is_gone = |table: &BTreeTable, key: &ForeignKey| {
-        key.on_delete == RefAct::NoAction
-            && key.on_update == RefAct::NoAction
-            && is_counted(table, key)
-    };
+    let is_gone = |table: &BTreeTable, key: &ForeignKey| is_passive(key) && is_counted(table, key);
     let tables = schema.tables(MAIN).filter_map(|table| table.btree());
     let concerned = tables.filter(|table| {
         let mut keys = table.foreign_keys.iter();
@@ -131,6 +124,11 @@ pub(crate) fn take_counted(
         put(client, Arc::new(changed))?;
     }
     Ok(concerned)
+}
+
+/// Whether a foreign key has no action and does not restrict.
+pub(crate) fn is_passive(key: &ForeignKey) -> bool {
+    key.on_delete == RefAct::NoAction && key.on_update == RefAct::NoAction
 }
 
 /// Has the engine see these tables again.

@@ -89,7 +89,8 @@ pub(super) fn columns(view: &View) -> Vec<&str> {
         .collect()
 }
 
-fn viewed(schema: &Schema) -> Vec<Arc<View>> {
+/// The views that have INSTEAD OF triggers.
+pub(super) fn viewed(schema: &Schema) -> Vec<Arc<View>> {
     let mut names: Vec<&str> = schema
         .triggers(MAIN)
         .filter(|trigger| trigger.time == TriggerTime::InsteadOf)
@@ -122,14 +123,13 @@ pub(super) fn prepare(client: &Client, stmt: &Stmt) -> Result {
     drop(schema);
     client.connection.with_schema_mut(|schema| {
         for view in views {
-            for event in Event::ALL {
-                if changes {
-                    stand_in(schema, &view, event)?;
-                } else {
-                    let name = event.stand_in(&view.name);
-                    schema.take_table(MAIN, &name);
-                    schema.take_triggers(MAIN, &name);
-                }
+            if changes {
+                add_stand_ins(schema, &view)?;
+                continue;
+            }
+            for name in stand_ins(&view.name) {
+                schema.take_table(MAIN, &name);
+                schema.take_triggers(MAIN, &name);
             }
         }
         Ok::<_, LimboError>(())
@@ -138,6 +138,17 @@ pub(super) fn prepare(client: &Client, stmt: &Stmt) -> Result {
         client.has_understood(&client.connection.current_schema());
     }
     Ok(())
+}
+
+/// The names of the tables that stand for a view.
+pub(super) fn stand_ins(view: &str) -> impl Iterator<Item = String> {
+    Event::ALL.into_iter().map(|event| event.stand_in(view))
+}
+
+/// Adds those tables.
+pub(super) fn add_stand_ins(schema: &mut Schema, view: &View) -> Result {
+    let mut events = Event::ALL.into_iter();
+    events.try_for_each(|event| stand_in(schema, view, event))
 }
 
 /// Adds the table that stands for a view in statements of one kind, with its triggers.

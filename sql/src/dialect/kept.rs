@@ -12,6 +12,7 @@
 //! ALTER TABLE makes the text of some triggers from the trees in memory. It finds them as they are written.
 
 mod renamed;
+mod renamed_column;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
@@ -29,6 +30,7 @@ use super::triggers;
 use super::walk::{self, Result};
 
 pub(crate) use renamed::rename_table;
+pub(crate) use renamed_column::RenamedColumn;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 

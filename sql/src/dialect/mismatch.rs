@@ -117,11 +117,13 @@ pub(super) fn check(client: &Client, stmt: &Stmt) -> Result {
     if !is_concerned || !client.connection.foreign_keys_enabled() {
         return Ok(());
     }
-    let schema = client.connection.current_schema();
-    if let Stmt::DropTable { tbl_name, .. } = stmt {
-        drop(schema);
-        return hide(client, tbl_name.name.as_str());
+    match stmt {
+        // The corrections of the temporary schema hide its keys.
+        Stmt::DropTable { .. } if client.temporary.is_target(stmt) => return Ok(()),
+        Stmt::DropTable { tbl_name, .. } => return hide(client, tbl_name.name.as_str()),
+        _ => {}
     }
+    let schema = client.schema_of_target(stmt);
     let found = client.mismatches.of(&schema);
     if found.is_empty() {
         return Ok(());
@@ -206,11 +208,14 @@ pub(crate) fn hide(client: &Client, table: &str) -> Result {
 /// them go.
 pub(crate) fn drop_own(client: &Client, table: &str) -> Result {
     let schema = client.connection.current_schema();
-    deferred::remove(client, table, |key| {
-        let parent = schema.get_btree_table(MAIN, &key.parent_table);
-        key.parent_table.eq_ignore_ascii_case(table) && key.on_delete != RefAct::Restrict
-            || parent.is_none_or(|parent| !leads_to_key(&schema, &parent, key))
-    })
+    deferred::remove(client, table, |key| goes_with_table(&schema, table, key))
+}
+
+/// Whether one of a table's own keys is such a key.
+pub(super) fn goes_with_table(schema: &Schema, table: &str, key: &ForeignKey) -> bool {
+    let parent = schema.get_btree_table(MAIN, &key.parent_table);
+    key.parent_table.eq_ignore_ascii_case(table) && key.on_delete != RefAct::Restrict
+        || parent.is_none_or(|parent| !leads_to_key(schema, &parent, key))
 }
 
 /// Has the engine see all keys again.
@@ -225,8 +230,8 @@ pub(crate) fn show(client: &Client) -> Result {
 }
 
 /// Whether keys lead to a table and to none of its keys, or such a key is its own.
-pub(crate) fn has_mismatch(client: &Client, table: &str) -> bool {
-    let found = client.mismatches.of(&client.connection.current_schema());
+pub(crate) fn has_mismatch(client: &Client, schema: &Arc<Schema>, table: &str) -> bool {
+    let found = client.mismatches.of(schema);
     let mut found = found.iter();
     found.any(|it| it.parent.eq_ignore_ascii_case(table) || it.child.eq_ignore_ascii_case(table))
 }

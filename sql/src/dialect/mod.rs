@@ -92,7 +92,7 @@ mod written_table;
 use std::sync::Arc;
 
 use limbo_core::schema::{BTreeTable, Schema};
-use limbo_core::{Connection, Func, LimboError, SqliteDialect, Value};
+use limbo_core::{Connection, Func, LimboError, NamespaceId, SqliteDialect, Statement, Value};
 use turso_parser::ast::{Cmd, CreateTableBody, QualifiedName, Stmt};
 
 pub(crate) use asked::{Client, Findings, running};
@@ -100,13 +100,14 @@ pub(crate) use brackets::with_quotes;
 pub(crate) use children::{is_ours, may_miss_children};
 pub(crate) use declared::Shown;
 pub(crate) use deferred::{
-    has_children as has_deferred_children, put_back as put_back_foreign_keys,
-    restore as restore_foreign_keys, take_counted as take_counted_foreign_keys,
-    without as without_deferred_keys,
+    has_children as has_deferred_children, is_passive as is_passive_key,
+    put_back as put_back_foreign_keys, restore as restore_foreign_keys,
+    take_counted as take_counted_foreign_keys, without as without_deferred_keys,
 };
 pub(crate) use functions::{function_exists, guard_functions, step_guarded};
 pub(crate) use kept::{
-    Understood, after_change, before_change, on_opening, rename_table, understood_table, with_texts,
+    RenamedColumn, Understood, after_change, before_change, on_opening, rename_table,
+    understood_table, with_texts,
 };
 pub(crate) use mismatch::{
     drop_own as drop_own_foreign_keys, has_mismatch, hide as hide_foreign_keys, is_one_row,
@@ -115,6 +116,11 @@ pub(crate) use mismatch::{
 pub(crate) use owed::has_deferred_actions;
 pub(crate) use prohibited::check_stored;
 pub use rewriter::Rewriter;
+pub(crate) use temporary::corrections::{
+    before_emptying as before_emptying_temporary, reload as reload_temporary,
+    without_keys as without_temporary_keys,
+};
+pub(crate) use temporary::database_of;
 pub(crate) use trees::Orphans;
 pub(crate) use unfolding::check_stored_views;
 pub(crate) use view_trigger::ViewTriggers;
@@ -146,9 +152,7 @@ pub(crate) struct Dialect;
 /// The tables to which a client's statement may write, if by its foreign keys it [may have failed too early](replacement::may_mend).
 pub(crate) fn may_mend(client: &Client, sql: &str) -> Option<Vec<String>> {
     match chains::parse(sql).ok()?.0? {
-        Cmd::Stmt(stmt) if !client.temporary.is_target(&stmt) => {
-            replacement::may_mend(&client.connection.current_schema(), &stmt)
-        }
+        Cmd::Stmt(stmt) => replacement::may_mend(&client.schema_of_target(&stmt), &stmt),
         _ => None,
     }
 }
@@ -156,9 +160,7 @@ pub(crate) fn may_mend(client: &Client, sql: &str) -> Option<Vec<String>> {
 /// The tables to which a client's statement may write, if it [may hurt](replacement::may_hurt) foreign keys there.
 pub(crate) fn may_hurt(client: &Client, sql: &str) -> Option<Vec<String>> {
     match chains::parse(sql).ok()?.0? {
-        Cmd::Stmt(stmt) if !client.temporary.is_target(&stmt) => {
-            replacement::may_hurt(&client.connection.current_schema(), &stmt)
-        }
+        Cmd::Stmt(stmt) => replacement::may_hurt(&client.schema_of_target(&stmt), &stmt),
         _ => None,
     }
 }
@@ -171,12 +173,20 @@ pub(crate) fn definition(sql: &str) -> Option<Stmt> {
     }
 }
 
-/// The table whose rows a client's statement deletes, if it does nothing else by itself.
-pub(crate) fn deleted_from(sql: &str) -> Option<String> {
-    match chains::parse(sql).ok()?.0? {
-        Cmd::Stmt(Stmt::Delete { tbl_name, .. }) => Some(tbl_name.name.as_str().to_owned()),
-        _ => None,
-    }
+/// The table whose rows a client's statement deletes, if it does nothing else by itself, and whether that table is temporary.
+pub(crate) fn deleted_from(client: &Client, sql: &str) -> Option<(Arc<BTreeTable>, bool)> {
+    let stmt = definition(sql)?;
+    let Stmt::Delete { tbl_name, .. } = &stmt else {
+        return None;
+    };
+    let schema = client.schema_of_target(&stmt);
+    let table = schema.get_btree_table(NamespaceId::ROOT, tbl_name.name.as_str())?;
+    Some((table, client.temporary.is_target(&stmt)))
+}
+
+/// Adjusts the program of a client's statement that has just been compiled.
+pub(crate) fn finish(statement: Statement) -> Result<Statement> {
+    temporary::engine::undoable(guard_functions(statement)?)
 }
 
 impl Dialect {
@@ -243,27 +253,19 @@ impl limbo_core::Dialect for Dialect {
                 children::before_replace(&client, stmt)?;
             }
             deferred::see_to(&client)?;
-            if !on_temporary {
-                mismatch::check(&client, stmt)?;
-            }
+            mismatch::check(&client, stmt)?;
             let schemas = client.temporary.over(client.connection.current_schema())?;
             let schema = schemas.of_target(stmt);
             replacement::check(schema, stmt)?;
             if client.is_on(known::RECURSIVE_TRIGGERS) {
                 replacement::check_recursion(schema, stmt)?;
             }
-            // The session checks foreign keys of the main schema only.
-            let acts = !on_temporary && replacement::acts_on_deferred(schema, stmt);
+            temporary::corrections::prepare(&client, stmt, &schemas)?;
+            let acts = replacement::acts_on_deferred(schema, stmt);
             let tree = trees::of(stmt, schema).filter(|_| !on_temporary);
-            let triggers = view_trigger::take(stmt, &sql[..end], schemas.main(), on_temporary)?;
+            let triggers = view_trigger::take(stmt, &sql[..end], schema, on_temporary)?;
             prohibited::check(stmt, &sql[..end])?;
-            // A permanent table of the same name is not the statement's.
-            let permanent = if on_temporary {
-                &kept::NOTHING
-            } else {
-                schemas.main()
-            };
-            let definition = Definition::of(stmt, written, &client, permanent).filter(|_| is_run);
+            let definition = Definition::of(stmt, written, &client, schema).filter(|_| is_run);
             if definition.as_ref().is_some_and(Definition::is_in_steps) {
                 *stmt = view_trigger::nothing();
             }
@@ -284,6 +286,9 @@ impl limbo_core::Dialect for Dialect {
     }
 
     fn parse_table_sql(&self, sql: &str, root_page: i64) -> Result<BTreeTable> {
+        if let Some(table) = temporary::engine::loaded_table(sql) {
+            return Ok(table);
+        }
         let mut table = kept::table(sql, root_page)?;
         text::keep_types(&mut table, sql);
         without_rowid::restore_type(&mut table);

@@ -28,6 +28,7 @@ use turso_parser::ast::RefAct;
 use super::asked;
 use super::children::{self, ENFORCED, PREFIX, quoted};
 use super::in_the_way::Unique;
+use super::temporary;
 use super::walk::Result;
 use crate::pragma::orphans;
 
@@ -271,7 +272,7 @@ impl<'k> Noted<'k> {
         note: &'static str,
     ) -> Result<Self> {
         let query = match by_key {
-            true => of_key(key),
+            true => of_key(temporary::database_of(schema), key),
             false => of_child(schema, key)?,
         };
         Ok(Self {
@@ -358,14 +359,14 @@ fn name_of(key: &ResolvedFkRef, what: &str) -> String {
 }
 
 /// The query for a child that has a key which no parent has.
-pub(super) fn of_key(key: &ResolvedFkRef) -> String {
+pub(super) fn of_key(database: &str, key: &ResolvedFkRef) -> String {
     let list = |name: &str, columns: &mut dyn Iterator<Item = &String>| {
         let same = columns.zip(1..);
         let same = same.map(|(column, nth)| format!("{name}.{} = ?{nth}", quoted(column)));
         same.collect::<Vec<_>>().join(" AND ")
     };
     format!(
-        "SELECT 1 FROM main.{} AS child WHERE {} AND NOT EXISTS (SELECT 1 FROM main.{} AS parent WHERE {}) LIMIT 1",
+        "SELECT 1 FROM {database}.{} AS child WHERE {} AND NOT EXISTS (SELECT 1 FROM {database}.{} AS parent WHERE {}) LIMIT 1",
         quoted(&key.child_table.name),
         list("child", &mut key.fk.child_columns.iter()),
         quoted(&key.fk.parent_table),

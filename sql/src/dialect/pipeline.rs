@@ -193,7 +193,7 @@ pub(super) fn for_client(stmt: &mut Stmt, client: &Client, schemas: &Schemas) ->
     Ok(findings)
 }
 
-/// Rewrites the body of a temporary trigger when it is created: the engine keeps its tree where no dialect can exchange it.
+/// Rewrites the body of a temporary trigger when it is created or reloaded.
 pub(super) fn temporary_trigger(stmt: &mut Stmt, schemas: &Schemas) -> Result {
     unfolding::check(stmt, schemas.visible())?;
     let schema = schemas.of_target(stmt);

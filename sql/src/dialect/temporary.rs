@@ -3,7 +3,10 @@
 //! The engine does not expose its temporary schema, so each session that creates a temporary object keeps a copy, built from
 //! `sqlite_temp_schema`. Rewrites receive one *visible* schema: the main schema with the temporary objects laid over it. An
 //! unqualified name is looked up in its root namespace, as in a session without temporary objects; [`locate`] resolves qualified
-//! names.
+//! names. The engine's own temporary schema gets its [`corrections`] by a reload.
+
+pub(super) mod corrections;
+pub(super) mod engine;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -21,6 +24,8 @@ const ROOT: NamespaceId = NamespaceId::ROOT;
 const TEMPORARY: &str = "temp";
 /// The namespace of a visible schema that holds the permanent objects which temporary ones hide.
 const HIDDEN: &str = "hidden";
+/// An empty namespace that marks the copy of the temporary schema.
+const COPY: &str = "copy";
 
 /// A session's copy of its temporary schema.
 #[derive(Default)]
@@ -28,6 +33,7 @@ pub(crate) struct Temporary {
     /// The session has compiled a statement that creates a temporary object.
     is_used: AtomicBool,
     cache: Mutex<Cache>,
+    loaded: Mutex<corrections::Loaded>,
 }
 
 #[derive(Default)]
@@ -53,8 +59,12 @@ impl Temporary {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn loaded(&self) -> MutexGuard<'_, corrections::Loaded> {
+        self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The temporary schema as of the last [`refresh`](Self::refresh), unless it is empty.
-    fn own(&self) -> Option<Arc<Schema>> {
+    pub(crate) fn schema(&self) -> Option<Arc<Schema>> {
         let is_used = self.is_used.load(Ordering::Relaxed);
         is_used.then(|| self.cache().own.clone()).flatten()
     }
@@ -77,6 +87,11 @@ impl Temporary {
         if ends || matches!(nested, Some(None)) || self.cache().context == context {
             return Ok(());
         }
+        self.read(connection)
+    }
+
+    fn read(&self, connection: &Arc<Connection>) -> Result {
+        let context = Some(PrepareContext::from_connection(connection));
         let query = "SELECT type, name, tbl_name, rootpage, sql FROM temp.sqlite_schema";
         let rows = connection.prepare(query)?.run_collect_rows()?;
         let mut cache = self.cache();
@@ -94,17 +109,28 @@ impl Temporary {
 
     /// Whether an unqualified name refers to a temporary table or view.
     pub(crate) fn has(&self, name: &str) -> bool {
-        self.own().is_some_and(|own| defines(&own, name))
+        self.schema().is_some_and(|own| defines(&own, name))
     }
 
     /// Whether the table or view that a statement changes is temporary.
     pub(super) fn is_target(&self, stmt: &Stmt) -> bool {
-        self.own().is_some_and(|own| is_target(&own, stmt))
+        self.schema().is_some_and(|own| is_target(&own, stmt))
+    }
+
+    /// The temporary schema, if it holds the table or view that a statement changes.
+    pub(super) fn of_target(&self, stmt: &Stmt) -> Option<Arc<Schema>> {
+        self.schema().filter(|own| is_target(own, stmt))
+    }
+
+    /// The main schema `main` with the temporary objects laid over it.
+    pub(crate) fn visible(&self, main: Arc<Schema>) -> Result<Arc<Schema>> {
+        let Schemas { main, overlay } = self.over(main)?;
+        Ok(overlay.map_or(main, |(_, visible)| visible))
     }
 
     /// The schemas for a connection whose main schema is `main`.
     pub(super) fn over(&self, main: Arc<Schema>) -> Result<Schemas> {
-        let Some(own) = self.own() else {
+        let Some(own) = self.schema() else {
             let overlay = None;
             return Ok(Schemas { main, overlay });
         };
@@ -218,6 +244,12 @@ fn is_target(own: &Schema, stmt: &Stmt) -> bool {
         Stmt::CreateIndex {
             idx_name, tbl_name, ..
         } => (idx_name.namespace.as_ref(), tbl_name),
+        Stmt::DropTrigger { trigger_name, .. } => {
+            let qualifier = trigger_name.namespace.as_ref();
+            let is_named = |name: &str| name.eq_ignore_ascii_case(trigger_name.name.as_str());
+            return (qualifier.is_none() || is(qualifier, "temp"))
+                && own.triggers(ROOT).any(|trigger| is_named(&trigger.name));
+        }
         _ => return false,
     };
     is(qualifier, "temp") || qualifier.is_none() && defines(own, name.as_str())
@@ -229,10 +261,11 @@ fn defines(own: &Schema, name: &str) -> bool {
     table.is_some_and(|table| table.root_page != 1) || own.get_view(ROOT, name).is_some()
 }
 
-/// Builds a schema from the rows of its schema table, as the engine does. The engine itself never reloads the temporary schema, so
-/// an index, trigger or view may have become invalid since it was created; that must not fail every statement of the session.
+/// Builds a schema from the rows of its schema table, as the engine does. An index, trigger or view may have become invalid since it
+/// was created; that must not fail every statement of the session.
 fn load(rows: &[Vec<Value>]) -> Result<Schema> {
     let mut schema = Schema::with_options(false, &super::Dialect)?;
+    schema.add_namespace(NamespaceId::new(1), COPY);
     let symbols = SymbolTable::new();
     let (mut indexes, mut automatic) = Default::default();
     let (mut roots, mut index_roots, mut materialized) = Default::default();
@@ -332,6 +365,14 @@ fn overlay(main: &Schema, own: &Schema) -> Result<Schema> {
 pub(super) fn is_temporary(schema: &Schema, name: &str) -> bool {
     let temporary = schema.namespace_named(TEMPORARY);
     temporary.is_some_and(|id| schema.has_table(id, name) || schema.get_view(id, name).is_some())
+}
+
+/// The name that qualifies the tables of the main or the temporary schema in SQL.
+pub(crate) fn database_of(schema: &Schema) -> &'static str {
+    match schema.namespace_named(COPY) {
+        Some(_) => "temp",
+        None => "main",
+    }
 }
 
 /// Whether a visible schema has any temporary objects.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, ForeignKey, ResolvedFkRef, Schema};
-use turso_parser::ast::{Expr, Name, Operator, RefAct, Stmt};
+use turso_parser::ast::{Expr, Name, Operator, Stmt};
 
 use super::asked::Client;
 use super::walk::Result;
@@ -35,10 +35,7 @@ pub(crate) struct Tree {
 }
 
 fn is_own(key: &ForeignKey, table: &str) -> bool {
-    !key.deferred
-        && key.parent_table.eq_ignore_ascii_case(table)
-        && key.on_delete == RefAct::NoAction
-        && key.on_update == RefAct::NoAction
+    !key.deferred && key.parent_table.eq_ignore_ascii_case(table) && deferred::is_passive(key)
 }
 
 fn own_keys(schema: &Schema, table: &str) -> Vec<ResolvedFkRef> {
@@ -125,16 +122,14 @@ impl Tree {
         })??;
         // Else the triggers would be taken for outdated ones.
         client.has_understood(&connection.current_schema());
-        // What was compiled before is compiled anew.
-        let enforced = connection.foreign_keys_enabled();
-        connection.set_foreign_keys_enabled(enforced);
+        client.recompile_statements();
         let done = act();
         connection.with_schema_mut(|schema| {
             let mut names = names.iter();
             names.try_for_each(|name| schema.remove_trigger(MAIN, name))
         })??;
         deferred::put_back(client, known.into_iter().collect())?;
-        connection.set_foreign_keys_enabled(enforced);
+        client.recompile_statements();
         Ok(done)
     }
 
@@ -147,7 +142,7 @@ impl Tree {
             });
         }
         let keys = own_keys(&client.connection.current_schema(), &self.table);
-        let queries: Vec<String> = keys.iter().map(owed::of_key).collect();
+        let queries: Vec<String> = keys.iter().map(|key| owed::of_key("main", key)).collect();
         let found = client.owed.has_orphans_of(&client.connection, &queries)?;
         Ok(match found {
             Some(false) => Orphans::None,

@@ -12,8 +12,8 @@ use limbo_core::schema::Schema;
 use limbo_core::{Connection, LimboError, NamespaceId, Value};
 use turso_parser::ast::{QualifiedName, Stmt, TransactionType, TriggerTime};
 
-use super::text;
 use super::walk::Result;
+use super::{Client, text};
 use crate::definition;
 use crate::transaction::Nested;
 
@@ -21,7 +21,13 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// A change of a view's triggers.
 #[derive(Debug, Clone)]
-pub(crate) enum ViewTriggers {
+pub(crate) struct ViewTriggers {
+    is_temporary: bool,
+    change: Change,
+}
+
+#[derive(Debug, Clone)]
+enum Change {
     Create {
         name: String,
         /// What it is to stand for, as the statement calls it.
@@ -33,26 +39,35 @@ pub(crate) enum ViewTriggers {
     Drop { view: String, triggers: Vec<String> },
 }
 
-/// Takes the statement, if it is one of these, and leaves the engine another, which is never run. `schema` is the main schema;
-/// `on_temporary` says that the statement's view is a temporary one.
+/// Takes the statement, if it is one of these, and leaves the engine another, which is never run. `schema` holds the statement's
+/// view; `is_temporary` says that it is the temporary schema.
 pub(super) fn take(
     stmt: &mut Stmt,
     sql: &str,
     schema: &Schema,
-    on_temporary: bool,
+    is_temporary: bool,
 ) -> Result<Option<ViewTriggers>> {
+    let change = change(stmt, sql, schema, is_temporary)?;
+    Ok(change.map(|change| {
+        *stmt = nothing();
+        ViewTriggers {
+            is_temporary,
+            change,
+        }
+    }))
+}
+
+fn change(stmt: &Stmt, sql: &str, schema: &Schema, on_temporary: bool) -> Result<Option<Change>> {
     if let Stmt::DropView { view_name, .. } = stmt
         && let Some(view) = schema.get_view(MAIN, view_name.name.as_str())
-        && !is_elsewhere(view_name)
-        && !on_temporary
+        && (on_temporary || !is_elsewhere(view_name))
     {
         let triggers = schema.get_triggers_for_table(MAIN, &view.name);
         let triggers: Vec<String> = triggers.map(|trigger| trigger.name.clone()).collect();
         if triggers.is_empty() {
             return Ok(None);
         }
-        *stmt = nothing();
-        return Ok(Some(ViewTriggers::Drop {
+        return Ok(Some(Change::Drop {
             view: view.name.clone(),
             triggers,
         }));
@@ -68,22 +83,20 @@ pub(super) fn take(
     else {
         return Ok(None);
     };
-    if *temporary || on_temporary || is_elsewhere(trigger_name) || is_elsewhere(tbl_name) {
+    if !on_temporary && (*temporary || is_elsewhere(trigger_name) || is_elsewhere(tbl_name)) {
         return Err(LimboError::ParseError(
-            "temporary INSTEAD OF triggers are not supported".to_owned(),
+            "a temporary INSTEAD OF trigger needs a temporary view".to_owned(),
         ));
     }
     let name = trigger_name.name.as_str();
     let (view, if_not_exists) = (tbl_name.name.as_str().to_owned(), *if_not_exists);
     find(schema, name, &view, if_not_exists)?;
-    let trigger = ViewTriggers::Create {
+    Ok(Some(Change::Create {
         name: name.to_owned(),
         view,
         if_not_exists,
         sql: text::kept(sql).unwrap_or_else(|| stmt.to_string()),
-    };
-    *stmt = nothing();
-    Ok(Some(trigger))
+    }))
 }
 
 fn is_elsewhere(name: &QualifiedName) -> bool {
@@ -102,7 +115,8 @@ pub(super) fn nothing() -> Stmt {
 /// The view that a trigger is to stand for, as the schema calls it; none if there is nothing to be made.
 fn find(schema: &Schema, name: &str, view: &str, if_not_exists: bool) -> Result<Option<String>> {
     let refuse = |message: String| Err(LimboError::ParseError(message));
-    if schema.get_trigger(MAIN, name).is_some() {
+    let mut triggers = schema.triggers(MAIN);
+    if triggers.any(|trigger| trigger.name.eq_ignore_ascii_case(name)) {
         if if_not_exists {
             return Ok(None);
         }
@@ -117,45 +131,57 @@ fn find(schema: &Schema, name: &str, view: &str, if_not_exists: bool) -> Result<
     }
 }
 
-fn create(connection: &Arc<Connection>, name: &str, view: &str, sql: &str) -> Result {
+fn insert(connection: &Arc<Connection>, database: &str, texts: [&str; 3]) -> Result {
     let mut insert = {
         // Clients are kept from this table.
         let _nested = Nested::part(connection);
-        connection.prepare(
-            "INSERT INTO sqlite_schema(type, name, tbl_name, rootpage, sql) VALUES ('trigger', ?1, ?2, 0, ?3)",
-        )?
+        connection.prepare(format!(
+            "INSERT INTO {database}.sqlite_schema(type, name, tbl_name, rootpage, sql) VALUES ('trigger', ?1, ?2, 0, ?3)",
+        ))?
     };
-    for (index, text) in (1..).zip([name, view, sql]) {
+    for (index, text) in (1..).zip(texts) {
         if let Some(index) = NonZero::new(index) {
             insert.bind_at(index, Value::build_text(text.to_owned()))?;
         }
     }
-    insert.run_ignore_rows()?;
-    let version = connection.read_schema_version()?;
-    connection.write_schema_version(version.wrapping_add(1))
+    insert.run_ignore_rows()
 }
 
 impl ViewTriggers {
     /// Makes the change, in the transaction that is open.
-    pub(crate) fn run(&self, connection: &Arc<Connection>) -> Result {
-        match self {
-            Self::Create {
+    pub(crate) fn run(&self, client: &Client) -> Result {
+        let connection = &client.connection;
+        let temporary = client.temporary.schema().filter(|_| self.is_temporary);
+        let schema = temporary.unwrap_or_else(|| connection.current_schema());
+        let database = super::database_of(&schema);
+        match &self.change {
+            Change::Create {
                 name,
                 view,
                 if_not_exists,
                 sql,
-            } => match find(&connection.current_schema(), name, view, *if_not_exists)? {
-                Some(view) => create(connection, name, &view, sql),
-                None => Ok(()),
-            },
-            Self::Drop { view, triggers } => {
-                let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
-                for trigger in triggers {
-                    connection.execute(format!("DROP TRIGGER main.{}", quoted(trigger)))?;
-                    definition::remove(connection, "trigger", trigger)?;
+            } => {
+                let Some(view) = find(&schema, name, view, *if_not_exists)? else {
+                    return Ok(());
+                };
+                insert(connection, database, [name, &view, sql])?;
+                if !self.is_temporary {
+                    let version = connection.read_schema_version()?;
+                    return connection.write_schema_version(version.wrapping_add(1));
                 }
-                connection.execute(format!("DROP VIEW main.{}", quoted(view)))?;
-                definition::remove(connection, "view", view)
+                // A rollback restores the engine's temporary schema only if the engine itself has changed it.
+                connection.execute("CREATE TEMP VIEW ferrolite_changed AS SELECT 1")?;
+                connection.execute("DROP VIEW temp.ferrolite_changed")?;
+                super::reload_temporary(client, &[])
+            }
+            Change::Drop { view, triggers } => {
+                drop(schema);
+                let triggers = triggers.iter().map(|trigger| ("trigger", trigger));
+                for (kind, name) in triggers.chain([("view", view)]) {
+                    connection.execute(format!("DROP {kind} {database}.{}", text::quoted(name)))?;
+                    definition::remove(connection, kind, name, self.is_temporary)?;
+                }
+                Ok(())
             }
         }
     }

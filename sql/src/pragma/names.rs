@@ -4,12 +4,13 @@
 
 use std::sync::Arc;
 
+use limbo_core::schema::Schema;
 use limbo_core::{Connection, LimboError, NamespaceId, Value};
 use turso_parser::ast::{
     ColumnConstraint, CreateTableBody, ForeignKeyClause, Stmt, TableConstraint,
 };
 
-use crate::dialect::{columns_of_view, definition, has_rowid, text};
+use crate::dialect::{columns_of_view, database_of, definition, has_rowid, running, text};
 
 type Result<T> = std::result::Result<T, LimboError>;
 
@@ -22,16 +23,37 @@ pub(super) enum Kind {
     Table,
 }
 
+/// The database that holds a table: the one that `qualifier` names, or else the temporary one if it has such a table.
+pub(super) fn database(qualifier: Option<&str>, table: &str) -> &'static str {
+    let is_temporary = match qualifier {
+        Some(qualifier) => qualifier.eq_ignore_ascii_case("temp"),
+        None => running().is_some_and(|client| client.temporary.has(table)),
+    };
+    let is_there = || running().is_some_and(|client| client.temporary.schema().is_some());
+    if is_temporary && is_there() {
+        "temp"
+    } else {
+        "main"
+    }
+}
+
+fn schema_of(database: &str, connection: &Connection) -> Arc<Schema> {
+    let client = running().filter(|_| database == "temp");
+    let temporary = client.and_then(|client| client.temporary.schema());
+    temporary.unwrap_or_else(|| connection.current_schema())
+}
+
 /// The names of all tables or indexes, in the order in which these were made.
 pub(super) struct Names(Vec<String>);
 
 impl Names {
-    pub(super) fn of(kind: Kind, connection: &Arc<Connection>) -> Result<Self> {
+    pub(super) fn of(kind: Kind, database: &str, connection: &Arc<Connection>) -> Result<Self> {
         let types = match kind {
             Kind::Index => "type = 'index'",
             Kind::Table => "type IN ('table', 'view')",
         };
-        let sql = format!("SELECT name, sql FROM sqlite_schema WHERE {types} ORDER BY rowid");
+        let sql =
+            format!("SELECT name, sql FROM {database}.sqlite_schema WHERE {types} ORDER BY rowid");
         let rows = connection.prepare_internal(sql)?.run_collect_rows()?;
         // Nodes of older releases have written names in small letters, and the text as it was.
         let names = rows.iter().map(|row| match row.as_slice() {
@@ -63,19 +85,21 @@ impl Names {
 
 /// Has the rows of `table_list` say what SQLite does.
 pub(super) fn show_tables(rows: &mut [Vec<Value>], connection: &Arc<Connection>) -> Result<()> {
-    let names = Names::of(Kind::Table, connection)?;
-    let schema = connection.current_schema();
-    for row in rows {
-        let [database, name, _, _, without_rowid, _] = row.as_mut_slice() else {
-            continue;
-        };
-        if database.to_string() != "main" {
-            continue;
+    let temporary = running().and_then(|client| client.temporary.schema());
+    for schema in [connection.current_schema()].into_iter().chain(temporary) {
+        let names = Names::of(Kind::Table, database_of(&schema), connection)?;
+        for row in &mut *rows {
+            let [database, name, _, _, without_rowid, _] = row.as_mut_slice() else {
+                continue;
+            };
+            if database.to_string() != database_of(&schema) {
+                continue;
+            }
+            if let Some(table) = schema.get_btree_table(MAIN, &name.to_string()) {
+                *without_rowid = Value::from_i64((!has_rowid(&table)).into());
+            }
+            names.put(name);
         }
-        if let Some(table) = schema.get_btree_table(MAIN, &name.to_string()) {
-            *without_rowid = Value::from_i64((!has_rowid(&table)).into());
-        }
-        names.put(name);
     }
     Ok(())
 }
@@ -83,10 +107,11 @@ pub(super) fn show_tables(rows: &mut [Vec<Value>], connection: &Arc<Connection>)
 /// Has the rows of `table_info` call the columns of a view what they are called in its rows.
 pub(super) fn show_columns_of_view(
     rows: &mut [Vec<Value>],
+    database: &str,
     view: &str,
     connection: &Arc<Connection>,
 ) {
-    let Some(columns) = columns_of_view(&connection.current_schema(), view) else {
+    let Some(columns) = columns_of_view(&schema_of(database, connection), view) else {
         return;
     };
     for (row, own) in rows.iter_mut().zip(columns) {
@@ -100,10 +125,13 @@ pub(super) fn show_columns_of_view(
 
 /// Has the rows of `index_info` call the columns what they are called.
 pub(super) fn show_indexed(rows: &mut [Vec<Value>], index: &str, connection: &Arc<Connection>) {
-    let schema = connection.current_schema();
-    let mut indexes = schema.indexes(MAIN);
-    let index = indexes.find(|one| one.name.eq_ignore_ascii_case(index));
-    let Some(table) = index.and_then(|index| schema.get_table(MAIN, &index.table_name)) else {
+    let table = ["temp", "main"].into_iter().find_map(|database| {
+        let schema = schema_of(database, connection);
+        let mut indexes = schema.indexes(MAIN);
+        let index = indexes.find(|one| one.name.eq_ignore_ascii_case(index))?;
+        schema.get_table(MAIN, &index.table_name)
+    });
+    let Some(table) = table else {
         return;
     };
     for row in rows {
@@ -121,11 +149,12 @@ pub(super) fn show_indexed(rows: &mut [Vec<Value>], index: &str, connection: &Ar
 /// Has the rows of `foreign_key_list` say what stands behind REFERENCES, and what the column is called.
 pub(super) fn show_keys(
     rows: &mut [Vec<Value>],
+    database: &str,
     child: &str,
     connection: &Arc<Connection>,
 ) -> Result<()> {
-    let references = References::of(child, connection)?;
-    let schema = connection.current_schema();
+    let references = References::of(database, child, connection)?;
+    let schema = schema_of(database, connection);
     for row in rows {
         let [id, seq, parent, from, to, ..] = row.as_mut_slice() else {
             continue;
@@ -161,9 +190,9 @@ pub(super) struct Reference {
 pub(crate) struct References(Vec<Reference>);
 
 impl References {
-    pub(crate) fn of(table: &str, connection: &Arc<Connection>) -> Result<Self> {
+    pub(crate) fn of(database: &str, table: &str, connection: &Arc<Connection>) -> Result<Self> {
         let sql = format!(
-            "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = '{}' COLLATE NOCASE",
+            "SELECT sql FROM {database}.sqlite_schema WHERE type = 'table' AND name = '{}' COLLATE NOCASE",
             table.replace('\'', "''")
         );
         let rows = connection.prepare_internal(sql)?.run_collect_rows()?;

@@ -14,7 +14,7 @@ use limbo_core::{Connection, LimboError, NamespaceId, Statement, StepResult, Val
 use super::names::{Kind, Names, References};
 use super::tables::{Asked, Rows, quoted};
 use crate::definition::temporary_tables;
-use crate::dialect::{has_rowid, leads_to_key};
+use crate::dialect::{database_of, has_rowid, leads_to_key};
 use crate::transaction::Nested;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -92,10 +92,10 @@ fn of_main(connection: &Arc<Connection>, asked: &Asked) -> Result<Vec<Query>> {
             }
         }
     }
-    let names = Names::of(Kind::Table, connection)?;
+    let names = Names::of(Kind::Table, "main", connection)?;
     let mut queries = Vec::new();
     for child in children {
-        let references = References::of(&child.name, connection)?;
+        let references = References::of("main", &child.name, connection)?;
         for (key, number) in numbered(&child) {
             let written = references.get(number as usize);
             queries.push(Query {
@@ -143,7 +143,7 @@ pub(crate) fn count(
 pub(crate) fn orphans_of(schema: &Schema, child: &BTreeTable, key: &ForeignKey) -> Result<String> {
     match schema.get_btree_table(key.parent_namespace, &key.parent_table) {
         Some(parent) if !leads_to_key(schema, &parent, key) => Err(mismatch(child, &parent)),
-        parent => query("main", child, key, parent.as_deref()),
+        parent => query(database_of(schema), child, key, parent.as_deref()),
     }
 }
 

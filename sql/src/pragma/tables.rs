@@ -353,15 +353,16 @@ impl Listed {
             crate::dialect::check_view_size(connection, asked.schema.as_deref(), about)?;
         }
         let mut rows = ask(connection, function.name, about, asked.schema.as_deref())?;
+        let database = names::database(asked.schema.as_deref(), about);
         match function.name {
             "table_info" | "table_xinfo" => {
                 let written = defaults::written(connection, about, asked.schema.as_deref())?;
                 for row in &mut rows {
                     show_column(row, &written);
                 }
-                names::show_columns_of_view(&mut rows, about, connection);
+                names::show_columns_of_view(&mut rows, database, about, connection);
             }
-            "foreign_key_list" => names::show_keys(&mut rows, about, connection)?,
+            "foreign_key_list" => names::show_keys(&mut rows, database, about, connection)?,
             "function_list" => {
                 rows.retain(|row| {
                     row.first()
@@ -369,7 +370,7 @@ impl Listed {
                 });
             }
             "index_info" | "index_xinfo" => names::show_indexed(&mut rows, about, connection),
-            "index_list" => newest_first(&mut rows, &Names::of(Kind::Index, connection)?),
+            "index_list" => newest_first(&mut rows, &Names::of(Kind::Index, database, connection)?),
             TABLE_LIST => names::show_tables(&mut rows, connection)?,
             _ => {}
         }

@@ -8,7 +8,7 @@
 use limbo_core::NamespaceId;
 
 use super::{Session, Statement, Step};
-use crate::dialect;
+use crate::dialect::{self, text};
 use crate::error::Error;
 use crate::guard::{Kind, Words};
 use crate::pragma::known;
@@ -16,13 +16,16 @@ use crate::pragma::known;
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
 impl Session {
-    /// The table whose rows have to be deleted before the statement drops it.
-    pub(super) fn to_be_emptied(&self, statement: &Statement) -> Option<String> {
+    /// The table whose rows have to be deleted before the statement drops it, and whether it is temporary.
+    pub(super) fn to_be_emptied(&self, statement: &Statement) -> Option<(String, bool)> {
         if statement.kind != Kind::Other || !self.connection.foreign_keys_enabled() {
             return None;
         }
-        let table = dropped(statement.inner.get_sql(), &self.client)?;
-        let schema = self.connection.current_schema();
+        let (table, is_temporary) = dropped(statement.inner.get_sql(), &self.client)?;
+        let schema = match is_temporary {
+            true => self.client.temporary.schema()?,
+            false => self.connection.current_schema(),
+        };
         let known = schema.get_btree_table(MAIN, &table)?;
         let mut keys = known.foreign_keys.iter();
         let is_tree = keys.any(|key| key.parent_table.eq_ignore_ascii_case(&table));
@@ -32,14 +35,15 @@ impl Session {
         let is_concerned = is_deferred
             || is_tree
             || dialect::may_miss_children(&schema, &table)
-            || dialect::has_mismatch(&self.client, &table);
-        is_concerned.then_some(table)
+            || dialect::has_mismatch(&self.client, &schema, &table);
+        is_concerned.then_some((table, is_temporary))
     }
 
     /// Deletes the rows of a table, and runs the statement that drops it.
     pub(super) fn empty_and_drop(
         &self,
         table: &str,
+        is_temporary: bool,
         statement: &mut Statement,
     ) -> Result<Step, Error> {
         let run = |sql: &str| {
@@ -49,19 +53,14 @@ impl Session {
         let is_alone = self.connection.get_auto_commit();
         run("SAVEPOINT ferrolite_drop")?;
         let mut drop = || {
-            dialect::drop_own_foreign_keys(&self.client, table)?;
-            dialect::hide_foreign_keys(&self.client, table)?;
-            self.connection.with_schema_mut(|schema| {
-                let triggers = schema.get_triggers_for_table(MAIN, table);
-                let others = triggers.filter(|trigger| !dialect::is_ours(trigger));
-                let others: Vec<String> = others.map(|trigger| trigger.name.clone()).collect();
-                let mut others = others.iter();
-                others.try_for_each(|name| schema.remove_trigger(MAIN, name))
-            })??;
-            run(&format!(
-                "DELETE FROM main.\"{}\"",
-                table.replace('"', "\"\"")
-            ))?;
+            let database = if is_temporary {
+                dialect::before_emptying_temporary(&self.client, table)?;
+                "temp"
+            } else {
+                self.before_emptying(table)?;
+                "main"
+            };
+            run(&format!("DELETE FROM {database}.{}", text::quoted(table)))?;
             self.advance(statement)
         };
         let dropped: Result<Step, Error> = drop();
@@ -83,10 +82,23 @@ impl Session {
         }
         dropped
     }
+
+    /// Takes the triggers of a permanent table out of the session's schema, and the foreign keys that would be in the way.
+    fn before_emptying(&self, table: &str) -> Result<(), Error> {
+        dialect::drop_own_foreign_keys(&self.client, table)?;
+        dialect::hide_foreign_keys(&self.client, table)?;
+        Ok(self.connection.with_schema_mut(|schema| {
+            let triggers = schema.get_triggers_for_table(MAIN, table);
+            let others = triggers.filter(|trigger| !dialect::is_ours(trigger));
+            let others: Vec<String> = others.map(|trigger| trigger.name.clone()).collect();
+            let mut others = others.iter();
+            others.try_for_each(|name| schema.remove_trigger(MAIN, name))
+        })??)
+    }
 }
 
-/// The permanent table that a statement drops, if it does.
-fn dropped(sql: &str, client: &dialect::Client) -> Option<String> {
+/// The table that a statement drops, if it does, and whether it is temporary.
+fn dropped(sql: &str, client: &dialect::Client) -> Option<(String, bool)> {
     let mut words = Words::of(sql);
     let mut next_is = |wanted: &str| {
         let word = words.next();
@@ -100,12 +112,9 @@ fn dropped(sql: &str, client: &dialect::Client) -> Option<String> {
         words.next();
         name = words.next()?;
     }
-    if words.rest().trim_start().starts_with('.') {
-        words.next();
-        let is_main = name.eq_ignore_ascii_case("main");
-        name = words.next().filter(|_| is_main)?;
-    } else if client.temporary.has(name) {
-        return None;
+    if !words.rest().trim_start().starts_with('.') {
+        return Some((name.to_owned(), client.temporary.has(name)));
     }
-    Some(name.to_owned())
+    words.next();
+    Some((words.next()?.to_owned(), name.eq_ignore_ascii_case("temp")))
 }

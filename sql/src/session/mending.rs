@@ -12,7 +12,6 @@
 //! For deferred keys the engine counts up to the COMMIT, and by an index one child only, however many there are. So before a COMMIT the
 //! parents that [have left some](dialect) are looked up, and after one that fails for its children these are counted.
 
-use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, ForeignKey};
 
 use super::{Session, Statement, Step};
@@ -20,8 +19,6 @@ use crate::dialect;
 use crate::error::{Error, code};
 use crate::guard::Kind;
 use crate::pragma::{Change, known, orphans};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 impl Session {
     /// Commits the open transaction, if no children are left without parents.
@@ -77,18 +74,22 @@ impl Session {
     /// A child whose deferred key is a word cannot have a parent whose key is a number. The engine fails when it looks for that, because the
     /// child is deleted. So it is not to look.
     fn delete(&self, statement: &mut Statement, error: Error) -> Result<Step, Error> {
-        let Some(table) = dialect::deleted_from(statement.inner.get_sql()) else {
+        let deleted = dialect::deleted_from(&self.client, statement.inner.get_sql());
+        let has_deferred = |table: &BTreeTable| table.foreign_keys.iter().any(|key| key.deferred);
+        let Some((table, is_temporary)) = deleted.filter(|(table, _)| has_deferred(table)) else {
             return Err(error);
         };
-        let known = self
-            .connection
-            .current_schema()
-            .get_btree_table(MAIN, &table);
-        if !known.is_some_and(|table| table.foreign_keys.iter().any(|key| key.deferred)) {
-            return Err(error);
-        }
         statement.inner.reset_best_effort();
-        dialect::without_deferred_keys(&self.client, &table, || self.advance(statement))?
+        if !is_temporary {
+            let delete = || self.advance(statement);
+            return dialect::without_deferred_keys(&self.client, &table.name, delete)?;
+        }
+        let is_hidden = |child: &BTreeTable, key: &ForeignKey| {
+            child.name == table.name
+                && key.deferred
+                && !key.parent_table.eq_ignore_ascii_case(&table.name)
+        };
+        dialect::without_temporary_keys(&self.client, is_hidden, || self.advance(statement))
     }
 
     /// What becomes of a statement that has failed with `error`, and is undone.
@@ -196,9 +197,13 @@ impl Session {
                 value,
             });
         };
-        let counted = dialect::take_counted_foreign_keys(&self.client, is_counted)?;
+        let counted = dialect::take_counted_foreign_keys(&self.client, &is_counted)?;
         defer(1);
-        let done = self.advance(statement);
+        let is_hidden = |child: &BTreeTable, key: &ForeignKey| {
+            dialect::is_passive_key(key) && is_counted(child, key)
+        };
+        let done =
+            dialect::without_temporary_keys(&self.client, is_hidden, || self.advance(statement));
         if done.is_err() {
             statement.inner.reset_best_effort();
         }

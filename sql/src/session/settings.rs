@@ -184,11 +184,9 @@ impl Session {
             // What was prepared may mean something else now. It is compiled anew when the engine is told of a setting.
             known::CASE_SENSITIVE_LIKE
             | known::DEFER_FOREIGN_KEYS
+            | known::LEGACY_ALTER_TABLE
             | known::OPTIMIZER
-            | known::RECURSIVE_TRIGGERS => {
-                let enforced = self.connection.foreign_keys_enabled();
-                self.connection.set_foreign_keys_enabled(enforced);
-            }
+            | known::RECURSIVE_TRIGGERS => self.client.recompile_statements(),
             _ => {}
         }
         self.client.set(change);

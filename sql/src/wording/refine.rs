@@ -78,7 +78,7 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
         if schema.get_table(MAIN, parent).is_none() {
             return Some(format!("no such table: main.{parent}"));
         }
-        let references = References::of(child, connection).ok()?;
+        let references = References::of("main", child, connection).ok()?;
         let parent = references.parent(parent)?;
         let child = written(connection, child)?;
         return Some(format!(

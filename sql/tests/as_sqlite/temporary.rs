@@ -171,3 +171,77 @@ fn the_optimizer_can_be_switched_off() {
         }
     }
 }
+
+/// Protects: children of temporary tables, whose keys the engine alone compares and counts wrongly.
+#[test]
+fn temporary_tables_keep_no_orphans() {
+    play(
+        "CREATE TEMP TABLE p(id INTEGER PRIMARY KEY, name UNIQUE)
+        CREATE TEMP TABLE typed(p TEXT REFERENCES p ON DELETE CASCADE)
+        CREATE TEMP TABLE later(p INTEGER REFERENCES p DEFERRABLE INITIALLY DEFERRED)
+        CREATE INDEX by_parent ON later(p)
+        INSERT INTO p VALUES (1, 'a'), (2, 'b'), (3, 'c')
+        INSERT INTO typed VALUES ('01'), ('03')
+        INSERT INTO later VALUES (2), (2)
+        DELETE FROM p WHERE id = 1
+        REPLACE INTO p VALUES (4, 'c')
+        SELECT count(*) FROM typed => 0
+        BEGIN
+        DELETE FROM p WHERE id = 2
+        DELETE FROM later WHERE rowid = 1
+        COMMIT => !FOREIGN KEY constraint failed
+        ROLLBACK
+        CREATE TEMP TABLE defaulted(p INTEGER DEFAULT 2 REFERENCES p ON DELETE SET DEFAULT)
+        INSERT INTO defaulted VALUES (4)
+        DELETE FROM later
+        DROP TABLE p => !FOREIGN KEY constraint failed
+        PRAGMA temp.foreign_key_check =>
+        SELECT name FROM sqlite_temp_schema WHERE type = 'trigger' =>",
+    );
+}
+
+/// Protects: temporary tables that only a trigger on a permanent table writes to.
+#[test]
+fn a_trigger_on_a_permanent_table_keeps_no_orphans() {
+    play(
+        "CREATE TABLE gone(id)
+        CREATE TEMP TABLE p(id INTEGER PRIMARY KEY)
+        INSERT INTO p VALUES (1)
+        CREATE TEMP TABLE c(p TEXT REFERENCES p ON DELETE CASCADE)
+        INSERT INTO c VALUES ('01')
+        CREATE TEMP TRIGGER g AFTER INSERT ON gone BEGIN DELETE FROM p WHERE id = new.id; END
+        BEGIN
+        INSERT INTO gone VALUES (1)
+        COMMIT
+        SELECT count(*) FROM c => 0",
+    );
+}
+
+/// Protects: the engine's temporary schema, which a rollback sets back to what was loaded earlier.
+#[test]
+fn corrections_follow_rollbacks() {
+    play(
+        "CREATE TEMP TABLE p(id INTEGER PRIMARY KEY)
+        CREATE TEMP TABLE c(p INTEGER REFERENCES p)
+        CREATE TEMP VIEW v AS SELECT id FROM p
+        BEGIN
+        PRAGMA defer_foreign_keys = ON
+        INSERT INTO c VALUES (1)
+        CREATE TEMP TABLE more(a)
+        INSERT INTO p VALUES (1)
+        COMMIT
+        BEGIN
+        CREATE TRIGGER g INSTEAD OF INSERT ON v BEGIN INSERT INTO p VALUES (new.id); END
+        INSERT INTO v VALUES (2)
+        SELECT * FROM v => 1 2
+        ROLLBACK
+        INSERT INTO v VALUES (2) => !cannot modify v because it is a view
+        BEGIN
+        INSERT INTO c VALUES (7) => !FOREIGN KEY constraint failed
+        INSERT INTO c VALUES (json('bad')) => !malformed JSON
+        INSERT INTO more VALUES (1)
+        COMMIT
+        SELECT * FROM c, more => 1|1
+        PRAGMA temp.integrity_check => ok",
+    );
+}

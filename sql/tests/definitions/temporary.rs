@@ -60,3 +60,43 @@ fn a_hidden_table_is_left_alone() {
         SELECT sql FROM sqlite_temp_schema => CREATE TABLE \"u\"(a)",
     );
 }
+
+/// Protects: temporary triggers, in which the engine cannot rename a column.
+#[test]
+fn a_column_is_renamed_in_triggers() {
+    for kind in ["", "TEMP"] {
+        play(&format!(
+            "CREATE {kind} TABLE t(a UNIQUE, b)
+            CREATE TEMP TABLE other(a)
+            CREATE TEMP TRIGGER g AFTER UPDATE OF a ON t WHEN new.a > old.a BEGIN INSERT INTO other(a) SELECT a FROM t WHERE t.a = new.a; END
+            CREATE TEMP TRIGGER h AFTER DELETE ON other BEGIN INSERT INTO t(a) VALUES (old.a) ON CONFLICT (a) DO UPDATE SET b = excluded.a + a; END
+            ALTER TABLE t RENAME a TO c
+            SELECT sql FROM sqlite_temp_schema WHERE name = 'g' => CREATE TRIGGER g AFTER UPDATE OF c ON t WHEN new.c > old.c BEGIN INSERT INTO other(a) SELECT c FROM t WHERE t.c = new.c; END
+            INSERT INTO t VALUES (1, 0)
+            UPDATE t SET c = 2
+            DELETE FROM other
+            SELECT * FROM t => 2|4"
+        ));
+    }
+}
+
+/// Protects: programs that look for a temporary object by its name, and the rows of objects that are dropped.
+#[test]
+fn names_keep_their_case() {
+    play(
+        "CREATE TABLE Kept(a)
+        CREATE TEMP TABLE Item(id INTEGER PRIMARY KEY AUTOINCREMENT)
+        CREATE TEMP VIEW Items AS SELECT id FROM Item
+        CREATE TEMP TRIGGER OnKept AFTER INSERT ON Kept BEGIN INSERT INTO Item VALUES (NULL); END
+        CREATE TEMP TRIGGER OnItem AFTER DELETE ON Item BEGIN SELECT 1; END
+        CREATE TEMP TRIGGER OnItems INSTEAD OF INSERT ON Items BEGIN SELECT 1; END
+        INSERT INTO Item VALUES (NULL)
+        SELECT name FROM sqlite_temp_schema => Item sqlite_sequence Items OnKept OnItem OnItems
+        SELECT * FROM temp.sqlite_sequence => Item|1
+        DROP TABLE kept
+        DROP TRIGGER onitem
+        DROP VIEW items
+        DROP TABLE item
+        SELECT name FROM sqlite_temp_schema => sqlite_sequence",
+    );
+}

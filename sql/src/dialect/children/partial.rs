@@ -11,7 +11,7 @@
 //! the same entries and is maintained as usual, but the engine passes over it, to a full index or a scan. All other statements see
 //! the index as declared.
 //!
-//! The engine's temporary schema cannot be changed, so such an index on a temporary table is created on `+author`.
+//! The engine loads temporary indexes only from their texts, so such an index on a temporary table is created on `+author`.
 
 use std::sync::Arc;
 

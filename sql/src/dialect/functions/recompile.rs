@@ -17,7 +17,6 @@ use turso_parser::ast::Cmd;
 
 use super::super::asked::{Client, Findings};
 use super::arguments::Result;
-use super::bytecode;
 use crate::{budget, transaction};
 
 /// The engine's own limit on recompilations in one step.
@@ -106,7 +105,7 @@ fn recompile(client: &Arc<Client>, statement: &mut Statement) -> Result<Option<F
     let sql = statement.get_sql();
     let (compiled, findings) = client.on_behalf(sql.as_ptr().addr(), || {
         let compiled = client.connection.consume_stmt(sql)?;
-        bytecode::guard(compiled.ok_or(LimboError::SchemaUpdated)?.0)
+        super::super::finish(compiled.ok_or(LimboError::SchemaUpdated)?.0)
     });
     *statement = compiled?;
     // A check can fail after some rows have changed. Only the session knows whether temporary tables can have a journal.
