@@ -24,7 +24,12 @@ const CLIENT_LOOK: Duration = Duration::from_millis(100);
 /// Of a node's state, whoever may ask who leads is told this much. Nodes find each other by it.
 const FOR_EVERYBODY: [&str; 6] = ["id", "role", "leads", "serves", "term", "leader"];
 /// The error messages in a node's state. They can name any database.
-const ERROR_TEXTS: [&str; 2] = ["/halted", "/backup/trouble"];
+const ERROR_TEXTS: [&str; 4] = [
+    "/halted",
+    "/backup/trouble",
+    "/webhook/error",
+    "/webhook/last_gap",
+];
 /// How long a leader may take to find out whether it still leads, before it tells who the members are all the same.
 const CONFIRMATION: Duration = Duration::from_secs(1);
 
@@ -187,6 +192,7 @@ impl Connection {
             "halted": status.halted,
             "disk": disk,
             "backup": self.context.backup.as_ref().map(|it| it.to_json(&self.context.handle)),
+            "webhook": self.context.handle.journal.webhook.snapshot().map(|it| it.to_json()),
             "raft": super::raft::status(&status),
         });
         for pointer in ERROR_TEXTS.into_iter().filter(|_| !rights.cluster) {

@@ -22,6 +22,7 @@
 mod pages;
 mod segment;
 mod shelf;
+pub(crate) mod webhook;
 mod work;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -34,6 +35,7 @@ use tokio::sync::watch;
 
 use self::shelf::Shelf;
 pub(crate) use self::shelf::{Cursor, Limits, Unread};
+use self::webhook::Webhook;
 use self::work::Work;
 use crate::error::Error;
 use crate::storage::store::{Store, Witness};
@@ -59,6 +61,8 @@ pub(crate) struct Journal {
     /// When entries were applied here.
     times: CommitTimes,
     writer: Mutex<Writer>,
+    /// The state of webhook delivery.
+    pub(crate) webhook: Webhook,
 }
 
 /// Who writes the journal: one thread at a time.
@@ -89,6 +93,7 @@ impl Journal {
             is_ending: AtomicBool::new(false),
             times: CommitTimes::default(),
             writer: Mutex::default(),
+            webhook: Webhook::default(),
         }))
     }
 

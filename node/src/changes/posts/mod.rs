@@ -47,6 +47,9 @@ pub(crate) async fn until_begun(handle: &Handle, begun: Option<watch::Receiver<b
 
 /// Posts for as long as the node runs, whenever it leads. Says when it has `begun`.
 pub(crate) async fn run(handle: Handle, posts: Posts, begun: watch::Sender<bool>) {
+    let webhook = &handle.journal.webhook;
+    webhook.update(|state| state.database.clone_from(&posts.database));
+    webhook.set_behind(None);
     let sender = match payload::Sender::new(&posts) {
         Ok(sender) => sender,
         Err(error) => {

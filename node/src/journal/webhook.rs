@@ -1,0 +1,98 @@
+//! The state of webhook delivery on this node, for `status` and the metrics. The [sender](crate::changes::posts) updates it.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use ferrolite_consensus::{Index, NodeId};
+use serde_json::{Value as Json, json};
+
+/// A snapshot of webhook delivery. Counters begin at 0 when the node starts.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Delivery {
+    /// The database whose changes are delivered.
+    pub(crate) database: String,
+    /// This node leads, so it is the one that delivers.
+    pub(crate) delivers: bool,
+    /// The position up to which delivery is complete, as text.
+    pub(crate) position: Option<String>,
+    /// The log index of that position; 0 if there is none.
+    pub(crate) through: Index,
+    /// The age of the oldest undelivered transaction, or how long delivery has been failing. Zero when delivery is up to date.
+    pub(crate) lag: Duration,
+    /// The node from which changes are fetched, while this node lacks them.
+    pub(crate) source: Option<NodeId>,
+    /// Failed attempts since the last success.
+    pub(crate) consecutive_failures: u64,
+    /// All failed attempts.
+    pub(crate) failures: u64,
+    /// Why the last attempt failed; none after a success.
+    pub(crate) error: Option<String>,
+    /// Requests that the receiver accepted.
+    pub(crate) requests: u64,
+    /// How often changes were skipped.
+    pub(crate) gaps: u64,
+    /// A description of the last gap.
+    pub(crate) last_gap: Option<String>,
+}
+
+impl Delivery {
+    /// For the node's status.
+    pub(crate) fn to_json(&self) -> Json {
+        json!({
+            "database": self.database,
+            "delivers": self.delivers,
+            "position": self.position,
+            "through": self.through,
+            "lag_seconds": self.lag.as_secs(),
+            "source": self.source,
+            "consecutive_failures": self.consecutive_failures,
+            "failures": self.failures,
+            "error": self.error,
+            "requests": self.requests,
+            "gaps": self.gaps,
+            "last_gap": self.last_gap,
+        })
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Webhook(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// None if no webhook is configured.
+    delivery: Option<Delivery>,
+    /// Since when the lag has been growing, on the monotonic clock.
+    behind_since: Option<Instant>,
+}
+
+impl Webhook {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The present state; none if this node has no webhook.
+    pub(crate) fn snapshot(&self) -> Option<Delivery> {
+        let state = self.state();
+        let mut delivery = state.delivery.clone()?;
+        if let Some(since) = state.behind_since {
+            delivery.lag = delivery.lag.saturating_add(since.elapsed());
+        }
+        Some(delivery)
+    }
+
+    /// Changes the state, which exists from the first call on.
+    pub(crate) fn update(&self, change: impl FnOnce(&mut Delivery)) {
+        change(self.state().delivery.get_or_insert_default());
+    }
+
+    /// Starts the lag at `age`, unless it is growing already. With `None`, delivery is up to date.
+    pub(crate) fn set_behind(&self, age: Option<Duration>) {
+        let mut state = self.state();
+        if age.is_none() || state.behind_since.is_none() {
+            state.behind_since = age.map(|_| Instant::now());
+            state.delivery.get_or_insert_default().lag = age.unwrap_or_default();
+        }
+    }
+}
