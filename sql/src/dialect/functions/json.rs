@@ -118,7 +118,7 @@ pub(super) fn admit_paths(arguments: Arguments<'_>) -> Result {
 }
 
 /// Admits `json_extract()`, where each path can select the whole document.
-pub(super) fn admit_extract(arguments: Arguments<'_>) -> Result {
+pub(super) fn admit_extract<const JSONB: bool>(arguments: Arguments<'_>) -> Result {
     admit_selected(arguments)?;
     let (document, paths) = (arguments.get(0), arguments.len().saturating_sub(1));
     if paths < 2 || bytes(document).len().saturating_mul(paths) <= max_value_bytes() {
@@ -129,7 +129,11 @@ pub(super) fn admit_extract(arguments: Arguments<'_>) -> Result {
     for path in arguments.iter().skip(1) {
         let selected = json::json_arrow_extract(document, path, &cache)?;
         size = size.saturating_add(embedded_size(&selected));
-        admit_value(size)?;
+        if JSONB {
+            admit_scratch(size.saturating_mul(BINARY_GROWTH))?;
+        } else {
+            admit_value(size)?;
+        }
         account(bytes(document).len())?;
     }
     Ok(())
