@@ -90,6 +90,12 @@ pub enum Error {
         /// Voters in all.
         voters: usize,
     },
+    /// The nodes belong to different clusters.
+    #[error("the nodes belong to different clusters: {0}")]
+    SeveralClusters(String),
+    /// More than one node reports that it is the leader.
+    #[error("more than one node is the leader: {0}")]
+    SeveralLeaders(String),
     /// Nodes answer, and none of them leads.
     #[error("no node leads: this is what those that answer know; `ferrolite status` shows which")]
     Leaderless,
@@ -180,6 +186,11 @@ impl Error {
             Self::File { source, .. } if source.kind() == io::ErrorKind::StorageFull => {
                 Some("free some space on that file system, or choose another".to_owned())
             }
+            Self::SeveralClusters(_) | Self::SeveralLeaders(_) => Some(
+                "check --servers; if these nodes are meant to be one cluster, stop the ones that do not belong to it before \
+                 clients write to them"
+                    .to_owned(),
+            ),
             _ => None,
         }
     }
@@ -224,6 +235,7 @@ fn without_numbers(text: &str) -> String {
 fn unhealthy(agreeing: usize, voters: usize) -> String {
     match voters {
         0 => "no node answers that belongs to a cluster".to_owned(),
+        _ if agreeing == 0 => "the cluster has no leader".to_owned(),
         _ => format!("{agreeing} of {voters} voters answer and agree on the leader: no majority"),
     }
 }

@@ -4,6 +4,8 @@
 //! (`survey.rs`). The table shows what each says, and below it stands what that comes to. The exit status is 0 if a majority of the voters answers and agrees on a leader, else 1, so that the command
 //! serves as a health check.
 
+mod split;
+
 use std::time::{Duration, Instant};
 
 use anstream::println;
@@ -32,7 +34,8 @@ Examples:
   ferrolite status --servers db1:9001,db2:9001,db3:9001
   ferrolite status --format json | jq '.nodes[].answers'
 
-The exit status is 0 if a majority of the voters answers and agrees on the leader, else 1. Without a leader the nodes \
+The exit status is 0 if a majority of the voters answers and agrees on the leader. It is 1 otherwise, and when two nodes \
+lead or the nodes belong to different clusters. Without a leader the nodes \
 are listed all the same, as those that answer know them. \"ms\" is how long a node took to answer, \"behind\" how many \
 changes it has still to make, \"free\" what its disk has left.")]
 pub struct StatusArgs {
@@ -47,7 +50,7 @@ pub struct StatusArgs {
 /// Runs `ferrolite status`.
 ///
 /// # Errors
-/// When no majority answers and agrees on a leader.
+/// When no majority answers and agrees on a leader, or the nodes are split.
 pub async fn run(args: StatusArgs) -> Result<()> {
     Interrupts::listen().or_interrupt(status(args)).await
 }
@@ -56,7 +59,11 @@ async fn status(args: StatusArgs) -> Result<()> {
     // A password may be typed at leisure.
     drop(args.servers.access.builder()?);
     let started = Instant::now();
-    let survey = survey::take(&args.servers, true).await?;
+    let mut survey = survey::take(&args.servers, true).await?;
+    // During a failover the old leader may have answered just before the new one.
+    if split::leaders(&survey).is_some() {
+        survey = survey::take(&args.servers, true).await?;
+    }
     match args.format {
         ReportFormat::Table => {
             report(&survey).print(ReportFormat::Table)?;
@@ -102,6 +109,10 @@ fn says(answer: &Answer, survey: &Survey) -> String {
         Ok(heard) => heard,
         Err(error) => return error.clone(),
     };
+    let state = heard.state.as_ref();
+    if let Some(reason) = state.and_then(|state| state.get("halted")?.as_str()) {
+        return format!("stopped: {reason}");
+    }
     let leader = survey.leader.as_ref();
     let says = match &heard.leader {
         None => "knows of no leader".to_owned(),
@@ -274,6 +285,9 @@ fn to_json(answer: &Answer, survey: &Survey) -> Json {
 }
 
 fn judge(survey: &Survey) -> Result<()> {
+    if let Some(error) = split::clusters(survey).or_else(|| split::leaders(survey)) {
+        return Err(error);
+    }
     let voters: Vec<&Answer> = voters(survey).collect();
     let agrees = |answer: &&&Answer| {
         let heard = answer.result.as_ref().ok();

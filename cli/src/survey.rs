@@ -62,7 +62,7 @@ impl Heard {
     }
 
     /// Whether the node that was asked at `address` says that it leads.
-    fn leads(&self, address: &str) -> bool {
+    pub(crate) fn leads(&self, address: &str) -> bool {
         let is_it = |leader: &Leader| leader.address == address || self.id() == Some(leader.id);
         self.leader.as_ref().is_some_and(is_it)
     }

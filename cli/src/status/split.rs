@@ -1,0 +1,78 @@
+//! Finds nodes that do not form one cluster with one leader.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::error::Error;
+use crate::survey::Survey;
+
+/// The error if the nodes report different cluster ids. A node that has not joined yet, or is of an older release, reports none.
+pub(super) fn clusters(survey: &Survey) -> Option<Error> {
+    let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for answer in &survey.answers {
+        let state = answer.result.as_ref().ok().and_then(|it| it.state.as_ref());
+        if let Some(cluster) = state.and_then(|state| state.get("cluster")?.as_str()) {
+            nodes.entry(cluster).or_default().push(&answer.address);
+        }
+    }
+    let listed = nodes.iter();
+    let listed = listed.map(|(cluster, nodes)| format!("{} in {cluster}", nodes.join(", ")));
+    (nodes.len() > 1).then(|| Error::SeveralClusters(listed.collect::<Vec<_>>().join("; ")))
+}
+
+/// The error if several nodes report that they lead. One node that is asked under two names counts once.
+pub(super) fn leaders(survey: &Survey) -> Option<Error> {
+    let leaders = survey.answers.iter().filter_map(|answer| {
+        let heard = answer.result.as_ref().ok()?;
+        let leader = heard.leader.as_ref()?;
+        heard.leads(&answer.address).then_some(&*leader.address)
+    });
+    let leaders = Vec::from_iter(leaders.collect::<BTreeSet<_>>());
+    (leaders.len() > 1).then(|| Error::SeveralLeaders(leaders.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use ferrolite_client::Leader;
+    use serde_json::json;
+
+    use super::*;
+    use crate::survey::{Answer, Heard};
+
+    /// The errors for nodes 1, 2, … that name these leaders and clusters.
+    fn errors(nodes: &[(u64, Option<&str>)]) -> [Option<String>; 2] {
+        let answers = (1..).zip(nodes).map(|(id, (leader, cluster))| Answer {
+            address: format!("h:{id}"),
+            member: None,
+            result: Ok(Heard {
+                leader: Some(Leader {
+                    id: *leader,
+                    address: format!("h:{leader}"),
+                }),
+                state: Some(json!({ "id": id, "cluster": cluster })),
+                ..Heard::default()
+            }),
+        });
+        let survey = Survey {
+            leader: None,
+            answers: answers.collect(),
+        };
+        [clusters(&survey), leaders(&survey)].map(|error| error.map(|error| error.to_string()))
+    }
+
+    #[test]
+    fn two_leaders_or_clusters_are_errors() {
+        assert_eq!(
+            errors(&[(2, Some("a")), (2, Some("a")), (2, None)]),
+            [None, None]
+        );
+        let [clusters, leaders] = errors(&[(1, Some("b")), (2, Some("a")), (2, Some("a"))]);
+        assert_eq!(
+            clusters.as_deref(),
+            Some("the nodes belong to different clusters: h:2, h:3 in a; h:1 in b")
+        );
+        assert_eq!(
+            leaders.as_deref(),
+            Some("more than one node is the leader: h:1, h:2")
+        );
+    }
+}
