@@ -3,16 +3,19 @@
 //! Whoever does something counts it here, with a few additions that wait for nobody. Whoever wants to know takes a [`Reading`], and
 //! compares it with an earlier one.
 
+mod catch_up;
+mod round_trips;
+mod sizes;
 mod transactions;
 pub(crate) mod warnings;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ferrolite_consensus::NodeId;
-use tokio::time::Instant;
-
+use self::catch_up::CatchUp;
+use self::round_trips::RoundTrips;
+use self::sizes::Sizes;
 pub(crate) use self::transactions::{Client, Transactions};
 
 /// See the [module](self).
@@ -23,6 +26,8 @@ pub(crate) struct Counters {
     /// How long the log took to be durable, each time.
     pub(crate) syncs: Histogram,
     pub(crate) round_trips: RoundTrips,
+    pub(crate) catch_up: CatchUp,
+    pub(crate) sizes: Sizes,
     /// Pages that had changed on the disk and were put back.
     pub(crate) repaired_pages: AtomicU64,
     pub(crate) transactions: Transactions,
@@ -182,79 +187,6 @@ impl Reading {
     }
 }
 
-/// How long other nodes take to answer the heartbeats of this one, while it leads.
-#[derive(Debug, Default)]
-pub(crate) struct RoundTrips(Mutex<Vec<RoundTrip>>);
-
-#[derive(Debug)]
-struct RoundTrip {
-    peer: NodeId,
-    /// The heartbeat that was sent last and is not answered.
-    asked: Option<(u64, Instant)>,
-    /// How long it took lately, and when that was last seen.
-    took: Option<(Duration, Instant)>,
-}
-
-/// A node that has not answered for so long is silent.
-const SILENT: Duration = Duration::from_secs(5);
-
-impl RoundTrips {
-    fn of(&self) -> MutexGuard<'_, Vec<RoundTrip>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// A heartbeat leaves. While another is on its way only that one is timed.
-    pub(crate) fn asked(&self, peer: NodeId, round: u64) {
-        let now = Instant::now();
-        let mut all = self.of();
-        match all.iter_mut().find(|trip| trip.peer == peer) {
-            Some(trip) => {
-                let is_lost = |at: Instant| now.duration_since(at) > SILENT;
-                if trip.asked.is_none_or(|(_, at)| is_lost(at)) {
-                    trip.asked = Some((round, now));
-                }
-            }
-            None => all.push(RoundTrip {
-                peer,
-                asked: Some((round, now)),
-                took: None,
-            }),
-        }
-    }
-
-    /// A heartbeat is answered.
-    pub(crate) fn answered(&self, peer: NodeId, round: u64) {
-        let mut all = self.of();
-        let trip = all.iter_mut().find(|trip| trip.peer == peer);
-        if let Some(trip) = trip
-            && let Some((_, at)) = trip.asked.take_if(|(asked, _)| *asked <= round)
-        {
-            let now = Instant::now();
-            let took = now.duration_since(at);
-            // A single one says little: the last few count.
-            let lately = trip
-                .took
-                .map_or(took, |(before, _)| (before * 7 + took) / 8);
-            trip.took = Some((lately, now));
-        }
-    }
-
-    /// How long each took lately that is not silent.
-    pub(crate) fn all(&self) -> Vec<(NodeId, Duration)> {
-        let all = self.of();
-        let known = all
-            .iter()
-            .filter_map(|trip| Some((trip.peer, trip.took?)))
-            .filter(|(_, (_, seen))| seen.elapsed() <= SILENT);
-        known.map(|(peer, (took, _))| (peer, took)).collect()
-    }
-
-    /// This node leads no more: what it has measured is of another time.
-    pub(crate) fn forget(&self) {
-        self.of().clear();
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -289,20 +221,5 @@ mod tests {
         }
         let doublings: u64 = (1..=10).map(|n| since.doubling(n)).sum();
         assert_eq!((since.doubling(4), doublings), (8, 1000));
-    }
-
-    /// An answer to a later heartbeat ends an earlier one, and one to an earlier heartbeat says nothing of a later one.
-    #[test]
-    fn round_trips() {
-        let trips = RoundTrips::default();
-        trips.answered(2, 1);
-        trips.asked(2, 7);
-        trips.answered(2, 6);
-        assert!(trips.all().is_empty());
-        trips.asked(2, 8);
-        trips.answered(2, 8);
-        assert_eq!(trips.all().len(), 1);
-        trips.forget();
-        assert!(trips.all().is_empty());
     }
 }

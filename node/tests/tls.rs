@@ -298,6 +298,44 @@ async fn applications_on_go_dqlite() {
     first.stop().await;
 }
 
+/// Protects: Kubernetes' probes, which speak plain HTTP. They learn a status, and nothing else is served in clear text.
+#[tokio::test(flavor = "multi_thread")]
+async fn probes_need_no_tls() {
+    let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
+    let secure = |id| node(id, root.path()).certificates(issuer.node());
+    let leader = secure(1).bootstrap().start().await.unwrap();
+    let waiting = secure(2).start().await.unwrap();
+    let ask = |node: &Node, request: &str| {
+        let mut stream = TcpStream::connect(node.address()).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        write!(stream, "{request} HTTP/1.1\r\nHost: pod\r\n\r\n").unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        answer
+    };
+    for (node, request, status) in [
+        (&leader, "GET /livez", 200),
+        (&leader, "GET /readyz?verbose", 200),
+        (&waiting, "GET /livez", 200),
+        (&waiting, "GET /readyz", 503),
+        (&waiting, "HEAD /health", 503),
+        (&leader, "GET /metrics", 400),
+        (&leader, "GET /readyz/../status", 400),
+        (&leader, "POST /readyz", 400),
+    ] {
+        let answer = ask(node, request);
+        assert!(
+            answer.starts_with(&format!("HTTP/1.1 {status} ")),
+            "{request}: {answer}"
+        );
+        assert_eq!(
+            answer.ends_with("\r\n\r\n"),
+            status != 400,
+            "{request}: {answer}"
+        );
+    }
+}
+
 /// Protects: who would be trusted by nobody learns why at the start, and who speaks TLS to a node without certificates at once.
 #[tokio::test]
 async fn nothing_to_speak_tls_with() {

@@ -37,7 +37,7 @@ use crate::environment::descriptors::{self, limit_reached_by};
 use crate::gateway::{self, Context};
 use crate::peers::{Addresses, Identity, Visitor};
 use crate::users::Subject;
-use crate::web::{Gate, Web};
+use crate::web::{Gate, PROBE_BYTES, Web};
 
 /// Connections that a node serves at one time.
 const MAX_CONNECTIONS: usize = 8192;
@@ -215,7 +215,19 @@ impl Door {
         let begins = received.first().copied().map(Opening::of);
         if speaks == Speaks::Http || begins == Some(Opening::Http) {
             match refusal {
-                Some(reason) => return show_out_http(&socket, reason).await,
+                Some(reason) => {
+                    while !received.contains(&b'\n') && received.len() < PROBE_BYTES {
+                        let more = received.len() + 1;
+                        if !fill(&socket, &mut received, more, patience, late.as_mut()).await? {
+                            break;
+                        }
+                    }
+                    let Some(answer) = self.web.probe(&received) else {
+                        return show_out_http(&socket, reason).await;
+                    };
+                    socket.write_all(answer).await?;
+                    return socket.part().await;
+                }
                 None => {
                     drop(late);
                     let (gate, visitor) = Gate::new(&self.context.users, &received, socket, caller);

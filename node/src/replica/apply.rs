@@ -52,12 +52,13 @@ impl Replica {
             EntryKind::Normal => {
                 let part = PartHeader::decode(&entry.payload)?;
                 let committed = self.files.open.take(entry.index, &part);
-                if committed.is_some() && part.database == ferrolite_users::schema::DATABASE {
+                let has_committed = committed.is_some();
+                if has_committed && part.database == ferrolite_users::schema::DATABASE {
                     self.node.store.users_changed.send_replace(entry.index);
                     // A start finds them in their file, before it knows what else is committed.
                     self.files.want_checkpoint();
                 }
-                if committed.is_some() && part.database == SWITCH {
+                if has_committed && part.database == SWITCH {
                     self.node.journal.switched(entry.index);
                 }
                 debug_assert!(
@@ -66,7 +67,14 @@ impl Replica {
                     "a transaction of {} has committed without one of its parts",
                     part.database
                 );
-                if deletion::is_deletion_entry(&entry.payload)? {
+                let is_deletion = deletion::is_deletion_entry(&entry.payload)?;
+                if has_committed {
+                    let pages = if is_deletion { 0 } else { part.db_size };
+                    let bytes = u64::from(pages) * u64::from(part.page_size);
+                    let sizes = &self.node.store.counters.sizes;
+                    sizes.note(&part.database, entry.index, bytes);
+                }
+                if is_deletion {
                     // Its file is removed soon, even if little else is written.
                     self.files.want_checkpoint();
                     self.erasure.note(now, entry.index);

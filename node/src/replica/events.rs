@@ -54,6 +54,7 @@ impl Replica {
     fn peer_message(&mut self, now: u64, from: NodeId, message: PeerMessage) {
         match message {
             PeerMessage::Consensus(message) => {
+                self.node.store.counters.catch_up.note(&message.body);
                 if let Body::HeartbeatResponse { round, .. } = message.body {
                     self.node.store.counters.round_trips.answered(from, round);
                 }

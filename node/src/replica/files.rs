@@ -122,6 +122,8 @@ impl Replica {
             },
             Some(Phase::Settling | Phase::TakingOver) => return,
         };
+        let store = &self.node.store;
+        store.counters.sizes.forget(store.mark.done());
         self.files.fresh_bytes = 0;
         self.files.checkpoint_begun();
         self.send_job(job);

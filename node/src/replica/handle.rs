@@ -287,10 +287,12 @@ impl Handle {
         Ok(is_open || self.store.list()?.iter().any(|(known, _)| known == name))
     }
 
-    /// Names and sizes in bytes of the databases in which something was written. What is not in the files yet counts where they are
-    /// open. Blocks on the disk.
+    /// Names and sizes in bytes of the databases in which something was written. Transactions that are not in the files yet count
+    /// too. Blocks on the disk.
     pub(crate) fn databases(&self) -> Result<BTreeMap<String, u64>, Error> {
+        let done = self.store.mark.done();
         let mut sizes = self.store.list_written()?;
+        self.store.counters.sizes.correct(done, &mut sizes);
         for open in self.registry.all() {
             let bytes = open.pages() * u64::from(self.store.page_size);
             if bytes > 0 {

@@ -13,8 +13,10 @@ mod metrics;
 mod overview;
 mod permit;
 mod pool;
+mod probe;
 mod process;
 mod progress;
+mod readiness;
 mod session;
 mod view;
 
@@ -31,6 +33,7 @@ use tokio::time::timeout;
 pub(crate) use self::gate::Gate;
 use self::gate::Visitor;
 use self::overview::History;
+pub(crate) use self::probe::PROBE_BYTES;
 use self::progress::Written;
 use self::view::View;
 use crate::gateway::Context;
@@ -96,6 +99,12 @@ impl Web {
         let _present = self.handle.store.counters.http.enter();
         let stream = self.written.on(stream);
         self.server.serve(received, stream, caller).await;
+    }
+
+    /// The answer to a request in clear text that begins with `head`, if it is a health [probe].
+    pub(crate) fn probe(&self, head: &[u8]) -> Option<&'static [u8]> {
+        let checks = || readiness::checks(&self.handle);
+        probe::answer(head, || checks().iter().all(|it| it.problem.is_none()))
     }
 
     /// Lets every connection finish what it is at, unless nothing at all is written to any of them for as long as `patience`. Says whether

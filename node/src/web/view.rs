@@ -15,7 +15,7 @@ use super::gate::Visitor;
 use super::overview::History;
 use super::pool::Pool;
 use super::session::{WebSession, told};
-use super::{Parts, backup, changes, counted, files, metrics, permit, process};
+use super::{Parts, backup, changes, counted, files, metrics, permit, process, readiness};
 use crate::gateway::Context;
 use crate::peers::Watched;
 use crate::replica::event;
@@ -209,23 +209,7 @@ impl Node for View {
     }
 
     fn checks(&self) -> Vec<Check> {
-        let status = self.handle().status.borrow();
-        let leader = match leader(&status, self.handle().id) {
-            Leader::Here | Leader::At(_) => None,
-            Leader::Unknown if status.leads => Some("is about to take over"),
-            Leader::Unknown => Some("does not exist"),
-        };
-        let store = status.halted.clone();
-        vec![
-            Check {
-                name: "leader",
-                problem: leader.map(str::to_owned),
-            },
-            Check {
-                name: "store",
-                problem: store.map(|reason| format!("not ready: {reason}")),
-            },
-        ]
+        readiness::checks(self.handle())
     }
 
     fn metrics(&self) -> Vec<Family> {

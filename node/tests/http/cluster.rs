@@ -97,3 +97,75 @@ async fn a_leader_that_goes() {
     })
     .await;
 }
+
+/// Protects: operators, to whom a follower without databases looks like failed replication.
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_report_databases_before_a_checkpoint() {
+    let (_root, mut nodes) = three().await;
+    let fill = json!(["CREATE TABLE t AS SELECT zeroblob(100000) AS a"]);
+    post(nodes[0].address(), "/shop/db/execute", &fill).await;
+    let size = async |address: &str| {
+        let metrics = ask(address, "GET /metrics", "").await;
+        let mut lines = metrics.text().lines();
+        let size =
+            lines.find_map(|it| it.strip_prefix(r#"ferrolite_database_bytes{database="shop"} "#));
+        size.map(str::to_owned)
+    };
+    let on_leader = size(nodes[0].address()).await.unwrap();
+    let survivor = nodes.pop().unwrap();
+    eventually("the follower reports the leader's size", async || {
+        size(survivor.address())
+            .await
+            .filter(|size| *size == on_leader)
+    })
+    .await;
+    assert_eq!(ask(survivor.address(), "GET /readyz", "").await.status, 200);
+    for node in nodes.into_iter().rev() {
+        node.stop().await;
+    }
+    eventually("the survivor has no leader", async || {
+        let ready = ask(survivor.address(), "GET /readyz", "").await;
+        (ready.status == 503).then_some(())
+    })
+    .await;
+    let overview = ask(survivor.address(), "GET /overview", "").await.json();
+    assert_eq!(overview["databases"][0]["name"], "shop", "{overview}");
+}
+
+/// Protects: rolling updates, which go on to the next node as soon as one is ready.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_joining_node_is_ready_only_with_its_data() {
+    let (root, leader) = alone().await;
+    let fill = json!([
+        "CREATE TABLE IF NOT EXISTS t(a)",
+        "INSERT INTO t VALUES (randomblob(300000))"
+    ]);
+    for _ in 0..40 {
+        post(leader.address(), "/db/execute", &fill).await;
+    }
+    let applied = async |address: &str| {
+        let overview = ask(address, "GET /status", "").await.json();
+        overview["store"]["raft"]["applied_index"].as_u64().unwrap()
+    };
+    let written = applied(leader.address()).await;
+    let joining = ferrolite_node::Node::builder(2, "127.0.0.1:0", root.path().join("joining"));
+    let joining = joining.start().await.unwrap();
+    let client = ferrolite_client::Client::connect([leader.address()])
+        .await
+        .unwrap();
+    let join = async {
+        client.add(2, joining.address()).await.unwrap();
+        client
+            .assign(2, ferrolite_client::Role::Standby)
+            .await
+            .unwrap();
+    };
+    let ready = async {
+        while ask(joining.address(), "GET /readyz", "").await.status != 200 {}
+        assert!(applied(joining.address()).await >= written);
+    };
+    let both = async { tokio::join!(join, ready) };
+    tokio::time::timeout(std::time::Duration::from_secs(120), both)
+        .await
+        .unwrap();
+}

@@ -1,0 +1,117 @@
+//! How long other nodes take to answer the heartbeats of this one, while it leads.
+//!
+//! An idle leader repeats a round of heartbeats, and a follower answers each round once. So only the first heartbeat of a round is timed.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use ferrolite_consensus::NodeId;
+use tokio::time::Instant;
+
+/// A node that has not answered for so long has no round-trip time.
+const SILENT: Duration = Duration::from_secs(5);
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct RoundTrips(Mutex<BTreeMap<NodeId, Peer>>);
+
+#[derive(Debug, Default)]
+struct Peer {
+    /// The last round that was sent.
+    round: Option<u64>,
+    /// The round that is being timed, and when it was first sent.
+    timed: Option<(u64, Instant)>,
+    /// The moving average, and when it was last updated.
+    average: Option<(Duration, Instant)>,
+}
+
+impl RoundTrips {
+    fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A heartbeat is sent. One round is timed at a time.
+    pub(crate) fn asked(&self, peer: NodeId, round: u64) {
+        let mut peers = self.peers();
+        let peer = peers.entry(peer).or_default();
+        if peer.round.replace(round) == Some(round) {
+            return;
+        }
+        if peer.timed.is_none_or(|(_, sent)| sent.elapsed() > SILENT) {
+            peer.timed = Some((round, Instant::now()));
+        }
+    }
+
+    /// A heartbeat is answered. If that is a later one, the timed one was lost, which is no measurement.
+    pub(crate) fn answered(&self, peer: NodeId, round: u64) {
+        let mut peers = self.peers();
+        if let Some(peer) = peers.get_mut(&peer)
+            && let Some((timed, sent)) = peer.timed.take_if(|(timed, _)| *timed <= round)
+            && timed == round
+        {
+            let took = sent.elapsed();
+            let average = peer.average.map_or(took, |(old, _)| (old * 7 + took) / 8);
+            peer.average = Some((average, Instant::now()));
+        }
+    }
+
+    /// The average of each peer that is not silent.
+    pub(crate) fn all(&self) -> Vec<(NodeId, Duration)> {
+        let peers = self.peers();
+        let known = peers
+            .iter()
+            .filter_map(|(id, peer)| Some((*id, peer.average?)))
+            .filter(|(_, (_, updated))| updated.elapsed() <= SILENT);
+        known.map(|(id, (average, _))| (id, average)).collect()
+    }
+
+    /// This node is no longer the leader.
+    pub(crate) fn forget(&self) {
+        self.peers().clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// Protects: the alert for a slow network, which every idle cluster would raise.
+    #[tokio::test(start_paused = true)]
+    async fn repeated_heartbeats_are_not_timed() {
+        let trips = RoundTrips::default();
+        for round in 1..50 {
+            trips.asked(2, round);
+            advance(MS).await;
+            trips.answered(2, round);
+            for _ in 0..8 {
+                advance(100 * MS).await;
+                trips.asked(2, round);
+            }
+        }
+        assert_eq!(trips.all(), [(2, MS)]);
+        trips.forget();
+        assert!(trips.all().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_timed_round_counts() {
+        let trips = RoundTrips::default();
+        trips.asked(2, 7);
+        trips.answered(2, 6);
+        advance(1000 * MS).await;
+        trips.asked(2, 8);
+        trips.answered(2, 8);
+        assert!(trips.all().is_empty());
+        trips.asked(2, 9);
+        advance(100 * MS).await;
+        trips.asked(2, 10);
+        advance(200 * MS).await;
+        trips.answered(2, 9);
+        assert_eq!(trips.all(), [(2, 300 * MS)]);
+    }
+}

@@ -1,0 +1,42 @@
+//! The checks behind `/readyz`.
+
+use ferrolite_http::Check;
+
+use crate::replica::event::Status;
+use crate::replica::handle::Handle;
+
+/// Each check, with the reason if it fails.
+pub(super) fn checks(handle: &Handle) -> Vec<Check> {
+    let status = handle.status.borrow();
+    let leader = match &status.leader {
+        _ if status.serves => None,
+        Some((leader, _)) if *leader != handle.id => None,
+        _ if status.leads => Some("is about to take over"),
+        _ => Some("does not exist"),
+    };
+    let store = status.halted.clone();
+    let store = store.or_else(|| missing_data(handle, &status));
+    vec![
+        Check {
+            name: "leader",
+            problem: leader.map(str::to_owned),
+        },
+        Check {
+            name: "store",
+            problem: store.map(|reason| format!("not ready: {reason}")),
+        },
+    ]
+}
+
+fn missing_data(handle: &Handle, status: &Status) -> Option<String> {
+    if status.leads {
+        return None;
+    }
+    let store = &handle.store;
+    match store.counters.catch_up.missing(status.applied) {
+        0 if store.unexamined().is_none() => None,
+        0 => Some("a snapshot of the databases is being installed".to_owned()),
+        _ if status.applied == 0 => Some("waiting for the cluster's data".to_owned()),
+        missing => Some(format!("catching up, {missing} log entries to go")),
+    }
+}
