@@ -29,6 +29,7 @@
 //! | `journal` | what has changed in databases that somebody follows |
 //! | `storage` | the data directory: log writer, database files, snapshots, repair, inspection |
 //! | `scheduling` | who works when statements take long |
+//! | `liveness` | when a connection to a peer counts as silent |
 //! | `messages` | what nodes say to each other |
 //! | `certificates` | those of this node |
 //! | `counters` | what this node has done, and warned of |
@@ -76,6 +77,8 @@ mod thresholds;
 mod buffers;
 
 mod messages;
+
+mod liveness;
 
 mod scheduling;
 

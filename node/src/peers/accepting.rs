@@ -1,4 +1,7 @@
 //! The connections that peers have made to this node, on which only they speak.
+//!
+//! A peer's new connection replaces its previous one when the first message arrives. The greeting is too early for that: a peer may
+//! make [several attempts](super::dialling) at once, and uses only one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,15 +9,15 @@ use std::time::Duration;
 use bytes::BytesMut;
 use ferrolite_consensus::NodeId;
 use ferrolite_socket::Socket;
-use tokio::io::{AsyncReadExt, BufReader};
-use tokio::time::timeout;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+use tokio::time::{Instant, timeout};
 
-use super::framing::{holds_frame, put_frame, read_frame, read_frame_within};
+use super::framing::{MAX_FRAME_BYTES, holds_frame, put_frame, read_frame_within};
 use super::greeting::{Hello, Identity};
 use super::{Addresses, GREETING_TIMEOUT};
 use crate::buffers::Buffers;
-use crate::messages::{LEAVES_ROLE, PageMessage, PeerMessage};
-use crate::replica::event::Event;
+use crate::messages::{LEAVES_ROLE, PageMessage, PeerMessage, RESPONDS};
+use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 
 /// The largest greeting. Until it is checked, the sender may be anyone.
@@ -26,6 +29,8 @@ const SMALL_MESSAGES: u32 = 256;
 const SMALL_BYTES: usize = 64 << 10;
 /// How long a peer is not read from while the replica has enough to do.
 const BEHIND_PAUSE: Duration = Duration::from_millis(1);
+/// How often the progress of a message that arrives slowly is reported, so that neither side takes the connection for silent.
+const RECEIVING_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Somebody who has connected, and says to be a peer.
 pub(crate) struct Visitor {
@@ -50,7 +55,7 @@ pub(crate) async fn accept(
     let received = std::io::Cursor::new(visitor.received.freeze());
     let stream = AsyncReadExt::chain(received, visitor.socket);
     let mut reader = BufReader::with_capacity(READ_BYTES, stream);
-    let greeting = read_frame_within(&mut reader, &buffers, GREETING_BYTES);
+    let greeting = read_frame_within(&mut reader, &buffers, GREETING_BYTES, || {});
     let hello = match timeout(GREETING_TIMEOUT, greeting).await {
         Ok(Ok(bytes)) => Hello::decode(bytes),
         Ok(Err(error)) => Err(error.to_string()),
@@ -78,10 +83,11 @@ pub(crate) async fn accept(
         let members = status.configuration.as_ref();
         members.and_then(|members| members.member(from)).cloned()
     };
-    if member
+    // Another data directory with a member's id must not displace the member.
+    let is_genuine = member
         .as_ref()
-        .is_none_or(|member| member.accepts(hello.incarnation))
-    {
+        .is_none_or(|member| member.accepts(hello.incarnation));
+    if is_genuine {
         addresses.note(from, address.clone(), member.map(|member| member.address));
     }
     handle.store.note_peer(from, hello.files_done);
@@ -94,6 +100,33 @@ pub(crate) async fn accept(
         leaves_role: hello.abilities & LEAVES_ROLE != 0,
     };
     handle.send(introduction());
+    if !reader.fill_buf().await.is_ok_and(|first| !first.is_empty()) {
+        return;
+    }
+    let replaced = is_genuine.then(|| addresses.adopt(from));
+    if is_genuine && hello.abilities & RESPONDS == 0 {
+        handle
+            .driver
+            .post(Event::Connection(from, Connection::Greeted));
+    }
+    tokio::select! {
+        () = receive(&handle, from, reader, introduction) => {}
+        Some(_) = async { Some(replaced?.await) } => {
+            log::debug!(peer = from; "a peer has replaced its connection");
+        }
+    }
+    // Messages may have been posted and not handled yet.
+    handle.driver.drive();
+}
+
+/// Passes a peer's messages to the replica until the connection ends.
+async fn receive(
+    handle: &Handle,
+    from: NodeId,
+    mut reader: BufReader<impl AsyncRead + Unpin>,
+    introduction: impl Fn() -> Event,
+) {
+    let buffers = Buffers::new();
     let mut small = 0;
     loop {
         // Messages that arrived together are handled together, as long as the replica keeps up.
@@ -103,7 +136,15 @@ pub(crate) async fn accept(
                 tokio::time::sleep(BEHIND_PAUSE).await;
             }
         }
-        let frame = read_frame(&mut reader, &buffers).await;
+        let mut reported_at = None;
+        let partial = || {
+            let now = Instant::now();
+            if now >= *reported_at.get_or_insert(now) + RECEIVING_INTERVAL {
+                reported_at = Some(now);
+                handle.send(Event::Connection(from, Connection::Receiving));
+            }
+        };
+        let frame = read_frame_within(&mut reader, &buffers, MAX_FRAME_BYTES, partial).await;
         match &frame {
             Ok(bytes) if bytes.len() < SMALL_BYTES => small += 1,
             _ => small = 0,

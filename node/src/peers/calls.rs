@@ -58,7 +58,8 @@ struct UnderWay {
     /// Each thread has a clone. Gone once the node stops.
     alive: Option<Sender<Infallible>>,
     all_done: Receiver<Infallible>,
-    threads: Vec<JoinHandle<()>>,
+    /// With the address that each one calls.
+    threads: Vec<(String, JoinHandle<()>)>,
 }
 
 impl Calls {
@@ -159,6 +160,7 @@ impl Calls {
             return Err(io::Error::other("this node stops"));
         };
         let (answer, answered) = oneshot::channel();
+        let called = address.clone();
         let call = move || {
             let stream = dial.0(&address);
             // The host may wait for the end of its function before it lets go of what that uses.
@@ -168,9 +170,18 @@ impl Calls {
         };
         let thread = std::thread::Builder::new().name("ferrolite-dial".to_owned());
         let thread = thread.spawn(call)?;
-        under_way.threads.retain(|thread| !thread.is_finished());
-        under_way.threads.push(thread);
+        under_way
+            .threads
+            .retain(|(_, thread)| !thread.is_finished());
+        under_way.threads.push((called, thread));
         Ok(answered)
+    }
+
+    /// Whether the host's function is running for this address.
+    pub(super) fn is_calling(&self, address: &str) -> bool {
+        let under_way = self.under_way();
+        let mut threads = under_way.threads.iter();
+        threads.any(|(called, thread)| called == address && !thread.is_finished())
     }
 
     /// Makes no more calls.
@@ -183,7 +194,7 @@ impl Calls {
         self.forbid();
         let mut under_way = self.under_way();
         let ended = under_way.all_done.recv_timeout(patience);
-        for thread in std::mem::take(&mut under_way.threads) {
+        for (_, thread) in std::mem::take(&mut under_way.threads) {
             if ended == Err(RecvTimeoutError::Timeout) && !thread.is_finished() {
                 log::warn!(
                     "a call for a stream to another node does not end; its thread stays until it does"

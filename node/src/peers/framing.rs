@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use crate::buffers::Buffers;
 
 /// No message is larger: a chunk of the log or of a snapshot, or one large entry.
-const MAX_FRAME_BYTES: u32 = 64 << 20;
+pub(super) const MAX_FRAME_BYTES: u32 = 64 << 20;
 /// Length and checksum.
 pub(crate) const FRAME_HEADER_BYTES: usize = 8;
 /// Memory that a frame gets before any of it has arrived; beyond that, memory grows with what arrives, not with what is
@@ -65,14 +65,15 @@ pub(crate) async fn read_frame(
     reader: &mut (impl AsyncRead + Unpin),
     buffers: &Arc<Buffers>,
 ) -> io::Result<Bytes> {
-    read_frame_within(reader, buffers, MAX_FRAME_BYTES).await
+    read_frame_within(reader, buffers, MAX_FRAME_BYTES, || {}).await
 }
 
-/// Reads a frame whose body has at most `limit_bytes`.
+/// Reads a frame whose body has at most `limit_bytes`. Calls `partial` whenever a part has arrived and more is to come.
 pub(super) async fn read_frame_within(
     reader: &mut (impl AsyncRead + Unpin),
     buffers: &Arc<Buffers>,
     limit_bytes: u32,
+    mut partial: impl FnMut(),
 ) -> io::Result<Bytes> {
     let invalid = |what| io::Error::new(io::ErrorKind::InvalidData, what);
     let len = reader.read_u32_le().await?;
@@ -85,6 +86,9 @@ pub(super) async fn read_frame_within(
     while limited.limit() > 0 {
         if limited.read_buf(&mut body).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        if limited.limit() > 0 {
+            partial();
         }
     }
     if crc32fast::hash(&body) != crc {

@@ -5,7 +5,7 @@
 //! them ([`outgoing`](crate::peers::outgoing)); answers come on the connection that the other side has dialled and this one has
 //! [accepted](crate::peers::accepting). Consensus copes with lost messages, so nothing here waits or retries. A full queue
 //! drops new messages. A broken connection drops what was in it and reports that, so that the leader finds out again where its
-//! follower is.
+//! follower is. A connection that goes [silent](crate::liveness) is replaced.
 //!
 //! # Where a node is found
 //!
@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_consensus::NodeId;
+use tokio::sync::oneshot;
 
 pub(crate) use self::accepting::{Visitor, accept};
 pub(crate) use self::calls::{Calls, Dial};
@@ -36,6 +37,7 @@ pub(crate) use self::greeting::Identity;
 use self::outgoing::Outgoing;
 pub(crate) use self::streams::{enroll, hurry};
 pub(crate) use self::watched::Watched;
+use crate::liveness::Redial;
 use crate::messages::PeerMessage;
 use crate::replica::handle::Handle;
 use crate::replica::outlet::Outlet;
@@ -43,9 +45,13 @@ use crate::replica::outlet::Outlet;
 /// How long a peer may take to accept a connection and to answer the greeting.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The addresses that nodes told by themselves.
+/// The addresses that nodes told by themselves, and their newest connections.
 #[derive(Debug, Default)]
-pub(crate) struct Addresses(Mutex<HashMap<NodeId, Told>>);
+pub(crate) struct Addresses {
+    told: Mutex<HashMap<NodeId, Told>>,
+    /// Dropping a sender closes the connection that has the receiver.
+    accepted: Mutex<HashMap<NodeId, oneshot::Sender<()>>>,
+}
 
 #[derive(Debug)]
 struct Told {
@@ -57,7 +63,16 @@ struct Told {
 impl Addresses {
     fn told(&self) -> MutexGuard<'_, HashMap<NodeId, Told>> {
         // Nothing that could panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes the caller's connection the one from this peer. The receiver completes when a newer connection replaces it.
+    fn adopt(&self, id: NodeId) -> oneshot::Receiver<()> {
+        let (current, replaced) = oneshot::channel();
+        let mut accepted = self.accepted.lock().unwrap_or_else(PoisonError::into_inner);
+        accepted.retain(|_, connection| !connection.is_closed());
+        accepted.insert(id, current);
+        replaced
     }
 
     /// A node is found at `address`, though the configuration says `known`, if it says anything.
@@ -172,6 +187,12 @@ impl Outlet for Peers {
     fn send(&mut self, to: NodeId, message: &PeerMessage) {
         let (head, data) = message.encode();
         self.post(to, head, data);
+    }
+
+    fn redial(&mut self, to: NodeId, cause: Redial) {
+        if let Some(link) = self.links.get(&to) {
+            link.outgoing.redial(cause);
+        }
     }
 
     fn flush(&mut self) {

@@ -17,6 +17,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_socket::Socket;
 use tokio::sync::Notify;
 
+use crate::liveness::Redial;
 use crate::peers::framing::{FRAME_HEADER_BYTES, put_prefix};
 
 /// Bytes that may wait for one peer; a message on top is dropped, unless nothing waits. Consensus keeps less than that on
@@ -33,6 +34,10 @@ pub(crate) struct Outgoing {
     queue: Mutex<Queue>,
     /// The socket takes no more, or has failed: the connection's task goes on with it.
     stuck: Notify,
+    /// A redial was requested.
+    redial: Notify,
+    /// There is no connection, and one is needed.
+    wanted: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -42,6 +47,8 @@ struct Queue {
     /// Small messages after them.
     tail: BytesMut,
     waiting_bytes: usize,
+    /// A request that the connection's task has not taken yet.
+    redial: Option<Redial>,
 }
 
 impl Outgoing {
@@ -74,20 +81,63 @@ impl Outgoing {
 
     /// Writes what waits, as far as the socket takes it.
     pub(crate) fn flush(&self) {
-        if self.queue().write() {
+        let mut queue = self.queue();
+        if queue.socket.is_none() {
+            self.wanted.notify_one();
+        } else if queue.write() {
             self.stuck.notify_one();
         }
     }
 
+    /// Abandons the connection, if there is one, and has the peer dialled at once. Messages from now on wait for the new connection.
+    pub(crate) fn redial(&self, cause: Redial) {
+        let mut queue = self.queue();
+        if queue.socket.is_some() {
+            *queue = Queue::default();
+        }
+        queue.redial = Some(cause);
+        self.redial.notify_one();
+        self.wanted.notify_one();
+    }
+
+    /// Takes the pending request to [redial](Self::redial), if there is one.
+    pub(crate) fn take_redial(&self) -> Option<Redial> {
+        self.queue().redial.take()
+    }
+
+    /// Waits for a request to [redial](Self::redial), and takes it.
+    pub(crate) async fn redial_requested(&self) -> Redial {
+        loop {
+            if let Some(cause) = self.take_redial() {
+                return cause;
+            }
+            self.redial.notified().await;
+        }
+    }
+
+    /// Waits until a connection is needed. Returns at once if one was needed since the last call.
+    pub(crate) async fn wanted(&self) {
+        self.wanted.notified().await;
+    }
+
     /// There is a connection.
     pub(crate) fn connected(&self, socket: Arc<Socket>) {
-        self.queue().socket = Some(socket);
+        {
+            let mut queue = self.queue();
+            queue.socket = Some(socket);
+            // This connection satisfies the request.
+            queue.redial = None;
+        }
         self.flush();
     }
 
     /// There is none any more; what waited is out of date.
     pub(crate) fn disconnected(&self) {
-        *self.queue() = Queue::default();
+        let mut queue = self.queue();
+        *queue = Queue {
+            redial: queue.redial,
+            ..Queue::default()
+        };
     }
 
     /// Writes what could not be written at once, for as long as the connection lasts, and returns why it has ended.

@@ -12,6 +12,7 @@ use crate::storage::{snapshot, store};
 impl Replica {
     /// Does what the core wants, until it wants nothing more, and publishes what has become of the node.
     pub(super) fn act(&mut self, now: u64, peers: &mut dyn Outlet) {
+        self.redial(now, peers);
         self.pursue_changes(now);
         self.pursue_transfers(now);
         loop {
@@ -33,7 +34,7 @@ impl Replica {
         }
         self.introduce(now);
         for (to, message) in std::mem::take(&mut self.messages) {
-            peers.send(to, &message);
+            self.connections.send(now, to, &message, peers);
         }
         self.watch_disk(now);
         self.pursue_erasure(now);
@@ -50,7 +51,8 @@ impl Replica {
                     let trips = &self.node.store.counters.round_trips;
                     trips.asked(message.to, round);
                 }
-                peers.send(message.to, &PeerMessage::Consensus(message));
+                self.connections
+                    .send(now, message.to, &PeerMessage::Consensus(message), peers);
             }
             Action::Append { seq, entries } => self.send_work(Work::Append { seq, entries }),
             Action::SaveHardState { seq, state } => self.save(seq, state),

@@ -27,6 +27,7 @@ impl Replica {
             is_retried.then_some(retry),
             self.roles_due_at(),
             self.disk_due_at(),
+            self.connections.due_at(),
             self.erasure.due_at(),
         ];
         let own = own.into_iter().flatten().min().map(|due| due.max(retry));

@@ -44,6 +44,8 @@ pub(crate) enum Event {
     Meet(NodeId),
     /// The connection to a peer broke.
     Unreachable(NodeId),
+    /// Something else has happened to a connection with a peer.
+    Connection(NodeId, Connection),
     /// A transaction of a session.
     Submit(Submission),
     /// A part of an import.
@@ -76,6 +78,17 @@ pub(crate) enum Event {
     },
     /// Stop.
     Stop,
+}
+
+/// What has happened to a connection with a peer.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Connection {
+    /// The peer has accepted this node's connection.
+    Established,
+    /// The peer has opened a new connection on its own initiative.
+    Greeted,
+    /// A large message from the peer is arriving slowly.
+    Receiving,
 }
 
 /// What the replica publishes about itself.

@@ -33,7 +33,8 @@ impl Replica {
                 leaves_role,
             } => self.introduced(now, id, incarnation, address, leaves_role),
             Event::Meet(id) => self.meet(id),
-            Event::Unreachable(peer) => self.step(now, Input::PeerUnreachable { peer }),
+            Event::Unreachable(peer) => self.disconnected(now, peer),
+            Event::Connection(peer, change) => self.connection_changed(now, peer, change),
             Event::Submit(submission) => self.submit(now, submission),
             Event::Import(part) => self.import(now, part),
             Event::Delete { name, user, answer } => {
@@ -52,6 +53,7 @@ impl Replica {
     }
 
     fn peer_message(&mut self, now: u64, from: NodeId, message: PeerMessage) {
+        self.connections.received(now, from);
         match message {
             PeerMessage::Consensus(message) => {
                 self.node.store.counters.catch_up.note(&message.body);

@@ -30,6 +30,7 @@
 mod actions;
 mod apply;
 mod changes;
+mod connections;
 mod deletion;
 mod disk;
 mod driver;
@@ -59,6 +60,7 @@ use std::sync::Arc;
 use ferrolite_consensus::{ClusterId, Index, NodeId, Raft, Term};
 use tokio::sync::{oneshot, watch};
 
+use self::connections::Connections;
 use self::disk::Health;
 use self::erasure::Erasure;
 use self::files::Files;
@@ -121,6 +123,7 @@ pub(crate) struct Replica {
     requests: Requests,
     files: Files,
     roles: Roles,
+    connections: Connections,
     health: Health,
     erasure: Erasure,
 
@@ -173,6 +176,7 @@ impl Replica {
             requests: Requests::default(),
             files: Files::new(options, configurations),
             roles: Roles::new(options),
+            connections: Connections::default(),
             health: Health::new(options.weight),
             erasure: Erasure::new(past.deletion),
             messages: Vec::new(),

@@ -22,10 +22,11 @@ use crate::backup::shipper::Shipper;
 use crate::databases::checkpoint::{Checkpointer, Job};
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
+use crate::liveness::Redial;
 use crate::messages::{KNOWS_USERS, PeerMessage, SPEAKS_OF_FRESHNESS};
 use crate::node::assembly::{self, Assembly};
 use crate::options::Options;
-use crate::replica::event::Event;
+use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 use crate::replica::outlet::Outlet;
 use crate::replica::work_queue::WorkQueue;
@@ -38,6 +39,11 @@ use crate::storage::log_writer::LogWriter;
 pub trait Network: Send {
     /// A frame for the node `to`.
     fn send(&mut self, to: NodeId, frame: Bytes);
+
+    /// The node abandons its connection to `to`, if it has one, and dials again. Frames from now on are for the new connection.
+    ///
+    /// A node finds a connection [silent](Redial::Silent) only after it has been [reported](SimNode::connected).
+    fn redial(&mut self, _to: NodeId, _cause: Redial) {}
 }
 
 /// What a node is made of.
@@ -381,6 +387,18 @@ impl SimNode {
         self.handle.send(Event::Meet(id));
     }
 
+    /// A peer has accepted this node's connection.
+    pub fn connected(&self, peer: NodeId) {
+        self.handle
+            .send(Event::Connection(peer, Connection::Established));
+    }
+
+    /// A peer has opened a connection, [greeted](Self::greet) this node, and did not dial for the cause [`Redial::Greeted`].
+    pub fn reconnected_by(&self, peer: NodeId) {
+        self.handle
+            .send(Event::Connection(peer, Connection::Greeted));
+    }
+
     /// The connection to a peer broke.
     pub fn unreachable(&self, peer: NodeId) {
         self.handle.send(Event::Unreachable(peer));
@@ -544,6 +562,10 @@ impl Outlet for Posted {
         let mut frame = BytesMut::from(&head[..]);
         frame.extend_from_slice(&data);
         self.0.send(to, frame.freeze());
+    }
+
+    fn redial(&mut self, to: NodeId, cause: Redial) {
+        self.0.redial(to, cause);
     }
 
     fn flush(&mut self) {}
