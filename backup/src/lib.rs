@@ -62,4 +62,4 @@ pub use config::{Config, Place, Store, duration};
 pub use error::Error;
 pub use name::{Cluster, End, MAX_ENTRIES, Name, NotAName, Part, Snapshot, Stretch};
 pub use piece::{Codec, Entry, Key, MAX_CONTENT_BYTES, Piece, Summary};
-pub use time::{NotATime, Time};
+pub use time::{CLOCK_TOLERANCE, NotATime, Time};

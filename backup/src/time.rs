@@ -9,6 +9,9 @@ const DAY: u64 = 86_400 * SECOND;
 /// The last microsecond of the year 9999: every moment has a year of four digits.
 const LAST: u64 = 253_402_300_800 * SECOND - 1;
 
+/// Clocks that differ by no more than this are treated as agreeing. A larger difference is a clock step.
+pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(2);
+
 /// A moment, in microseconds since 1970, by some node's clock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
@@ -38,6 +41,12 @@ impl Time {
     pub fn before(self, time: Duration) -> Self {
         let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         Self(self.0.saturating_sub(micros))
+    }
+
+    /// Whether this time is later than `other` by more than [`CLOCK_TOLERANCE`].
+    #[must_use]
+    pub fn is_step_after(self, other: Self) -> bool {
+        self.before(CLOCK_TOLERANCE) > other
     }
 
     /// As it stands in names: `20261217T140305.123456Z`.

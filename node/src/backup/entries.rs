@@ -1,6 +1,5 @@
 //! Ships the log's entries, as they stand there, in pieces.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ferrolite_backup::{Entry, MAX_ENTRIES, Piece, Time};
@@ -75,7 +74,7 @@ impl Shipper {
             });
             leading.bell.notify_one();
         }
-        store.backed_up.store(chain.through, Ordering::Relaxed);
+        store.backup_hold.set_through(chain.through);
     }
 
     /// Whether something waits for long enough, or is enough for a piece.
@@ -85,13 +84,13 @@ impl Shipper {
         if self.handle.status.borrow().committed < next {
             return false;
         }
-        if self.progress.hurries() || store.log.bytes_from(next) >= PIECE_BYTES {
+        let is_urgent = self.progress.hurries() || store.backup_hold.awaited().is_some();
+        if is_urgent || store.log.bytes_from(next) >= PIECE_BYTES {
             return true;
         }
-        let since = store.committed_at(next);
-        let waits = self.now().micros().saturating_sub(since.unwrap_or(0));
-        // The bucket takes its time as well.
-        u128::from(waits) >= self.config.delay.as_micros() / 2
+        let since = store.times.as_ref().and_then(|it| it.instant_of(next));
+        // The other half of the delay is left for the upload.
+        since.is_none_or(|since| since.elapsed() >= self.config.delay / 2)
     }
 
     /// The next entries; nothing if they cannot be read now.
@@ -118,8 +117,13 @@ impl Shipper {
             let mut entries = Vec::with_capacity(records.len());
             for record in records {
                 let noted = store.committed_at(record.index);
-                // Clocks of several leaders differ; what came later has a later time all the same.
-                time = time.max(noted.map_or(now, Time::from_micros));
+                let noted = noted.map_or(now, Time::from_micros);
+                // Small differences between the clocks of leaders do not change the order.
+                time = if time.is_step_after(noted) {
+                    noted
+                } else {
+                    time.max(noted)
+                };
                 bytes += record.payload.len() as u64;
                 entries.push(Entry {
                     index: record.index,

@@ -24,6 +24,7 @@
 mod check;
 mod databases;
 mod entries;
+mod follower;
 mod forget;
 pub(crate) mod progress;
 mod rebuild;

@@ -122,11 +122,9 @@ impl Progress {
         if !ships || handle.status.borrow().committed < next {
             return Duration::ZERO;
         }
-        let since = handle.store.committed_at(next);
-        since.map_or(Duration::ZERO, |since| {
-            let now = handle.store.wall_clock();
-            now.saturating_sub(Duration::from_micros(since))
-        })
+        let times = handle.store.times.as_ref();
+        let age = times.and_then(|times| times.age(next, handle.store.wall_clock()));
+        age.unwrap_or_default()
     }
 
     /// For the node's status.

@@ -5,7 +5,6 @@
 
 use std::fmt::Display;
 use std::future::Future;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -146,7 +145,12 @@ impl Shipper {
     async fn ship(&self, cluster: watch::Receiver<ClusterId>) {
         let mut status = self.handle.status.clone();
         loop {
-            if status.wait_for(|status| status.serves).await.is_err() {
+            let is_leader = tokio::select! {
+                biased;
+                is_leader = async { status.wait_for(|status| status.serves).await.is_ok() } => is_leader,
+                () = self.follow(&cluster) => false,
+            };
+            if !is_leader {
                 return;
             }
             let cluster = Cluster(*cluster.borrow());
@@ -159,9 +163,6 @@ impl Shipper {
                 () = ended => {}
                 () = async { loop { self.lead(cluster).await } } => {}
             }
-            // The next leader ships, and keeps the log for that.
-            let store = &self.handle.store;
-            store.backed_up.store(u64::MAX, Ordering::Relaxed);
             self.progress.rest();
         }
     }

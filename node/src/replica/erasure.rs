@@ -7,6 +7,9 @@
 //! else lies in the log's files goes with it ([`Log::erase_prefix`](ferrolite_wal::Log::erase_prefix)), and so does a snapshot
 //! that was received in part.
 //!
+//! With a backup, erasure also waits until the deletion is [uploaded](crate::storage::backup_hold), so that the last state of the database
+//! can be restored. A backup that stays unavailable is reported, and after an hour the log is erased without it.
+//!
 //! Each node does so by itself, and nothing is said about it. It costs a new segment, so deletions that come one after the other
 //! share one.
 
@@ -21,6 +24,20 @@ const MOMENT_MS: u64 = 1000;
 const PAUSE_MS: u64 = 2000;
 /// From one that was a success to the next.
 const LONG_PAUSE_MS: u64 = 5000;
+/// How long erasure waits for the backup before it logs a warning.
+const BACKUP_WARNING_MS: u64 = 30_000;
+/// How long erasure waits for the backup at most.
+const BACKUP_TIMEOUT_MS: u64 = 3_600_000;
+
+/// The state of an erasure that waits for the backup.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum BackupWait {
+    #[default]
+    None,
+    Since(u64),
+    ReportedSince(u64),
+    TimedOut,
+}
 
 /// What is still to go.
 #[derive(Debug, Default)]
@@ -31,6 +48,7 @@ pub(super) struct Erasure {
     due_at: u64,
     /// A checkpoint was asked for, and the log is to go when it is done.
     is_asked: bool,
+    backup: BackupWait,
 }
 
 impl Erasure {
@@ -63,6 +81,40 @@ impl Erasure {
         first.is_some_and(|first| self.is_asked && first <= can || first < will)
     }
 
+    /// Whether the backup was unavailable for so long that erasure proceeds without it.
+    pub(super) fn ignores_backup(&self) -> bool {
+        self.backup == BackupWait::TimedOut
+    }
+
+    /// Whether erasure has to wait for a backup that has the log up to `through`.
+    fn waits_for_backup(&mut self, now: u64, through: Index) -> bool {
+        let missing = self.deletions.filter(|(first, _)| *first > through);
+        let Some((index, _)) = missing else {
+            self.backup = BackupWait::None;
+            return false;
+        };
+        self.backup = match self.backup {
+            BackupWait::None => BackupWait::Since(now),
+            BackupWait::Since(since) if now.saturating_sub(since) >= BACKUP_WARNING_MS => {
+                log::warn!(
+                    index;
+                    "a dropped database stays in the log, for up to an hour, because the backup lacks its last writes; \
+                     `ferrolite status` shows why the backup is behind"
+                );
+                BackupWait::ReportedSince(since)
+            }
+            BackupWait::ReportedSince(since) if now.saturating_sub(since) >= BACKUP_TIMEOUT_MS => {
+                log::error!(
+                    index;
+                    "erasing a dropped database from the log after waiting an hour for the backup; the backup will have a gap"
+                );
+                BackupWait::TimedOut
+            }
+            unchanged => unchanged,
+        };
+        !self.ignores_backup()
+    }
+
     /// The log writer has been told.
     pub(super) fn begun(&mut self) {
         self.is_asked = false;
@@ -74,6 +126,9 @@ impl Erasure {
         // Those between the two are not known one by one.
         self.deletions = left.map(|(_, last)| (last, last));
         self.due_at = now.saturating_add(LONG_PAUSE_MS);
+        if self.deletions.is_none() {
+            self.backup = BackupWait::None;
+        }
     }
 }
 
@@ -83,12 +138,19 @@ impl Replica {
         let Some((_, last)) = self.erasure.deletions else {
             return;
         };
+        let hold = &self.node.store.backup_hold;
+        let ignores_backup = self.erasure.ignores_backup();
+        hold.set_awaited(if ignores_backup { 0 } else { last });
         let is_at_rest = matches!(self.phase(), None | Some(Phase::Serving));
         if now < self.erasure.due_at
             || self.files.is_checkpointing()
             || !is_at_rest
             || self.halted.is_some()
         {
+            return;
+        }
+        if self.erasure.waits_for_backup(now, hold.through()) {
+            self.erasure.due_at = now.saturating_add(MOMENT_MS);
             return;
         }
         self.erasure.due_at = now.saturating_add(PAUSE_MS);
@@ -101,6 +163,21 @@ impl Replica {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Erasure waits for the backup, but not for ever.
+    #[test]
+    fn waits_for_the_backup() {
+        let mut erasure = Erasure::new(Some(10));
+        assert!(erasure.waits_for_backup(0, 9));
+        assert!(!erasure.waits_for_backup(1000, 10) && !erasure.ignores_backup());
+        assert!(erasure.waits_for_backup(2000, 9));
+        assert!(erasure.waits_for_backup(2000 + BACKUP_WARNING_MS, 9));
+        assert_eq!(erasure.backup, BackupWait::ReportedSince(2000));
+        assert!(erasure.waits_for_backup(1999 + BACKUP_TIMEOUT_MS, 9));
+        assert!(!erasure.waits_for_backup(2000 + BACKUP_TIMEOUT_MS, 9) && erasure.ignores_backup());
+        erasure.erased(3000 + BACKUP_TIMEOUT_MS, 10);
+        assert!(!erasure.ignores_backup());
+    }
 
     /// Deletions in a row are erased together, some time after the first, and none of them waits for those that follow.
     #[test]

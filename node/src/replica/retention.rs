@@ -8,17 +8,16 @@
 //! | a member in touch that is behind | what it lacks | [`log_bytes`](crate::Options::log_bytes) |
 //! | one that may come back soon | the last entries, however few bytes they are | the same, and a number of entries |
 //! | one that is sent a snapshot | what comes after the snapshot | the same, and as many bytes as the stream has had |
-//! | the [backup](crate::backup) | what it has not put away yet | [`log_bytes`](crate::Options::log_bytes) |
+//! | the [backup](crate::backup) | on the leader, what it has not uploaded yet | [`log_bytes`](crate::Options::log_bytes) |
 //!
 //! The one for snapshots is so that a snapshot of any size can be sent while others write, and a receiver that stands still keeps
 //! nothing for long. One that takes pages more slowly than new ones are written would not catch up with the log either.
 //!
-//! Before a [deleted database](super::erasure) nothing is kept for a member that is not in touch.
+//! Before a [deleted database](super::erasure) nothing is kept for a member that is not in touch, and every node keeps what the
+//! backup lacks.
 //!
 //! On a disk that is [nearly full](crate::storage::disk_space) the log is dropped as far as no member in touch needs it, however
 //! short it is then.
-
-use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::{Index, PeerMode};
 
@@ -65,16 +64,22 @@ impl Replica {
         let can_go = done.min(kept_for_snapshots).min(has);
         let excess = self.excess_limit();
         let unwanted = can_go.min(self.wanted_by_peers(now).max(excess));
+        let backed_up = self.node.store.backup_hold.truncation_limit();
         let mut limit = if self.health.is_short() {
             unwanted
         } else {
-            let backed_up = self.node.store.backed_up.load(Ordering::Relaxed);
-            can_go.min(self.raft.purge_limit().min(backed_up).max(excess))
+            let held = self.raft.is_leader().then_some(backed_up);
+            let wish = self.raft.purge_limit().min(held.unwrap_or(Index::MAX));
+            can_go.min(wish.max(excess))
         };
-        let (can, will) = (unwanted.saturating_add(1), limit.saturating_add(1));
+        let erasable = match self.erasure.ignores_backup() {
+            true => unwanted,
+            false => unwanted.min(backed_up),
+        };
+        let (can, will) = (erasable.saturating_add(1), limit.saturating_add(1));
         let erases = self.files.log_reset_after.is_none() && self.erasure.wants(can, will);
         if erases {
-            limit = unwanted.max(limit);
+            limit = erasable.max(limit);
         }
         if limit < self.node.store.log.first_index() && !erases {
             return;

@@ -6,6 +6,7 @@
 //! have rotted, which [`repair`] puts back. Nothing here knows who leads.
 
 pub(crate) mod anchors;
+pub(crate) mod backup_hold;
 pub(crate) mod deletion;
 pub(crate) mod disk_space;
 pub(crate) mod files;

@@ -36,6 +36,7 @@ use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 use crate::options::Options;
 use crate::storage::anchors::Anchors;
+use crate::storage::backup_hold::BackupHold;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::files::Files;
 use crate::storage::identity::{self, identify, open_hard_state};
@@ -99,8 +100,7 @@ pub(crate) struct Store {
     pub(crate) times: Option<CommitTimes>,
     /// A quorum has everything up to this entry. Clients are told after this is set, and the replica publishes its state after that.
     pub(crate) committed: AtomicU64,
-    /// What comes after this entry has not been put away yet by the backup of the node that leads. Without one it is the highest.
-    pub(crate) backed_up: AtomicU64,
+    pub(crate) backup_hold: BackupHold,
     ids: TransactionIds,
     process_id: u64,
     max_transaction_bytes: u64,
@@ -180,7 +180,7 @@ impl Store {
             unexamined: Mutex::default(),
             times: options.backup.as_ref().map(|_| CommitTimes::read(&*root)),
             committed: AtomicU64::new(0),
-            backed_up: AtomicU64::new(u64::MAX),
+            backup_hold: BackupHold::new(options.backup.is_some()),
             ids: TransactionIds::new(process_id),
             process_id,
             counters: Counters::default(),

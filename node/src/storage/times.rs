@@ -3,14 +3,19 @@
 //! The log itself does not say. A [backup](crate::backup) does, so that a moment can be found in it again. Every node keeps
 //! these times for its newest entries, and so a new leader knows them for what the one before has not put away. Some of them are also in
 //! a file, for who is started again: `docs/formats-node.md` has the bytes.
+//!
+//! The wall clock can be set, so these times may go backwards. Durations are measured on the monotonic clock.
 
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::{Buf, BufMut};
+use ferrolite_backup::CLOCK_TOLERANCE;
 use ferrolite_consensus::Index;
 use ferrolite_wal::backend::Backend;
+use tokio::time::Instant;
 
 use crate::storage::store::Store;
 
@@ -26,27 +31,57 @@ const MOST_KEPT: usize = 1024;
 /// later than they were.
 const MOST: usize = 1 << 16;
 
+/// All entries up to an index were committed at a time.
+#[derive(Debug, Clone, Copy)]
+struct Note {
+    index: Index,
+    /// By the wall clock, in microseconds since 1970.
+    time: u64,
+    /// By the monotonic clock; `None` for a note from before the process started.
+    instant: Option<Instant>,
+}
+
 /// See the [module](self).
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct CommitTimes {
-    /// Entries, and when they were committed with all before them, in microseconds since 1970. Both ascend.
-    notes: Mutex<VecDeque<(Index, u64)>>,
+    /// In ascending order of index.
+    notes: Mutex<VecDeque<Note>>,
+    started: Instant,
+}
+
+impl Default for CommitTimes {
+    fn default() -> Self {
+        Self {
+            notes: Mutex::default(),
+            started: Instant::now(),
+        }
+    }
 }
 
 impl CommitTimes {
-    fn notes(&self) -> MutexGuard<'_, VecDeque<(Index, u64)>> {
+    fn notes(&self) -> MutexGuard<'_, VecDeque<Note>> {
         self.notes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Everything up to `index` is committed at the time `now`.
     pub(crate) fn note(&self, index: Index, now: u64) {
+        self.push(index, now, Some(Instant::now()));
+    }
+
+    fn push(&self, index: Index, time: u64, instant: Option<Instant>) {
         let mut notes = self.notes();
-        let (last, at) = notes.back().copied().unwrap_or_default();
+        let (last, previous) = notes.back().map_or((0, 0), |last| (last.index, last.time));
         if last >= index {
             return;
         }
-        // A clock that was set back does not change the order of what has happened.
-        notes.push_back((index, now.max(at)));
+        // A small correction keeps the order. After a larger one the previous time may be the wrong one, and must not spread.
+        let is_step = Duration::from_micros(previous.saturating_sub(time)) > CLOCK_TOLERANCE;
+        let time = if is_step { time } else { time.max(previous) };
+        notes.push_back(Note {
+            index,
+            time,
+            instant,
+        });
         if notes.len() > MOST {
             let newer = notes.split_off(MOST / 2);
             let mut is_kept = false;
@@ -58,11 +93,33 @@ impl CommitTimes {
         }
     }
 
+    fn find(&self, index: Index) -> Option<Note> {
+        let notes = self.notes();
+        let at = notes.partition_point(|note| note.index < index);
+        notes.get(at).copied()
+    }
+
     /// When the entry `index` was committed, at the latest; `None` if it is not, as far as this node knows.
     pub(crate) fn of(&self, index: Index) -> Option<u64> {
-        let notes = self.notes();
-        let at = notes.partition_point(|(noted, _)| *noted < index);
-        notes.get(at).map(|(_, time)| *time)
+        self.find(index).map(|note| note.time)
+    }
+
+    /// The same by the monotonic clock; `None` also if the entry was committed before the process started.
+    pub(crate) fn instant_of(&self, index: Index) -> Option<Instant> {
+        self.find(index)?.instant
+    }
+
+    /// How long ago the entry `index` was committed. The wall clock, which shows `now`, is only used for the time before the process
+    /// started, and cannot reduce the result.
+    pub(crate) fn age(&self, index: Index, now: Duration) -> Option<Duration> {
+        let note = self.find(index)?;
+        Some(match note.instant {
+            Some(instant) => instant.elapsed(),
+            None => {
+                let by_wall_clock = now.saturating_sub(Duration::from_micros(note.time));
+                by_wall_clock.max(self.started.elapsed())
+            }
+        })
     }
 }
 
@@ -79,7 +136,7 @@ impl CommitTimes {
         };
         let notes = read().ok().and_then(|bytes| decode(&bytes));
         for (index, time) in notes.unwrap_or_default() {
-            times.note(index, time);
+            times.push(index, time, None);
         }
         times
     }
@@ -89,7 +146,8 @@ impl CommitTimes {
         let bytes = {
             let notes = self.notes();
             let step = notes.len() / MOST_KEPT + 1;
-            let kept: Vec<_> = notes.iter().rev().step_by(step).copied().collect();
+            let kept = notes.iter().rev().step_by(step);
+            let kept: Vec<_> = kept.map(|note| (note.index, note.time)).collect();
             encode(&kept)
         };
         directory.open(FILE, true)?.write_at(0, &bytes)
@@ -189,6 +247,26 @@ mod tests {
         let found: Vec<_> = (1..=9).map(|index| times.of(index)).collect();
         let expected = [100, 100, 100, 100, 100, 300, 300, 300].map(Some);
         assert_eq!(found.split_last(), Some((&None, &expected[..])));
+    }
+
+    /// A wrong time does not spread to later entries, also across a restart, and does not affect ages.
+    #[tokio::test(start_paused = true)]
+    async fn clock_steps() {
+        const HOUR: u64 = 3_600_000_000;
+        let (disk, times) = (MemBackend::new(), CommitTimes::default());
+        times.note(1, 9 * HOUR);
+        times.note(2, 5 * HOUR);
+        times.write(&disk).unwrap();
+        let restarted = CommitTimes::read(&disk);
+        restarted.note(3, 4 * HOUR);
+        let found = [1, 2, 3].map(|index| restarted.of(index).unwrap() / HOUR);
+        assert_eq!(found, [9, 5, 4]);
+        let age = Duration::from_secs(7);
+        tokio::time::advance(age).await;
+        assert_eq!(restarted.age(2, Duration::ZERO), Some(age));
+        for now in [Duration::ZERO, Duration::from_micros(99 * HOUR)] {
+            assert_eq!(restarted.age(3, now), Some(age));
+        }
     }
 
     /// However many there are, the newest are exact, and the memory is bounded.
