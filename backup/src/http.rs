@@ -1,59 +1,80 @@
-//! Connections with HTTP servers of others, in clear text or with TLS, which are kept for the next request.
+//! An HTTP/1.1 client with a connection pool, for object stores and webhooks.
 //!
-//! A request that fails on a kept connection is sent once more on a new one: the server may have closed the old one meanwhile. So only
-//! requests go here that do no harm when they come twice.
+//! A request that fails on a pooled connection is repeated once on a new connection, so requests must be idempotent.
+//!
+//! Timeouts measure silence, not duration: a transfer continues for as long as bytes move. A silent connection is closed, and every new
+//! connection resolves the host name again. Timers run only during a request.
 
-use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+mod connection;
+mod dial;
+#[cfg(test)]
+pub(crate) mod loopback;
+mod proxy;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use ferrolite_socket::Socket;
+use bytes::Bytes;
 use ferrolite_tls::ClientCredentials;
 use ferrolite_tls::rustls::pki_types::CertificateDer;
-use http_body_util::{BodyExt, Full};
-use hyper::body::Body as _;
-use hyper::client::conn::http1::{self, SendRequest};
+use ferrolite_tls::rustls::pki_types::pem::PemObject;
+use http_body_util::Full;
 use hyper::{HeaderMap, Request, StatusCode};
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::Error;
+use connection::Connection;
+pub(crate) use proxy::{Proxies, Proxy};
 
-/// What is sent: all of it is there.
+/// A request body, held in memory.
 pub type Body = Full<Bytes>;
 
-/// How long it may take to be connected, and to be answered at all.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// What is slower than this, in bytes a second, is given up.
-const PACE: u64 = 16 << 10;
-/// Connections that are kept.
-const KEPT: usize = 16;
+/// A connection that moves no bytes for this long is closed.
+const SILENCE: Duration = Duration::from_secs(10);
+/// The wait for a response grows up to this limit for a server that accepts connections but responds slowly.
+const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A connection that was idle for longer is not reused: a firewall may have dropped it.
+const MAX_IDLE_TIME: Duration = Duration::from_secs(30);
+const MAX_IDLE_CONNECTIONS: usize = 16;
 
-/// See the [module](self).
+/// The client. See the [module](self).
 #[derive(Debug)]
 pub struct Connections {
     credentials: Option<ClientCredentials>,
-    idle: Mutex<Vec<(String, SendRequest<Body>)>>,
+    proxies: Proxies,
+    idle: Mutex<Vec<(String, Connection)>>,
+    response_timeout: Mutex<Duration>,
 }
 
-/// An answer as a whole.
+/// A complete response.
 #[derive(Debug)]
 pub struct Response {
-    /// Whether it was done.
+    /// The status code.
     pub status: StatusCode,
-    /// What is said of the answer.
+    /// The headers.
     pub headers: HeaderMap,
-    /// The answer itself.
+    /// The body.
     pub body: Bytes,
 }
 
+/// Why a request has no response.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Fault {
+    #[error("no response for {} s", .0.as_secs())]
+    NoResponse(Duration),
+    #[error("the response is larger than {0} bytes")]
+    TooLarge(usize),
+    #[error("{0}")]
+    Connection(String),
+}
+
 impl Connections {
-    /// Connections with TLS if `is_secure`. `trusted` is a file with the certificates to believe, in place of the system's.
+    /// A client that uses TLS if `is_secure`. `trusted` is a file of CA certificates that replace those of the system.
     ///
     /// # Errors
-    /// If there are none to believe.
+    /// If no CA certificates can be loaded.
     pub fn new(is_secure: bool, trusted: Option<PathBuf>) -> Result<Self, Error> {
         let credentials = match trusted {
             _ if !is_secure => None,
@@ -61,161 +82,133 @@ impl Connections {
                 let read = ClientCredentials::without_certificate(path);
                 Some(read.map_err(|error| Error::setting("ca", error.to_string()))?)
             }
-            None => Some(believing(rustls_native_certs::load_native_certs().certs)?),
+            None => Some(trusting(rustls_native_certs::load_native_certs().certs)?),
         };
-        Ok(Self {
-            credentials,
-            idle: Mutex::default(),
-        })
+        Ok(Self::with_optional(credentials))
     }
 
-    /// Connections with TLS, for somebody who has a certificate to show, or is told by other means whom to believe.
+    /// A client that uses TLS with the given credentials, which may include a client certificate.
     #[must_use]
     pub fn with(credentials: ClientCredentials) -> Self {
+        Self::with_optional(Some(credentials))
+    }
+
+    /// A client that uses TLS and trusts the CA certificates in a file in addition to those of the system.
+    pub(crate) fn with_additional_ca(path: &Path) -> Result<Self, Error> {
+        let pem = std::fs::read(path).map_err(|error| {
+            Error::setting("ca", format!("cannot read {}: {error}", path.display()))
+        })?;
+        let mut authorities = rustls_native_certs::load_native_certs().certs;
+        authorities.extend(CertificateDer::pem_slice_iter(&pem).flatten());
+        Ok(Self::with(trusting(authorities)?))
+    }
+
+    fn with_optional(credentials: Option<ClientCredentials>) -> Self {
         Self {
-            credentials: Some(credentials),
+            credentials,
+            proxies: Proxies::default(),
             idle: Mutex::default(),
+            response_timeout: Mutex::new(SILENCE),
         }
     }
 
-    /// Sends a request to `HOST` or `HOST:PORT` and returns the answer, if it has no more than `most` bytes. The request has a path only, and
-    /// names the host in its header.
+    /// Routes requests through proxies.
+    pub(crate) fn through(self, proxies: Proxies) -> Self {
+        Self { proxies, ..self }
+    }
+
+    /// Sends a request to `HOST` or `HOST:PORT` and returns the response, whose body may have up to `most` bytes. The request's URI is a
+    /// path, and the caller sets the `Host` header.
     ///
     /// # Errors
-    /// In words that follow the server's name, if there is no answer, or none in time.
+    /// The reason, without the server's name, if the connection fails or goes silent or the response is too large.
     pub async fn exchange(
         &self,
         host: &str,
         request: Request<Body>,
         most: usize,
     ) -> Result<Response, String> {
-        if let Some(mut kept) = self.take(host)
-            && let Ok(response) = answer(&mut kept, request.clone(), most).await
-        {
-            self.keep(host, kept);
-            return Ok(response);
+        let response = self.send(host, request, most).await;
+        response.map_err(|fault| fault.to_string())
+    }
+
+    /// [`Self::exchange`] with a typed error.
+    pub(crate) async fn send(
+        &self,
+        host: &str,
+        mut request: Request<Body>,
+        limit: usize,
+    ) -> Result<Response, Fault> {
+        let tls = self.credentials.as_ref();
+        let address = with_port(host, if tls.is_some() { 443 } else { 80 });
+        let proxy = self.proxies.select(tls.is_some(), &address);
+        if let (Some(proxy), None) = (proxy, tls) {
+            proxy.prepare(host, &mut request)?;
         }
-        let connected = timeout(PATIENCE, self.connect(host)).await;
-        let mut sender = connected.map_err(|_| "it does not answer".to_owned())??;
-        let response = answer(&mut sender, request, most).await?;
-        self.keep(host, sender);
+        if let Some(pooled) = self.take_idle(host) {
+            match self.send_on(pooled, host, request.clone(), limit).await {
+                // The other pooled connections probably share the fault.
+                Err(Fault::NoResponse(_) | Fault::Connection(_)) => {
+                    lock(&self.idle).retain(|(other, _)| other != host);
+                }
+                result => return result,
+            }
+        }
+        let socket = dial::connect(&address, proxy, tls).await;
+        let connection = Connection::start(socket.map_err(Fault::Connection)?).await?;
+        let result = self.send_on(connection, host, request, limit).await;
+        if let Err(Fault::NoResponse(_)) = result {
+            // The server accepted a new connection, so it may only be slow.
+            let mut timeout = lock(&self.response_timeout);
+            *timeout = MAX_RESPONSE_TIMEOUT.min(*timeout * 2);
+        }
+        result
+    }
+
+    /// Returns the connection to the pool on success. Failure or cancellation closes it.
+    async fn send_on(
+        &self,
+        mut connection: Connection,
+        host: &str,
+        request: Request<Body>,
+        limit: usize,
+    ) -> Result<Response, Fault> {
+        let timeout = *lock(&self.response_timeout);
+        let (response, latency) = connection.send(request, timeout, limit).await?;
+        let needed = (latency * 2).max(timeout * 3 / 4);
+        *lock(&self.response_timeout) = needed.clamp(SILENCE, MAX_RESPONSE_TIMEOUT);
+        let mut idle = lock(&self.idle);
+        if idle.len() < MAX_IDLE_CONNECTIONS {
+            idle.push((host.to_owned(), connection));
+        }
         Ok(response)
     }
 
-    fn take(&self, host: &str) -> Option<SendRequest<Body>> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        idle.retain(|(_, kept)| !kept.is_closed());
-        let found = idle
+    fn take_idle(&self, host: &str) -> Option<Connection> {
+        let mut idle = lock(&self.idle);
+        idle.retain(|(_, pooled)| !pooled.is_closed() && pooled.idle_time() < MAX_IDLE_TIME);
+        let newest = idle
             .iter()
-            .position(|(to, kept)| to == host && kept.is_ready())?;
-        Some(idle.swap_remove(found).1)
-    }
-
-    fn keep(&self, host: &str, sender: SendRequest<Body>) {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        if idle.len() < KEPT {
-            idle.push((host.to_owned(), sender));
-        }
-    }
-
-    async fn connect(&self, host: &str) -> Result<SendRequest<Body>, String> {
-        let port = if self.credentials.is_some() { 443 } else { 80 };
-        let has_port = host
-            .rsplit_once(':')
-            .is_some_and(|(_, port)| !port.ends_with(']'));
-        let address = match has_port {
-            true => host.to_owned(),
-            false => format!("{host}:{port}"),
-        };
-        let words = |error: std::io::Error| {
-            ferrolite_tls::explain(&error).unwrap_or_else(|| error.to_string())
-        };
-        let stream = TcpStream::connect(&address).await.map_err(words)?;
-        let socket = match &self.credentials {
-            None => Socket::new(stream),
-            Some(credentials) => {
-                let connection = credentials.connection_to(&address);
-                let connection = connection.map_err(|error| error.to_string())?;
-                Socket::secure(stream, connection)
-            }
-        };
-        socket.handshake(None).await.map_err(words)?;
-        let (sender, connection) = http1::handshake(TokioIo::new(socket))
-            .await
-            .map_err(|error| error.to_string())?;
-        // It ends with its sender.
-        tokio::spawn(async move {
-            if let Err(error) = connection.await {
-                log::debug!(error:%; "a connection with a store has ended");
-            }
-        });
-        Ok(sender)
+            .rposition(|(other, pooled)| other == host && pooled.is_ready())?;
+        Some(idle.remove(newest).1)
     }
 }
 
-/// For connections with servers whose certificates these authorities have signed.
-fn believing(authorities: Vec<CertificateDer<'static>>) -> Result<ClientCredentials, Error> {
+fn with_port(host: &str, default: u16) -> String {
+    match host.rsplit_once(':') {
+        Some((_, port)) if !port.ends_with(']') => host.to_owned(),
+        _ => format!("{host}:{default}"),
+    }
+}
+
+fn trusting(authorities: Vec<CertificateDer<'static>>) -> Result<ClientCredentials, Error> {
     let credentials = ClientCredentials::with_authorities(authorities);
     credentials.map_err(|_| {
-        let why = "this system has no list of authorities to believe: install its package ca-certificates, or name a file with certificates";
+        let why = "this system has no CA certificates: install its package ca-certificates, or specify a CA file";
         Error::setting("ca", why)
     })
 }
 
-async fn answer(
-    sender: &mut SendRequest<Body>,
-    request: Request<Body>,
-    most: usize,
-) -> Result<Response, String> {
-    let length = request.body().size_hint().lower();
-    let words = |error: hyper::Error| match std::error::Error::source(&error) {
-        Some(source) => format!("{error}: {source}"),
-        None => error.to_string(),
-    };
-    let slow = |_| "it is too slow".to_owned();
-    let response = timeout(patience(length), sender.send_request(request)).await;
-    let (head, mut coming) = response.map_err(slow)?.map_err(words)?.into_parts();
-    let begun = Instant::now();
-    let mut body = BytesMut::new();
-    loop {
-        let deadline = begun + patience(body.len() as u64);
-        let frame = timeout_at(deadline, coming.frame()).await.map_err(slow)?;
-        let Some(frame) = frame else {
-            break;
-        };
-        let Ok(bytes) = frame.map_err(words)?.into_data() else {
-            continue;
-        };
-        if body.len() + bytes.len() > most {
-            return Err("it answers with more than there can be".to_owned());
-        }
-        body.extend_from_slice(&bytes);
-    }
-    Ok(Response {
-        status: head.status,
-        headers: head.headers,
-        body: body.freeze(),
-    })
-}
-
-/// How long so many bytes may take.
-fn patience(bytes: u64) -> Duration {
-    PATIENCE + Duration::from_secs(bytes / PACE)
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-
-    use super::*;
-
-    /// As in a container that has nothing but the program.
-    #[test]
-    fn a_system_without_authorities() {
-        let complaint = believing(Vec::new()).unwrap_err().to_string();
-        assert!(
-            complaint.contains("install its package ca-certificates"),
-            "{complaint}"
-        );
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,0 +1,187 @@
+//! One HTTP connection, which detects a silent peer.
+
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use ferrolite_socket::Socket;
+use http_body_util::BodyExt;
+use hyper::Request;
+use hyper::body::Body as _;
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, timeout_at};
+
+use super::{Body, Fault, Response, SILENCE, lock};
+
+/// The end of an upload waits in network buffers, where its progress is invisible. The response timeout is extended by the time
+/// that up to `BUFFERED_BYTES` take at `SLOW_BYTES_PER_SECOND`.
+const BUFFERED_BYTES: u64 = 256 << 10;
+const SLOW_BYTES_PER_SECOND: u64 = 32 << 10;
+
+/// Dropping it closes the socket, even if a write is blocked.
+#[derive(Debug)]
+pub(super) struct Connection {
+    sender: SendRequest<Body>,
+    activity: Arc<Mutex<Activity>>,
+    task: AbortHandle,
+}
+
+/// When bytes last moved in each direction.
+#[derive(Debug)]
+struct Activity {
+    read: Instant,
+    written: Instant,
+}
+
+impl Connection {
+    pub(super) async fn start(socket: Socket) -> Result<Self, Fault> {
+        let now = Instant::now();
+        let activity = Arc::new(Mutex::new(Activity {
+            read: now,
+            written: now,
+        }));
+        let socket = Monitored {
+            socket,
+            activity: Arc::clone(&activity),
+        };
+        let handshake = http1::handshake(TokioIo::new(socket)).await;
+        let (sender, connection) = handshake.map_err(failed)?;
+        let task = tokio::spawn(async move {
+            if let Err(error) = connection.await {
+                log::debug!(error:%; "HTTP connection closed");
+            }
+        });
+        Ok(Self {
+            sender,
+            activity,
+            task: task.abort_handle(),
+        })
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        self.sender.is_ready()
+    }
+
+    pub(super) fn idle_time(&self) -> Duration {
+        self.last_activity().elapsed()
+    }
+
+    /// Returns the response, and the time from the end of the request to the response's headers.
+    pub(super) async fn send(
+        &mut self,
+        request: Request<Body>,
+        response_timeout: Duration,
+        limit: usize,
+    ) -> Result<(Response, Duration), Fault> {
+        let buffered = request.body().size_hint().lower().min(BUFFERED_BYTES);
+        let timeout = response_timeout + Duration::from_secs(buffered / SLOW_BYTES_PER_SECOND);
+        lock(&self.activity).written = Instant::now();
+        let response = self.sender.send_request(request);
+        let response = self.unless_silent(timeout, response).await;
+        let response = response.ok_or(Fault::NoResponse(timeout))?;
+        let (head, mut incoming) = response.map_err(failed)?.into_parts();
+        let latency = lock(&self.activity).written.elapsed();
+
+        let stalled = || {
+            let seconds = SILENCE.as_secs();
+            Fault::Connection(format!("the response stalled for {seconds} s"))
+        };
+        let mut body = BytesMut::new();
+        loop {
+            let frame = self.unless_silent(SILENCE, incoming.frame()).await;
+            let Some(frame) = frame.ok_or_else(stalled)? else {
+                break;
+            };
+            let bytes = frame.map_err(failed)?.into_data().unwrap_or_default();
+            if body.len() + bytes.len() > limit {
+                return Err(Fault::TooLarge(limit));
+            }
+            body.extend_from_slice(&bytes);
+        }
+        let response = Response {
+            status: head.status,
+            headers: head.headers,
+            body: body.freeze(),
+        };
+        Ok((response, latency))
+    }
+
+    /// Awaits `future`, or returns `None` once no bytes have moved for `timeout`.
+    async fn unless_silent<F: Future>(&self, timeout: Duration, future: F) -> Option<F::Output> {
+        let mut future = pin!(future);
+        loop {
+            let last = self.last_activity();
+            match timeout_at(last + timeout, &mut future).await {
+                Ok(output) => return Some(output),
+                Err(_) if self.last_activity() == last => return None,
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn last_activity(&self) -> Instant {
+        let activity = lock(&self.activity);
+        activity.read.max(activity.written)
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+fn failed(error: hyper::Error) -> Fault {
+    Fault::Connection(match std::error::Error::source(&error) {
+        Some(source) => format!("{error}: {source}"),
+        None => error.to_string(),
+    })
+}
+
+/// A socket that records its activity.
+struct Monitored {
+    socket: Socket,
+    activity: Arc<Mutex<Activity>>,
+}
+
+impl AsyncRead for Monitored {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        into: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let result = ready!(Pin::new(&mut self.socket).poll_read(context, into));
+        lock(&self.activity).read = Instant::now();
+        Poll::Ready(result)
+    }
+}
+
+impl AsyncWrite for Monitored {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let result = ready!(Pin::new(&mut self.socket).poll_write(context, bytes));
+        lock(&self.activity).written = Instant::now();
+        Poll::Ready(result)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_shutdown(context)
+    }
+}
