@@ -1,11 +1,11 @@
 //! Where objects are put away: a place with names and bytes, and no more than that.
 //!
 //! An object is written once, as a whole, and never changed. Whoever puts one twice puts the same bytes, because a failure does not
-//! say whether the first attempt has worked. Nothing here tries anything again: an [`Error`] says whether that is worth it.
+//! say whether the first attempt has worked. Object stores retry brief faults; an [`Error`] says whether a later attempt may succeed.
 
 mod folder;
 mod memory;
-mod s3;
+mod store;
 #[cfg(test)]
 mod tests;
 
@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 pub use folder::Folder;
 pub use memory::{Faults, Memory};
-pub use s3::S3;
+pub use store::S3;
 
 use crate::Error;
 
@@ -38,7 +38,7 @@ pub struct Object {
 /// Some of the objects in a bucket.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Page {
-    /// In the order of their names' bytes.
+    /// In the order of their names' bytes. Only the last page may be empty.
     pub objects: Vec<Object>,
     /// Whether there are no more after these.
     pub is_last: bool,

@@ -11,7 +11,7 @@ async fn names(bucket: &dyn Bucket, prefix: &str) -> Vec<String> {
 }
 
 /// The same for all of them.
-async fn behaves(bucket: &dyn Bucket) {
+pub(super) async fn behaves(bucket: &dyn Bucket) {
     assert_eq!(names(bucket, "").await, [""; 0]);
     let all = ["a-b/1", "a/0", "a/b/1", "a/b/2", "a/c", "b"];
     for name in all.iter().rev() {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
+use super::read_text;
 use crate::Error;
 
 /// Variables of the process, or of a test.
@@ -21,7 +22,7 @@ impl Environment {
     }
 
     #[cfg(test)]
-    pub(super) fn of(variables: &[(&str, &str)]) -> Self {
+    pub(crate) fn of(variables: &[(&str, &str)]) -> Self {
         let texts = variables.iter();
         Self(
             texts
@@ -113,8 +114,6 @@ pub(crate) enum Source {
         path: PathBuf,
         profile: String,
     },
-    /// The file of a service account of Google, which has no keys of this kind.
-    Account(PathBuf),
 }
 
 impl Source {
@@ -133,8 +132,18 @@ impl Source {
         };
         match (id, secret) {
             (Some(id), Some(secret)) => return Ok(known(id, secret, None)),
-            (Some(_), None) => return Err(Error::setting("secret_access_key", "it is missing")),
-            (None, Some(_)) => return Err(Error::setting("access_key_id", "it is missing")),
+            (Some(_), None) => {
+                return Err(Error::setting(
+                    "secret_access_key",
+                    "required with access_key_id",
+                ));
+            }
+            (None, Some(_)) => {
+                return Err(Error::setting(
+                    "access_key_id",
+                    "required with secret_access_key",
+                ));
+            }
             (None, None) => {}
         }
         let id = environment.get(&["AWS_ACCESS_KEY_ID"]);
@@ -153,7 +162,7 @@ impl Source {
             Some(path) if path.is_file() => Ok(Self::File { path, profile }),
             _ => Err(Error::setting(
                 "access_key_id",
-                "there is none, and neither are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment",
+                "no keys found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or select a role with the setting credentials",
             )),
         }
     }
@@ -163,10 +172,9 @@ impl Source {
         let (path, profile) = match self {
             Self::Known(keys) => return Ok(keys.clone()),
             Self::File { path, profile } => (path, profile.as_str()),
-            Self::Account(path) => (path, ""),
         };
         let failed = |why: String| Error::setting(path.display().to_string(), why);
-        let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
+        let text = read_text(path).map_err(|error| failed(error.to_string()))?;
         keys_in(&text, profile)
             .ok_or_else(|| failed(format!("the profile {profile:?} has no keys in it")))
     }

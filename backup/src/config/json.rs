@@ -1,36 +1,26 @@
-//! Files with settings: those of rqlite's automatic backups and restores, and ours in the same form.
+//! Settings files, in the format of rqlite's automatic backups and restores. `docs/object-stores.md` lists the settings.
 //!
-//! | setting | here it means |
-//! |---|---|
-//! | `version` | 1 |
-//! | `type` | `s3`, `gcs` or `file` |
-//! | `interval` | at most so much of the newest writes is not put away yet |
-//! | `no_compress` | objects are not compressed |
-//! | `timestamp`, `vacuum` | nothing: every moment is there anyway, and pages go as they are |
-//! | `timeout`, `continue_on_failure` | nothing: they are about rqlite's restores at a start |
-//! | `keep`, `key_file` | ours, as in [`Config`] |
-//! | `sub` | where: `bucket`, `path`, … |
-//!
-//! A setting that is none is an error: one that is misspelt would not do what its writer relies on.
+//! An unknown setting is an error, because a misspelt one would silently have no effect.
 
 use std::path::Path;
 
 use serde_json::{Map, Value};
 
+use super::credentials::ROLE_SETTINGS;
+use super::draft::{Cloud, Draft};
 use super::environment::Environment;
-use super::url::{Draft, GOOGLE};
 use super::{Config, Place, duration};
 use crate::Error;
 
 pub(super) fn read(text: &str, environment: &Environment) -> Result<Config, Error> {
     let value: Value = serde_json::from_str(&environment.expand(text))
-        .map_err(|error| Error::setting("the settings", format!("no JSON: {error}")))?;
+        .map_err(|error| Error::setting("the settings", format!("invalid JSON: {error}")))?;
     let mut fields = Fields::new("", value)?;
     match fields.take("version") {
         None => {}
         Some(version) if version == 1 || version == 0 => {}
         Some(version) => {
-            let why = format!("{version} is not known: expected 1");
+            let why = format!("unknown version {version}: expected 1");
             return Err(Error::setting("version", why));
         }
     }
@@ -40,9 +30,10 @@ pub(super) fn read(text: &str, environment: &Environment) -> Result<Config, Erro
     let place = match kind.as_str() {
         "s3" => s3(&mut sub, environment)?,
         "gcs" => gcs(&mut sub, environment)?,
+        "azure" => azure(&mut sub, environment)?,
         "file" => file(&mut sub)?,
         other => {
-            let why = format!("{other:?} is not known: expected s3, gcs or file");
+            let why = format!("unknown type {other:?}: expected s3, gcs, azure or file");
             return Err(Error::setting("type", why));
         }
     };
@@ -64,43 +55,61 @@ pub(super) fn read(text: &str, environment: &Environment) -> Result<Config, Erro
 
 fn s3(sub: &mut Fields, environment: &Environment) -> Result<Place, Error> {
     let draft = Draft {
-        endpoint: sub.text("endpoint")?,
         region: sub.text("region")?,
         bucket: sub.needed("bucket")?,
         path: sub.text("path")?.unwrap_or_default(),
         in_path: sub.flag("force_path_style")?.filter(|is_forced| *is_forced),
-        trusted: sub.text("ca_file")?.map(Into::into),
-        id: sub.text("access_key_id")?,
-        secret: sub.text("secret_access_key")?,
-        account: None,
+        ..common(sub, &["access_key_id", "secret_access_key"])?
     };
     Ok(Place::Store(sub.named(draft.finish(environment))?))
 }
 
 fn gcs(sub: &mut Fields, environment: &Environment) -> Result<Place, Error> {
     let draft = Draft {
-        endpoint: Some(sub.text("endpoint")?.unwrap_or_else(|| GOOGLE.to_owned())),
+        cloud: Cloud::Google,
         region: Some("auto".to_owned()),
         bucket: sub.needed("bucket")?,
         path: sub.text("name")?.unwrap_or_default(),
         in_path: Some(true),
-        trusted: sub.text("ca_file")?.map(Into::into),
-        id: sub.text("access_key_id")?,
-        secret: sub.text("secret_access_key")?,
-        account: sub.text("credentials_path")?.map(Into::into),
+        ..common(
+            sub,
+            &["access_key_id", "secret_access_key", "credentials_path"],
+        )?
     };
     sub.text("project_id")?;
     Ok(Place::Store(sub.named(draft.finish(environment))?))
+}
+
+fn azure(sub: &mut Fields, environment: &Environment) -> Result<Place, Error> {
+    let draft = Draft {
+        cloud: Cloud::Azure,
+        bucket: sub.needed("container")?,
+        path: sub.text("path")?.unwrap_or_default(),
+        ..common(sub, &["account", "account_key", "sas_token"])?
+    };
+    Ok(Place::Store(sub.named(draft.finish(environment))?))
+}
+
+/// Reads the settings that all stores share, and the settings about credentials that are named in `keys`.
+fn common(sub: &mut Fields, keys: &[&'static str]) -> Result<Draft, Error> {
+    let mut draft = Draft {
+        endpoint: sub.text("endpoint")?,
+        trusted: sub.text("ca_file")?.map(Into::into),
+        proxy: sub.text("proxy")?,
+        ..Draft::default()
+    };
+    for name in keys.iter().copied().chain(ROLE_SETTINGS) {
+        let value = sub.text(name)?;
+        draft.credentials.extend(value.map(|value| (name, value)));
+    }
+    Ok(draft)
 }
 
 /// rqlite's one file becomes a folder with its name.
 fn file(sub: &mut Fields) -> Result<Place, Error> {
     let (folder, name) = (sub.needed("dir")?, sub.text("name")?.unwrap_or_default());
     if !Path::new(&folder).is_absolute() {
-        return Err(Error::setting(
-            "sub.dir",
-            "expected a path from the root on",
-        ));
+        return Err(Error::setting("sub.dir", "must be an absolute path"));
     }
     Ok(Place::Folder(Path::new(&folder).join(name)))
 }
@@ -144,13 +153,13 @@ impl Fields {
         match self.take(name) {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text).filter(|text| !text.is_empty())),
-            Some(_) => Err(self.wrong(name, "expected a text")),
+            Some(_) => Err(self.wrong(name, "expected a string")),
         }
     }
 
     fn needed(&mut self, name: &str) -> Result<String, Error> {
         let text = self.text(name)?;
-        text.ok_or_else(|| self.wrong(name, "it is missing"))
+        text.ok_or_else(|| self.wrong(name, "required"))
     }
 
     fn flag(&mut self, name: &str) -> Result<Option<bool>, Error> {
@@ -171,7 +180,7 @@ impl Fields {
                 let nanos = nanos.ok_or_else(|| self.wrong(name, "expected more than 0"))?;
                 return Ok(Some(std::time::Duration::from_nanos(nanos)));
             }
-            Some(_) => return Err(self.wrong(name, "expected a length of time, such as \"5m\"")),
+            Some(_) => return Err(self.wrong(name, "expected a duration, such as \"5m\"")),
         };
         let read = duration(&text).map_err(|why| self.wrong(name, why))?;
         Ok(Some(read))
@@ -180,7 +189,7 @@ impl Fields {
     fn end(self) -> Result<(), Error> {
         match self.rest.keys().next() {
             None => Ok(()),
-            Some(name) => Err(self.wrong(name, "there is no such setting")),
+            Some(name) => Err(self.wrong(name, "unknown setting")),
         }
     }
 }

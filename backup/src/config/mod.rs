@@ -1,13 +1,15 @@
-//! Where backups go, how often, and how long they are kept: as people write it.
+//! The location, frequency and retention of backups, as users write them:
 //!
-//! - an address: `s3://bucket/path?endpoint=https://…&region=…`, `gs://bucket/path`, `file:///path`, or a folder's path
-//! - a file with the configuration of rqlite's automatic backups, or with our own settings in the same form ([`json`])
+//! - a URL (`s3://`, `gs://`, `az://`, `file://`) or the path of a directory ([`url`])
+//! - a settings file in rqlite's format ([`json`])
 //!
-//! What neither says of a store is taken from the variables that Amazon's own tools read ([`environment`]). Keys show in no log: they
-//! have no `Debug`.
+//! Missing settings are taken from the variables that the cloud providers' tools read. `Debug` output never shows secrets.
 
+mod credentials;
+mod draft;
 mod environment;
 mod json;
+mod text;
 mod url;
 
 use std::fmt;
@@ -15,11 +17,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use environment::{Keys, Source};
+pub(crate) use credentials::{
+    AwsIdentity, AzureIdentity, Credentials, GoogleIdentity, Secret, amazon_endpoint,
+};
+pub(crate) use environment::{Environment, Source};
+pub(crate) use text::read_text;
 
 use crate::bucket::{Bucket, Folder, S3};
+use crate::http::Proxies;
 use crate::{Cluster, Codec, Error, Key};
-use environment::Environment;
 
 /// How old the newest thing may be that is not put away yet, if nothing else is said.
 const DELAY: Duration = Duration::from_secs(10);
@@ -49,11 +55,11 @@ pub struct Config {
 pub enum Place {
     /// Files in a folder.
     Folder(PathBuf),
-    /// A store that speaks Amazon's S3.
+    /// An object store.
     Store(Store),
 }
 
-/// A bucket of a store that speaks S3.
+/// A bucket in S3 or Google Cloud Storage, or a container in Azure Blob Storage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Store {
     /// The store's address with its scheme; Amazon's if there is none.
@@ -69,7 +75,8 @@ pub struct Store {
     pub in_path: Option<bool>,
     /// A file with the certificates to believe, in place of the system's.
     pub trusted: Option<PathBuf>,
-    pub(crate) keys: Source,
+    pub(crate) credentials: Box<Credentials>,
+    pub(crate) proxies: Box<Proxies>,
 }
 
 impl Config {
@@ -81,7 +88,7 @@ impl Config {
         Self::read_with(text, &Environment::system())
     }
 
-    fn read_with(text: &str, environment: &Environment) -> Result<Self, Error> {
+    pub(crate) fn read_with(text: &str, environment: &Environment) -> Result<Self, Error> {
         if let Some(place) = url::read(text, environment)? {
             return Ok(Self::new(place));
         }
@@ -89,9 +96,9 @@ impl Config {
         let is_named = path.extension().is_some_and(|ending| ending == "json");
         let is_file = path.is_file() || (is_named && !path.is_dir());
         if text.is_empty() {
-            Err(Error::setting("backup", "it is empty"))
+            Err(Error::setting("backup", "the location is empty"))
         } else if is_file {
-            let settings = std::fs::read_to_string(path);
+            let settings = read_text(path);
             let settings = settings.map_err(|error| Error::setting(text, error.to_string()))?;
             json::read(&settings, environment)
         } else {
@@ -163,7 +170,11 @@ impl fmt::Display for Place {
 
 impl fmt::Display for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "s3://{}", self.bucket)?;
+        let scheme = match *self.credentials {
+            Credentials::Azure { .. } => "az",
+            _ => "s3",
+        };
+        write!(f, "{scheme}://{}", self.bucket)?;
         if !self.path.is_empty() {
             write!(f, "/{}", self.path)?;
         }

@@ -19,6 +19,13 @@ fn store(config: &Config) -> &Store {
     }
 }
 
+fn keys_of(store: &Store) -> environment::Keys {
+    match &*store.credentials {
+        Credentials::Aws(AwsIdentity::Keys(source)) => source.keys().unwrap(),
+        other => panic!("{other:?}"),
+    }
+}
+
 fn json(text: &str) -> Result<Config, Error> {
     let variables = [&KEYS[..], &[("BUCKET", "b-1"), ("SECRET", "to\"ps")]].concat();
     json::read(text, &Environment::of(&variables))
@@ -49,7 +56,7 @@ fn addresses() {
     assert_eq!(config.place.to_string(), "s3://b at http://127.0.0.1:9000");
 
     let google = read("gs://b/p").unwrap();
-    assert_eq!(store(&google).endpoint.as_deref(), Some(url::GOOGLE));
+    assert_eq!(store(&google).endpoint.as_deref(), Some(draft::GOOGLE));
     for (text, path) in [("file:///a%20b/c", "/a b/c"), ("/a b", "/a b"), ("c", "c")] {
         let folder = Place::Folder(path.into());
         assert_eq!(read(text).unwrap().place, folder, "{text}");
@@ -60,25 +67,48 @@ fn addresses() {
 #[test]
 fn wrong_addresses() {
     for (text, said) in [
-        ("", "backup: it is empty"),
+        ("", "backup: the location is empty"),
         ("s3://", "bucket: expected a name"),
         ("s3://a b/", "bucket: expected a name"),
-        ("s3://ID:hush@b/", "bucket: keys do not belong here"),
+        ("s3://ID:hush@b/", "bucket: must not contain credentials"),
         (
             "s3://b?endpoint=https://ID:hush@s3.example.com",
-            "endpoint: keys do not belong here",
+            "endpoint: must not contain credentials",
         ),
-        ("s3://b?regoin=x", "regoin: there is no such setting"),
+        ("s3://b?regoin=x", "regoin: unknown setting"),
         (
             "s3://b?path_style=maybe",
             "path_style: expected true or false",
         ),
+        ("s3://b?endpoint=%zz", "endpoint: invalid percent-encoding"),
         (
-            "s3://b?endpoint=%zz",
-            "endpoint: what stands in percent signs",
+            "s3://b?credentials=auto",
+            "credentials: expected keys, instance",
         ),
-        ("file://host/x", "file://: a path follows"),
-        ("ftp://x", "ftp://: no backup goes there"),
+        ("s3://b?role_arn=x", "role_arn: not used by the selected"),
+        (
+            "s3://b?credentials=web_identity",
+            "role_arn: required, unless",
+        ),
+        (
+            "s3://b?credentials=container",
+            "credentials_endpoint: required",
+        ),
+        (
+            "gs://b?credentials=container",
+            "credentials: expected keys or",
+        ),
+        ("s3://b?proxy=socks5://p", "proxy: expected http://"),
+        ("s3://b?proxy=http://me:hush@p", "proxy: must not contain"),
+        ("az://c", "account: required, unless AZURE_STORAGE_ACCOUNT"),
+        ("az://c?account=a/b", "account: expected letters"),
+        ("az://c?account=a&sig=hush", "sig: unknown setting"),
+        (
+            "az://c?account=a&endpoint=https://a.test?sig=hush",
+            "endpoint: must not contain",
+        ),
+        ("file://host/x", "file://: must be followed by"),
+        ("ftp://x", "ftp://: unknown scheme"),
         ("/nowhere/settings.json", "/nowhere/settings.json: "),
     ] {
         let complaint = read(text).unwrap_err().to_string();
@@ -89,7 +119,7 @@ fn wrong_addresses() {
     assert!(
         nobody
             .to_string()
-            .starts_with("access_key_id: there is none"),
+            .starts_with("access_key_id: no keys found"),
         "{nobody}"
     );
 }
@@ -113,7 +143,7 @@ fn settings_of_rqlite() {
         (own.region.as_str(), own.in_path),
         ("us-west-2", Some(true))
     );
-    let keys = own.keys.keys().unwrap();
+    let keys = keys_of(own);
     assert_eq!((keys.id.as_str(), keys.secret.as_str()), ("own", "to\"ps"));
     assert_eq!(
         (config.delay, config.compress),
@@ -134,43 +164,44 @@ fn settings_of_rqlite() {
         (store(&config).path.as_str(), store(&config).in_path),
         ("n", Some(true))
     );
-    assert!(store(&config).keys.keys().is_ok());
+    assert_eq!(keys_of(store(&config)).id, "ID");
     let account = r#"{"type": "gcs", "sub": {"bucket": "b", "credentials_path": "/x"}}"#;
     let config = json(account).unwrap();
-    assert_eq!(store(&config).keys, Source::Account("/x".into()));
+    let account = GoogleIdentity::ServiceAccount("/x".into());
+    assert_eq!(*store(&config).credentials, Credentials::Google(account));
 }
 
 #[test]
 fn wrong_settings() {
     for (text, said) in [
-        ("{", "the settings: no JSON: "),
+        ("{", "the settings: invalid JSON: "),
         ("[]", "the settings: expected an object"),
-        ("{}", "type: it is missing"),
-        (r#"{"version": 2}"#, "version: 2 is not known"),
+        ("{}", "type: required"),
+        (r#"{"version": 2}"#, "version: unknown version 2"),
         (
             r#"{"type": "ftp", "sub": {}}"#,
-            "type: \"ftp\" is not known",
+            "type: unknown type \"ftp\"",
         ),
         (r#"{"type": "s3"}"#, "sub: expected an object"),
         (
             r#"{"type": "s3", "sub": {"bucket": "$NONE"}}"#,
-            "sub.bucket: it is missing",
+            "sub.bucket: required",
         ),
         (
             r#"{"type": "s3", "sub": {"bucket": 5}}"#,
-            "sub.bucket: expected a text",
+            "sub.bucket: expected a string",
         ),
         (
             r#"{"type": "s3", "sub": {"bucket": "b", "access_key_id": "x"}}"#,
-            "sub.secret_access_key: it is missing",
+            "sub.secret_access_key: required",
         ),
         (
             r#"{"type": "s3", "sub": {"bucket": "b", "buckte": ""}}"#,
-            "sub.buckte: there is no such setting",
+            "sub.buckte: unknown setting",
         ),
         (
             r#"{"type": "file", "sub": {"dir": "x"}}"#,
-            "sub.dir: expected a path from",
+            "sub.dir: must be an absolute path",
         ),
         (
             r#"{"type": "file", "sub": {"dir": "/x"}, "keep": "30"}"#,
@@ -186,12 +217,44 @@ fn wrong_settings() {
         ),
         (
             r#"{"type": "file", "sub": {"dir": "/x"}, "keyfile": "k"}"#,
-            "keyfile: there is no such setting",
+            "keyfile: unknown setting",
         ),
     ] {
         let complaint = json(text).unwrap_err().to_string();
         assert!(complaint.starts_with(said), "{text}: {complaint}");
     }
+}
+
+#[test]
+fn byte_order_marks() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("backup.json");
+    let text = "\u{feff}{\"type\": \"file\",\r\n\"sub\": {\"dir\": \"/é\"}}\r\n";
+    let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
+    for bytes in [
+        text.into(),
+        utf16(u16::to_le_bytes),
+        utf16(u16::to_be_bytes),
+    ] {
+        std::fs::write(&path, bytes).unwrap();
+        let config = read(path.to_str().unwrap()).unwrap();
+        assert_eq!(config.place, Place::Folder("/é".into()));
+    }
+    std::fs::write(&path, b"{\"\xe9\"}").unwrap();
+    let error = read(path.to_str().unwrap()).unwrap_err().to_string();
+    assert!(error.ends_with("save the file as UTF-8"), "{error}");
+}
+
+#[test]
+fn azure_settings() {
+    let text = r#"{"type": "azure", "sub": {"account": "shop", "container": "c", "path": "p", "sas_token": "sig=hush", "proxy": "me:hush@proxy.test"}}"#;
+    let config = json(text).unwrap();
+    let place = "az://c/p at https://shop.blob.core.windows.net";
+    assert_eq!(config.place.to_string(), place);
+    assert!(!format!("{config:?}").contains("hush"));
+    let both = text.replace(r#""path": "p""#, r#""credentials": "instance""#);
+    let error = json(&both).unwrap_err().to_string();
+    assert!(error.starts_with("sub.sas_token: not used"), "{error}");
 }
 
 #[test]

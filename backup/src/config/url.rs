@@ -1,15 +1,14 @@
-//! Addresses of backups.
+//! Backup locations given as URLs.
 
 use std::path::PathBuf;
 
-use super::environment::{Environment, Source};
+use super::credentials::ROLE_SETTINGS;
+use super::draft::{Cloud, Draft};
+use super::environment::Environment;
 use super::{Place, Store};
 use crate::Error;
 
-/// Google's store, by its S3 interface.
-pub(super) const GOOGLE: &str = "https://storage.googleapis.com";
-
-/// The place that an address says; nothing if the text is none.
+/// The location in a URL, or `None` if the text is not a URL.
 pub(super) fn read(text: &str, environment: &Environment) -> Result<Option<Place>, Error> {
     let Some((scheme, rest)) = text.split_once("://") else {
         return Ok(None);
@@ -20,15 +19,14 @@ pub(super) fn read(text: &str, environment: &Environment) -> Result<Option<Place
             // A host in front would be another computer's.
             let path = rest.strip_prefix("localhost").unwrap_or(rest);
             if !path.starts_with('/') {
-                return Err(wrong("a path follows that begins with a slash"));
+                return Err(wrong("must be followed by an absolute path"));
             }
-            let path =
-                decode(path).ok_or_else(|| wrong("what stands in percent signs is no text"))?;
+            let path = decode(path).ok_or_else(|| wrong("invalid percent-encoding"))?;
             Ok(Some(Place::Folder(PathBuf::from(path))))
         }
-        "s3" | "gs" => store(scheme, rest, environment).map(|store| Some(Place::Store(store))),
+        "s3" | "gs" | "az" => Ok(Some(Place::Store(store(scheme, rest, environment)?))),
         _ => Err(wrong(
-            "no backup goes there: expected s3, gs, file, or a folder",
+            "unknown scheme: expected s3, gs, az, file, or a directory",
         )),
     }
 }
@@ -36,29 +34,33 @@ pub(super) fn read(text: &str, environment: &Environment) -> Result<Option<Place
 fn store(scheme: &str, text: &str, environment: &Environment) -> Result<Store, Error> {
     let (place, parameters) = text.split_once('?').unwrap_or((text, ""));
     let (bucket, path) = place.split_once('/').unwrap_or((place, ""));
+    let exposed = "must not contain credentials, which other users could see: use environment variables or a settings file";
     if bucket.contains('@') {
-        let why = "keys do not belong here, where others can see them: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-        return Err(Error::setting("bucket", why));
+        return Err(Error::setting("bucket", exposed));
     }
     let mut draft = Draft {
+        cloud: match scheme {
+            "gs" => Cloud::Google,
+            "az" => Cloud::Azure,
+            _ => Cloud::S3,
+        },
         bucket: bucket.to_owned(),
         path: path.to_owned(),
-        endpoint: (scheme == "gs").then(|| GOOGLE.to_owned()),
         ..Draft::default()
     };
-    for parameter in parameters
-        .split('&')
-        .filter(|parameter| !parameter.is_empty())
-    {
+    let is_azure = draft.cloud == Cloud::Azure;
+    for parameter in parameters.split('&').filter(|it| !it.is_empty()) {
         let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
         let wrong = |why: &str| Error::setting(name, why);
-        let value =
-            decode(value).ok_or_else(|| wrong("what stands in percent signs is no text"))?;
+        let value = decode(value).ok_or_else(|| wrong("invalid percent-encoding"))?;
         match name {
             "endpoint" => draft.endpoint = Some(value),
-            "region" => draft.region = Some(value),
             "ca" => draft.trusted = Some(value.into()),
-            "path_style" => {
+            "proxy" if value.contains('@') => return Err(wrong(exposed)),
+            "proxy" => draft.proxy = Some(value),
+            "account" if is_azure => drop(draft.credentials.insert("account", value)),
+            "region" if !is_azure => draft.region = Some(value),
+            "path_style" if !is_azure => {
                 draft.in_path = Some(match value.as_str() {
                     "" | "true" | "1" => true,
                     "false" | "0" => false,
@@ -66,83 +68,38 @@ fn store(scheme: &str, text: &str, environment: &Environment) -> Result<Store, E
                 });
             }
             _ => {
-                return Err(wrong(
-                    "there is no such setting: expected endpoint, region, path_style or ca",
-                ));
+                let Some(name) = ROLE_SETTINGS.into_iter().find(|known| *known == name) else {
+                    let own = if is_azure {
+                        "account"
+                    } else {
+                        "region, path_style"
+                    };
+                    let roles = ROLE_SETTINGS.join(", ");
+                    let why = format!(
+                        "unknown setting: expected one of endpoint, {own}, ca, proxy, {roles}"
+                    );
+                    return Err(wrong(&why));
+                };
+                draft.credentials.insert(name, value);
             }
         }
     }
-    if scheme == "gs" {
-        let account = environment.get(&["GOOGLE_APPLICATION_CREDENTIALS"]);
-        draft.account = account.map(PathBuf::from);
+    let is_google = draft.cloud == Cloud::Google;
+    let selected = draft.credentials.get("credentials");
+    if is_google
+        && selected.is_none_or(|selected| selected != "instance")
+        && let Some(account) = environment.get(&["GOOGLE_APPLICATION_CREDENTIALS"])
+    {
+        draft.credentials.insert("credentials_path", account);
     }
-    // Stores that are not Amazon's rarely have a name for each bucket.
-    if draft.endpoint.is_some() && draft.in_path.is_none() {
-        draft.in_path = Some(true);
+    // Stores other than Amazon's rarely have a host name for each bucket.
+    if is_google || draft.endpoint.is_some() {
+        draft.in_path.get_or_insert(true);
     }
     draft.finish(environment)
 }
 
-/// What is said of a store, before it is known to be enough.
-#[derive(Default)]
-pub(super) struct Draft {
-    pub(super) endpoint: Option<String>,
-    pub(super) region: Option<String>,
-    pub(super) bucket: String,
-    pub(super) path: String,
-    pub(super) in_path: Option<bool>,
-    pub(super) trusted: Option<PathBuf>,
-    pub(super) id: Option<String>,
-    pub(super) secret: Option<String>,
-    /// The file of a service account, which counts if there are no keys.
-    pub(super) account: Option<PathBuf>,
-}
-
-impl Draft {
-    pub(super) fn finish(self, environment: &Environment) -> Result<Store, Error> {
-        let is_letter = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-        if self.bucket.is_empty() || !self.bucket.chars().all(is_letter) {
-            let why = "expected a name of letters, digits, dots and dashes";
-            return Err(Error::setting("bucket", why));
-        }
-        if self.path.chars().any(char::is_control) {
-            return Err(Error::setting("path", "it has characters that no name has"));
-        }
-        let endpoint = self.endpoint.filter(|endpoint| !endpoint.is_empty());
-        let endpoint =
-            endpoint.or_else(|| environment.get(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]));
-        let endpoint = endpoint.map(|endpoint| match endpoint.contains("://") {
-            true => endpoint,
-            false => format!("https://{endpoint}"),
-        });
-        // It stands in messages.
-        if endpoint
-            .as_ref()
-            .is_some_and(|endpoint| endpoint.contains('@'))
-        {
-            let why = "keys do not belong here, but into settings of their own";
-            return Err(Error::setting("endpoint", why));
-        }
-        let region = self.region.filter(|region| !region.is_empty());
-        let region = region.or_else(|| environment.get(&["AWS_REGION", "AWS_DEFAULT_REGION"]));
-        Ok(Store {
-            endpoint,
-            region: region.unwrap_or_else(|| "us-east-1".to_owned()),
-            bucket: self.bucket,
-            path: self.path.trim_matches('/').to_owned(),
-            in_path: self.in_path,
-            trusted: self.trusted,
-            keys: match self.account {
-                Some(account) if self.id.is_none() && self.secret.is_none() => {
-                    Source::Account(account)
-                }
-                _ => Source::find(self.id, self.secret, environment)?,
-            },
-        })
-    }
-}
-
-/// Resolves percent signs.
+/// Decodes percent-encoding, and rejects malformed escapes.
 fn decode(text: &str) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut parts = text.split('%');
