@@ -96,6 +96,9 @@ pub struct Options {
     /// So much memory, in bytes, may the sessions of all clients together use for pages that they have read, beyond a few
     /// for each. 64 MiB by default.
     pub cache_bytes: u64,
+    /// The number of databases that stay open for SQL; beyond it the least recently used are closed. By default as many as fit into
+    /// 128 MiB or a quarter of the node's memory. Never more than a fifth of the descriptor limit.
+    pub max_open_databases: Option<usize>,
     /// Where the cluster is backed up all the time, by the node that leads; all nodes should have the same. Nowhere by default.
     pub backup: Option<Backup>,
     /// Threads that serve sockets, and run statements that take little. As many as there are processors by default.
@@ -146,6 +149,7 @@ impl Default for Options {
             reserve_bytes: 32 << 20,
             page_size: 4096,
             cache_bytes: 64 << 20,
+            max_open_databases: None,
             backup: None,
             network_threads: std::thread::available_parallelism().map_or(2, usize::from),
             allowed_origins: Vec::new(),

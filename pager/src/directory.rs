@@ -15,8 +15,8 @@ use ferrolite_wal::backend::{Backend, BackendFile, once_there_is_a_descriptor};
 
 use crate::blank::is_blank_page;
 use crate::error::Error;
-use crate::naming;
 use crate::sums::SUMS_SUFFIX;
+use crate::{naming, parallel};
 
 /// What the sums, and SQLite, may have left beside a database file, and must not find beside another one.
 pub(crate) const BESIDE: [&str; 4] = [SUMS_SUFFIX, "-wal", "-shm", "-journal"];
@@ -246,6 +246,21 @@ impl Directory {
             self.remove(&name)?;
         }
         self.sync()
+    }
+
+    /// Applies `work`, which syncs files of this directory, to every item, and returns the results in order. Several items are in
+    /// progress at once, except on a simulated disk, whose operations must stay in a repeatable order.
+    pub fn in_parallel<T: Send, R: Send>(
+        &self,
+        items: Vec<T>,
+        work: impl Fn(T) -> R + Sync,
+    ) -> Vec<R> {
+        parallel::map(self.concurrency(), items, work)
+    }
+
+    /// How many files are synced at once.
+    pub(crate) fn concurrency(&self) -> usize {
+        if self.is_real { parallel::WIDTH } else { 1 }
     }
 
     /// Makes all names durable.

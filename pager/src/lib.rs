@@ -21,7 +21,7 @@
 //! | [`changes`] | which rows a transaction has changed, read off its pages |
 //! | [`verify`] | what the files of a node that does not run are, and what of them is damaged |
 //!
-//! The crate knows neither Raft's roles nor SQL; it has no threads and no runtime of its own, and everything is
+//! The crate knows neither Raft's roles nor SQL; it has no runtime and starts threads only to sync files, and everything is
 //! `Send + Sync`. What it promises: a name that a client chose never leaves its directory; whatever a crash interrupts
 //! can be done again, with the same end; a page that is not what was written is an error, never data; bytes from elsewhere
 //! are checked before they are believed, and no bytes make it panic. The layouts stand in `docs/formats-pages.md`.
@@ -61,6 +61,7 @@ pub mod error;
 pub mod mark;
 pub mod naming;
 pub mod page_file;
+mod parallel;
 mod rot;
 pub mod scrub;
 pub mod snapshot;

@@ -134,18 +134,35 @@ impl PageFile {
         page_size: u32,
         mark: Arc<CheckpointMark>,
     ) -> Result<PageFile, Error> {
-        let (file, checked) = Checked::open(directory, name, page_size, Some(mark))?;
-        let path = directory.path_of(name);
-        Ok(PageFile::new(path, file, Some(checked)))
+        let (file, checked, is_new) = Checked::open(directory, name, page_size, Some(mark))?;
+        if is_new {
+            directory.sync()?;
+        }
+        Ok(PageFile::new(directory.path_of(name), file, Some(checked)))
     }
 
-    /// Opens a file with its sums, for pages of a snapshot to be written to it.
+    /// Like [`open_checked_in`](PageFile::open_checked_in), but does not sync the directory, so that one sync can cover many new
+    /// files. The caller must sync it before it [finishes](CheckpointMark::finish) a checkpoint.
+    ///
+    /// # Errors
+    /// Those of `open_checked`.
+    pub fn open_without_directory_sync(
+        directory: &Directory,
+        name: &str,
+        page_size: u32,
+        mark: Arc<CheckpointMark>,
+    ) -> Result<PageFile, Error> {
+        let (file, checked, _) = Checked::open(directory, name, page_size, Some(mark))?;
+        Ok(PageFile::new(directory.path_of(name), file, Some(checked)))
+    }
+
+    /// Opens a file with its sums, for pages of a snapshot to be written to it. The caller syncs the directory.
     pub(crate) fn open_to_install(
         directory: &Directory,
         name: &str,
         page_size: u32,
     ) -> Result<PageFile, Error> {
-        let (file, checked) = Checked::open(directory, name, page_size, None)?;
+        let (file, checked, _) = Checked::open(directory, name, page_size, None)?;
         let path = directory.path_of(name);
         Ok(PageFile::new(path, file, Some(checked)))
     }
@@ -209,6 +226,30 @@ impl PageFile {
         }
         // A write that failed meanwhile may have been one that this caller counts on.
         self.check()
+    }
+
+    /// Writes the sums out without a sync, so that the file can be closed and [synced later](Self::resume_unsynced). Like pages,
+    /// the sums that are written must be covered by the mark's target.
+    ///
+    /// # Errors
+    /// As [`write_at`](PageFile::write_at).
+    pub fn flush(&self) -> io::Result<()> {
+        self.check()?;
+        let flushed = self.checked.as_ref().map_or(Ok(()), Checked::write_sums);
+        self.latch("write sums", flushed)
+    }
+
+    /// Makes the next [`sync`](Self::sync) cover what was written and [flushed](Self::flush) before the file was reopened.
+    pub fn resume_unsynced(&self) {
+        if let Some(checked) = &self.checked {
+            checked.resume_unsynced();
+        }
+    }
+
+    /// Whether no write or sync has failed, and no corruption was found. Closing the file would forget these.
+    #[must_use]
+    pub fn is_healthy(&self) -> bool {
+        self.failed.get().is_none() && self.rotten().is_empty() && self.damaged_sums().is_empty()
     }
 
     /// Length in bytes.

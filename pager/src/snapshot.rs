@@ -77,4 +77,4 @@ pub use install::{
     MAX_META_BYTES, PendingInstall, discard, discard_in, pending_install, pending_install_in,
 };
 pub use sink::SnapshotSink;
-pub use source::SnapshotSource;
+pub use source::{DatabaseFiles, SnapshotSource};

@@ -14,7 +14,7 @@ use crate::harness::raw::open;
 use crate::harness::{Cluster, PATIENCE, RawConnection, eventually};
 
 /// Sends bytes and returns everything that comes back until the server closes the connection.
-async fn say(address: &str, bytes: &[u8]) -> Vec<u8> {
+pub(crate) async fn say(address: &str, bytes: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).await.unwrap();
     // The server may hang up before it has heard everything.
     stream.write_all(bytes).await.ok();
@@ -249,7 +249,7 @@ async fn clients_beyond_the_limit_are_told_so() {
     assert!(cluster.node(1).exited().is_none());
 }
 
-/// Protects: a node whose databases have used up its file descriptors. Another database is refused with the reason; those that are
+/// Protects: a node whose databases, all with open transactions, have used up its file descriptors. Another database is refused with the reason; those that are
 /// there are written to, the log grows, and the cluster can be asked how it is.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn databases_beyond_the_limit_are_refused() {
@@ -262,9 +262,17 @@ async fn databases_beyond_the_limit_are_refused() {
     let refusal = loop {
         assert!(databases < LIMIT, "all were opened");
         match connection.call(&open(&databases.to_string(), "")).await {
-            Response::Database { .. } => databases += 1,
+            Response::Database { .. } => {}
             other => break other,
         }
+        let begin = Request::ExecSql {
+            db: databases,
+            sql: "BEGIN".to_owned(),
+            params: Vec::new(),
+        };
+        let answer = connection.call(&begin).await;
+        assert!(matches!(answer, Response::Result { .. }), "{answer:?}");
+        databases += 1;
     };
     assert!(databases > 10, "only {databases} were opened");
     let Response::Failure { code, message } = refusal else {
@@ -280,7 +288,7 @@ async fn databases_beyond_the_limit_are_refused() {
     let answer = say(&address, request.as_bytes()).await;
     let answer = String::from_utf8(answer).unwrap();
     assert!(answer.contains("another database"), "{answer}");
-    let answer = connection.exec("CREATE TABLE t(a)").await;
+    let answer = connection.exec("COMMIT; CREATE TABLE t(a)").await;
     assert!(matches!(answer, Response::Result { .. }), "{answer:?}");
     for _ in 0..10 {
         let answer = connection

@@ -44,4 +44,5 @@ mod rot;
 mod sharing;
 mod stale;
 mod statements;
+mod tenants;
 mod transactions;

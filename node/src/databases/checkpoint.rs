@@ -17,6 +17,7 @@
 mod engine;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
@@ -51,6 +52,8 @@ pub(crate) enum Job {
     },
     /// Write what is committed up to `to` of one database, which no engine has open.
     RedoOne { name: String, to: Index, token: u64 },
+    /// Close databases, because too many are open.
+    Evict,
     /// Find out how much of the log is needed for the files as they are.
     Retain,
     /// Read a chunk of a snapshot for a peer.
@@ -109,11 +112,10 @@ pub(crate) struct Checkpointer {
     /// What was taken out of the queue and is not done yet.
     job: Option<Job>,
     following: Arc<FollowerReads>,
+    registry: Arc<Registry>,
     snapshots: snapshot::Snapshots,
     scrub: Scrub,
     idle: Idle,
-    /// There was no room on the disk for the job that was tried last.
-    is_full: bool,
 }
 
 impl Checkpointer {
@@ -128,10 +130,10 @@ impl Checkpointer {
             job: None,
             snapshots: snapshot::Snapshots::new(Arc::clone(&store)),
             scrub: Scrub::new(),
-            idle: Idle::new(registry, following.idle()),
+            idle: Idle::new(Arc::clone(&registry), following.idle()),
+            registry,
             store,
             following,
-            is_full: false,
         }
     }
 
@@ -178,7 +180,12 @@ impl Checkpointer {
     fn attempt(&mut self, job: Job, replica: &impl Completions<Outcome>) -> Next {
         let job = match job {
             Job::Follow(follow) => {
-                follow.answer(&self.store, &self.following);
+                self.following.evict(&self.store, &self.registry);
+                follow.answer(&self.store, &self.following, &self.registry);
+                return Next::Wait;
+            }
+            Job::Evict => {
+                self.idle.evict(&self.store);
                 return Next::Wait;
             }
             Job::CopySnapshot(copy) => {
@@ -190,7 +197,7 @@ impl Checkpointer {
         match work(&self.store, &self.following, &mut self.snapshots, &job) {
             Ok(outcome) => {
                 self.store.note_owed();
-                if std::mem::take(&mut self.is_full) {
+                if self.store.is_stalled.swap(false, Ordering::Relaxed) {
                     log::info!("there is room on the disk for the database files again");
                 }
                 if let Some(outcome) = outcome {
@@ -199,8 +206,12 @@ impl Checkpointer {
                 Next::Wait
             }
             Err(error) if error.is_full() => {
-                if !std::mem::replace(&mut self.is_full, true) {
+                if !self.store.is_stalled.swap(true, Ordering::Relaxed) {
                     log::error!(error:%; "waiting for room on the disk for the database files");
+                }
+                if self.store.capacity.is_tight() {
+                    self.following.evict(&self.store, &self.registry);
+                    self.idle.evict(&self.store);
                 }
                 // What was done before may have left log that nobody needs: room enough, perhaps.
                 if let Some(retained) = retain(&self.store) {
@@ -274,6 +285,7 @@ fn work(
             Some(Outcome::Redone { done, keep })
         }
         Job::TakeOver { to, term } => {
+            store.awaits_takeover.store(false, Ordering::Relaxed);
             begin(store, *to)?;
             store.write_pages(store.mark.done(), *to, |_| true)?;
             // That has also repeated what an interrupted checkpoint had left, even if it failed earlier for lack of space.
@@ -287,6 +299,9 @@ fn work(
         } => {
             let done = checkpoint(store, databases, *applied, *open_from)?;
             let keep = kept_from(store, done)?;
+            for database in databases {
+                database.usage.checkpoint_done();
+            }
             Some(Outcome::Checkpointed { done, keep })
         }
         Job::Retain => retain(store),
@@ -331,7 +346,7 @@ fn work(
             repair::from_peer(store, *from, page)?;
             None
         }
-        Job::Follow(_) | Job::CopySnapshot(_) => {
+        Job::Follow(_) | Job::CopySnapshot(_) | Job::Evict => {
             return Err(Error::Bug("`attempt` answers these itself"));
         }
     })

@@ -26,7 +26,7 @@
 //! - when a database is replaced by an import, which the engine could not take for a change of it, or
 //!   [deleted](crate::storage::deletion);
 //! - when an engine fails, or cannot take a transaction;
-//! - when nobody has used it for a while.
+//! - when it has been unused for a while, or is the least recently used of [too many](crate::storage::capacity).
 //!
 //! Readers notice, and have it opened again. A database that is being opened at such a moment must not stay open. So each
 //! closing counts the *generation* up, and requests of an earlier generation are refused.
@@ -45,7 +45,7 @@ use tokio::time::Instant;
 
 use self::feed::Feed;
 use self::redo::Written;
-use crate::databases::live::LiveDatabase;
+use crate::databases::live::{LiveDatabase, Registry};
 use crate::error::Error;
 use crate::storage::store::Store;
 
@@ -268,6 +268,47 @@ impl FollowerReads {
         database.live.close();
     }
 
+    /// Makes room for another database: closes the least recently used, or asks their sessions to release them.
+    pub(crate) fn evict(&self, store: &Store, registry: &Registry) {
+        let is_tight = store.capacity.is_tight();
+        let mut state = self.state();
+        let count = state.databases.len();
+        let limit = store.capacity.engines();
+        let limit = if is_tight {
+            limit.min(count * 3 / 4)
+        } else {
+            limit
+        };
+        let mut excess = (count + 1).saturating_sub(limit);
+        if excess == 0 {
+            return;
+        }
+        let mut by_age: Vec<_> = state.databases.values().map(Arc::clone).collect();
+        by_age.sort_by_cached_key(|database| database.live.usage.last());
+        by_age.truncate(count.saturating_sub(limit / 4));
+        let (mut unused, mut has_asked) = (Vec::new(), false);
+        for database in by_age {
+            if excess == 0 {
+                break;
+            }
+            // No session can attach meanwhile: that takes the lock.
+            if database.usage().sessions == 0 {
+                unused.extend(state.databases.remove(&database.live.name));
+                excess -= 1;
+            } else if database.live.usage.request_release() {
+                has_asked = true;
+                excess -= 1;
+            }
+        }
+        drop(state);
+        for database in unused {
+            database.live.close();
+        }
+        if has_asked {
+            registry.announce_release_requests();
+        }
+    }
+
     fn close_idle(&self) {
         let idle: Vec<_> = {
             let mut state = self.state();
@@ -322,8 +363,11 @@ pub(crate) struct Follow {
 
 impl Follow {
     /// Opens it, on the thread that writes to the files.
-    pub(crate) fn answer(self, store: &Store, following: &FollowerReads) {
+    pub(crate) fn answer(self, store: &Store, following: &FollowerReads, registry: &Registry) {
         let opened = open(store, following, &self.name, self.to, self.generation);
+        if let Ok(attached) = &opened {
+            registry.touch_new(&attached.live);
+        }
         // If nobody waits any more, nobody uses it, and it is closed again in a while.
         drop(self.wanted_by.send(opened));
     }

@@ -1,15 +1,12 @@
-//! Databases that nobody uses any more, closed on the node that leads.
+//! Closes databases on the leader: those that have been unused for a while, and the least recently used when
+//! [too many](crate::storage::capacity) are open.
 //!
-//! An open database costs a few MiB and descriptors, and a leader opens each that anybody asks for. So one that no client has
-//! had open for a while, and that has nothing on its way to a quorum, is closed, as on the nodes that
-//! [follow](crate::databases::follower_reads). Its engine writes all that it has into the file first; an engine is opened on
-//! complete files only.
+//! The engine writes all that it has into the file first, because an engine is opened on complete files only. Whether a database is
+//! in use needs no book-keeping: its users have references to it, and new ones come from the [`Registry`] alone, whose lock is held
+//! while a database is closed.
 //!
-//! Whether a database is in use needs no book-keeping: its users have references to it, and new ones come from the [`Registry`]
-//! alone, whose lock is held while a database is closed.
-//!
-//! In many nothing was ever written, because a name was misspelt. Their files go with them. Where an import was refused, or this node
-//! leads no more, that is not put off.
+//! The file of a database in which nothing was ever written, for example because of a misspelt name, is removed with it. After a
+//! refused import, or when this node no longer leads, that happens without delay.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,10 +17,10 @@ use crate::databases::live::{LiveDatabase, Registry};
 use crate::error::Error;
 use crate::storage::store::Store;
 
-/// Between two looks.
+/// Between two checks.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Maximum databases that are closed at a time: the thread that does it has other things to do.
-const AT_ONCE: usize = 16;
+/// Maximum databases that are closed for their age in one step: the thread has other work, too.
+const AT_ONCE: usize = 64;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -43,40 +40,63 @@ impl Idle {
         }
     }
 
-    /// How long until the next look.
+    /// How long until the next check.
     pub(crate) fn due_in(&self) -> Duration {
         self.due.saturating_duration_since(Instant::now())
     }
 
-    /// Closes some databases. The caller is the one who writes to the files.
+    /// Closes some databases. The caller is the thread that writes to the files.
     pub(crate) fn step(&mut self, store: &Store) {
         self.due = Instant::now() + PAUSE;
         self.remove_blank(store);
-        for database in self.registry.idle(self.limit, AT_ONCE) {
-            let closed = match write_all(store, &database) {
-                Ok(true) => self
-                    .registry
-                    .close_idle(&database, || store.remove_if_blank(&database.name)),
-                Ok(false) => continue,
-                Err(error) => Err(error),
+        self.close(store, self.registry.idle(self.limit, AT_ONCE));
+        self.evict(store);
+    }
+
+    /// Closes the least recently used databases if too many are open, or if their descriptors are needed.
+    pub(crate) fn evict(&self, store: &Store) {
+        let capacity = &store.capacity;
+        let mut closed = self.close(store, self.registry.surplus(capacity.engines(), true));
+        let is_tight = capacity.is_tight();
+        if is_tight {
+            let limit = self.registry.count() * 3 / 4;
+            closed += self.close(store, self.registry.surplus(limit, capacity.is_exhausted()));
+        }
+        store.files.close_unused(is_tight);
+        self.registry.pass_ended(closed);
+    }
+
+    /// Closes those of these databases that are still unused once their files are complete. Returns how many.
+    fn close(&self, store: &Store, mut databases: Vec<Arc<LiveDatabase>>) -> usize {
+        databases.retain(|database| database.is_settled());
+        let written = write_all(store, &databases).unwrap_or_else(|error| {
+            log::warn!(error:%; "unused databases stay open because a checkpoint cannot begin");
+            Vec::new()
+        });
+        let mut count = 0;
+        for (database, written) in databases.iter().zip(written) {
+            let remove_if_blank = || match database.observable() {
+                0 => store.remove_if_blank(&database.name),
+                _ => Ok(()),
             };
-            match closed {
+            match written.and_then(|()| self.registry.close_idle(database, remove_if_blank)) {
                 Ok(true) => {
-                    log::debug!(database = database.name; "nobody uses it any more; it is closed");
+                    count += 1;
+                    log::debug!(database = database.name; "closed an unused database");
                 }
                 Ok(false) => {}
                 // Leadership was lost meanwhile.
                 Err(_) if database.sql.is_closed() => {}
                 Err(error) => {
-                    log::warn!(database = database.name, error:%; "an idle database stays open");
+                    log::warn!(database = database.name, error:%; "an unused database stays open");
                 }
             }
         }
-        store.files.close_unused();
+        count
     }
 
-    /// Removes the files of databases in which nothing was ever written, of those that are [doubtful](Registry::doubtful) and that
-    /// nobody uses.
+    /// Removes the files of databases in which nothing was ever written, of those that are [doubtful](Registry::doubtful) and
+    /// unused.
     pub(crate) fn remove_blank(&self, store: &Store) {
         for name in self.registry.doubtful() {
             let removed = self
@@ -89,14 +109,31 @@ impl Idle {
     }
 }
 
-/// Has the engine write all that is committed into the file. Says whether it is all there.
-fn write_all(store: &Store, database: &LiveDatabase) -> Result<bool, Error> {
-    if !database.is_settled() {
-        return Ok(false);
+/// Has the engines write what is committed into their files, as far as that is possible now. Returns one result for each.
+fn write_all(
+    store: &Store,
+    databases: &[Arc<LiveDatabase>],
+) -> Result<Vec<Result<(), Error>>, Error> {
+    let plan = databases.iter().map(|database| {
+        let unwritten = database.needed_from().map(|_| database.committed_through());
+        (database, unwritten)
+    });
+    let plan: Vec<_> = plan.collect();
+    let newest = plan.iter().filter_map(|(_, it)| Some(it.as_ref()?.index));
+    let may_write = match newest.max() {
+        Some(newest) => store.begin(newest)?,
+        None => false,
+    };
+    if !may_write {
+        return Ok(plan.iter().map(|_| Ok(())).collect());
     }
-    if database.needed_from().is_none() {
-        return Ok(true);
-    }
-    let committed = database.committed_through();
-    Ok(store.begin(committed.index)? && database.checkpoint(committed.frame)?.is_none())
+    Ok(store.databases.in_parallel(plan, |(database, unwritten)| {
+        if let Some(committed) = unwritten {
+            database.checkpoint(committed.frame)?;
+        }
+        Ok(())
+    }))
 }
+
+#[cfg(test)]
+mod tests;

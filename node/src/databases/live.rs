@@ -16,6 +16,7 @@
 mod commit_line;
 mod habits;
 mod registry;
+mod usage;
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -29,7 +30,8 @@ use tokio::sync::Notify;
 
 pub(crate) use self::commit_line::{CommitLine, Lost};
 pub(crate) use self::habits::{Habits, Opening};
-pub(crate) use self::registry::{OpenRefusal, Registry};
+pub(crate) use self::registry::{Admission, DeletionWatch, OpenRefusal, Registry};
+pub(crate) use self::usage::Usage;
 
 /// A committed transaction whose pages are not all in the database file.
 #[derive(Debug, Clone, Copy)]
@@ -89,6 +91,7 @@ pub(crate) struct LiveDatabase {
     companion: Companion,
     /// Which transactions write after they have read.
     pub(crate) habits: Habits,
+    pub(crate) usage: Usage,
 }
 
 impl LiveDatabase {
@@ -107,6 +110,7 @@ impl LiveDatabase {
             is_deleted: AtomicBool::new(false),
             companion: Companion::default(),
             habits: Habits::default(),
+            usage: Usage::default(),
         }
     }
 

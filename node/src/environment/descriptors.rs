@@ -45,15 +45,27 @@ pub fn raise_descriptor_limit() -> io::Result<u64> {
 
 /// How many descriptors the process may have, if `socket` has one of those that clients are not to take.
 pub(crate) fn limit_reached_by(socket: &impl AsRawFd) -> Option<u64> {
-    let limit = getrlimit(Resource::Nofile).current?;
+    let limit = limit()?;
     (number_of(socket) >= limit - reserve(limit)).then_some(limit)
 }
 
 /// How many descriptors the process may have, if there are none left for another database.
 pub(crate) fn limit_for_databases() -> Option<u64> {
-    let limit = getrlimit(Resource::Nofile).current?;
+    let limit = limit()?;
     let has_room = spare().is_some_and(|next| number_of(&next) < limit - reserve(limit) / 2);
     (!has_room).then_some(limit)
+}
+
+/// How many descriptors the process may have; `None` if there is no limit.
+pub(crate) fn limit() -> Option<u64> {
+    getrlimit(Resource::Nofile).current
+}
+
+/// Whether clients are about to be turned away: less than half a reserve is left below the reserve.
+pub(crate) fn are_scarce() -> bool {
+    limit().is_some_and(|limit| {
+        spare().is_none_or(|next| number_of(&next) >= limit - reserve(limit) * 3 / 2)
+    })
 }
 
 /// A descriptor that is of no use but to be closed when another one is needed; none if there is none. No file is opened for it:

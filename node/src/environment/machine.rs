@@ -42,6 +42,13 @@ pub fn memory_limit() -> Option<u64> {
     Some(resources().host().memory()?.total_bytes)
 }
 
+/// Whether this process gets transparent huge pages where it requests them.
+pub(crate) fn has_huge_pages() -> bool {
+    let mode = read("/sys/kernel/mm/transparent_hugepage/enabled");
+    let is_disabled = read("/proc/self/status").contains("THP_enabled:\t0");
+    (mode.contains("[always]") || mode.contains("[madvise]")) && !is_disabled
+}
+
 /// The stack of a thread that runs SQL. Only the used part takes memory, but `ulimit -d` and `-v` count all of it.
 pub(crate) fn sql_stack_bytes() -> usize {
     let limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
@@ -101,7 +108,8 @@ struct Machine {
 impl Machine {
     fn new() -> Self {
         let page_bytes = page_size().unwrap_or(4096);
-        let huge = read("/sys/kernel/mm/transparent_hugepage/enabled").contains("[always]");
+        let huge = read("/sys/kernel/mm/transparent_hugepage/enabled").contains("[always]")
+            && has_huge_pages();
         let huge_bytes = read("/sys/kernel/mm/transparent_hugepage/hpage_pmd_size");
         let huge_bytes = huge_bytes.trim().parse().ok().filter(|_| huge);
         let cgroups = read("/proc/self/cgroup");

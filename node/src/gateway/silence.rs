@@ -4,6 +4,9 @@ use std::future::pending;
 use std::task::Poll;
 use std::time::Duration;
 
+use tokio::time::error::Elapsed;
+use tokio::time::timeout;
+
 use super::Connection;
 use super::inbox::{Inbox, Received};
 use crate::sessions::client_database::ClientDatabase;
@@ -11,11 +14,17 @@ use crate::sessions::snapshots;
 
 /// A client that has sent nothing for this long keeps no pages in memory.
 const REST_AFTER: Duration = Duration::from_secs(10);
+/// A client that has sent nothing for this long releases its database if the node requests that.
+const RELEASE_AFTER: Duration = Duration::from_millis(250);
 
 impl Connection {
     /// The next message; none when there will be no more, or none came for too long while others may be waiting for what
     /// this client keeps from them.
     pub(super) async fn next_of(&mut self, inbox: &mut Inbox) -> Option<Received> {
+        // A busy client with many databases must not keep them all open.
+        if self.databases.len() > 1 {
+            self.release_databases();
+        }
         loop {
             let held: Vec<_> = self
                 .databases
@@ -100,7 +109,7 @@ impl Connection {
     async fn next_of_idle(&mut self, inbox: &mut Inbox) -> Option<Received> {
         if self.databases.iter().any(ClientDatabase::is_idle_follower) {
             let idle = self.context.handle.following.idle();
-            if let Ok(message) = tokio::time::timeout(idle, inbox.next()).await {
+            if let Ok(message) = self.next_within(idle, inbox).await {
                 return message;
             }
             for database in &mut self.databases {
@@ -109,13 +118,50 @@ impl Connection {
                 }
             }
         }
-        if let Ok(message) = tokio::time::timeout(REST_AFTER, inbox.next()).await {
+        if let Ok(message) = self.next_within(REST_AFTER, inbox).await {
             return message;
         }
         for database in &mut self.databases {
             database.rest();
         }
-        inbox.next().await
+        self.next_releasing(inbox).await
+    }
+
+    async fn next_within(
+        &mut self,
+        limit: Duration,
+        inbox: &mut Inbox,
+    ) -> Result<Option<Received>, Elapsed> {
+        match timeout(limit.min(RELEASE_AFTER), inbox.next()).await {
+            Err(_) => {
+                timeout(
+                    limit.saturating_sub(RELEASE_AFTER),
+                    self.next_releasing(inbox),
+                )
+                .await
+            }
+            message => message,
+        }
+    }
+
+    /// The next message. Until it arrives, databases are released when the node requests that.
+    async fn next_releasing(&mut self, inbox: &mut Inbox) -> Option<Received> {
+        let mut requests = self.context.handle.registry.release_requests();
+        loop {
+            self.release_databases();
+            let can_release = self.databases.iter().any(ClientDatabase::can_release);
+            tokio::select! {
+                biased;
+                message = inbox.next() => return message,
+                Ok(()) = requests.changed(), if can_release => {}
+            }
+        }
+    }
+
+    fn release_databases(&mut self) {
+        for database in &mut self.databases {
+            database.release_if_requested();
+        }
     }
 
     /// Whether a transaction is open, or an import under way.

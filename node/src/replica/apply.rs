@@ -52,6 +52,7 @@ impl Replica {
             EntryKind::Normal => {
                 let part = PartHeader::decode(&entry.payload)?;
                 let committed = self.files.open.take(entry.index, &part);
+                self.files.note_dirty(&part.database);
                 let has_committed = committed.is_some();
                 if has_committed && part.database == ferrolite_users::schema::DATABASE {
                     self.node.store.users_changed.send_replace(entry.index);

@@ -3,11 +3,14 @@
 //! A leader that cannot write is worse than none: followers hear its heartbeats and wait. Two things are looked at. *Writes to
 //! the log* that are asked for and not done: disks of a cloud, and dying ones, hang for a while. And the *room* on the disk,
 //! once a second ([`Driver`](super::Driver)): the part of the log that is not needed is
-//! dropped at once, and if that was not enough, the node has no room.
+//! dropped at once, and if that was not enough, the node has no room. The same check finds a node that cannot serve for lack of *file
+//! descriptors*.
 //!
 //! Others have to know, so that leadership goes to one that can write. A node says it with its wish not to lead, which is in
 //! every answer to a heartbeat: a wish of [`UNABLE`] and more. Nodes of an earlier version do not say that; but they do
 //! understand it, and hand leadership to another if there is one.
+
+use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::NodeId;
 
@@ -34,6 +37,8 @@ pub(super) struct Health {
     hangs: bool,
     /// How often in a row there was no room.
     short: u32,
+    /// How often in a row the node could not open its databases.
+    starved: u32,
     /// Leadership is not handed over before.
     may_try_at: u64,
 }
@@ -46,6 +51,7 @@ impl Health {
             since: None,
             hangs: false,
             short: 0,
+            starved: 0,
             may_try_at: 0,
         }
     }
@@ -56,7 +62,7 @@ impl Health {
     }
 
     const fn is_unable(&self) -> bool {
-        self.hangs || self.short >= FULL_AFTER_LOOKS
+        self.hangs || self.short >= FULL_AFTER_LOOKS || self.starved >= FULL_AFTER_LOOKS
     }
 }
 
@@ -83,6 +89,10 @@ impl Replica {
 
     /// The data directory was looked at.
     pub(super) fn looked_at_disk(&mut self, now: u64, look: Look) {
+        self.health.starved = match self.is_starved() {
+            true => self.health.starved.saturating_add(1),
+            false => 0,
+        };
         match look {
             Look::Gone => {
                 let directory = self.node.store.space.directory().display();
@@ -101,6 +111,15 @@ impl Replica {
             }
             Look::Enough => self.health.short = 0,
         }
+    }
+
+    /// Whether this node cannot write its database files, accept a connection, or open any database. A node that only has too many
+    /// clients is not starved: it serves those that it has, and they would follow the leadership.
+    fn is_starved(&self) -> bool {
+        let store = &self.node.store;
+        store.is_stalled.load(Ordering::Relaxed)
+            || (store.capacity.is_exhausted()
+                && (store.capacity.has_no_descriptor() || self.node.registry.count() == 0))
     }
 
     /// For how long a write to the log may take.
@@ -137,7 +156,7 @@ impl Replica {
             }
         }
         // Others are told before this node hands over: if all disks fill up together, none does.
-        let has_trouble = hangs || self.health.is_short();
+        let has_trouble = hangs || self.health.is_short() || self.health.starved > 0;
         let wish = self.health.weight.min(UNABLE - 1);
         self.raft
             .set_weight(if has_trouble { wish | UNABLE } else { wish });
@@ -147,7 +166,11 @@ impl Replica {
         if let Some(able) = self.able_peer(now) {
             log::warn!(
                 to = able,
-                reason = if hangs { "its disk hangs" } else { "its disk is full" };
+                reason = match (hangs, self.health.is_short()) {
+                    (true, _) => "its disk hangs",
+                    (_, true) => "its disk is full",
+                    _ => "it is out of file descriptors or disk space",
+                };
                 "this node cannot write: it hands leadership over"
             );
             let pause = self.raft.options().transfer_timeout_ms.saturating_mul(2);

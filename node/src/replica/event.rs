@@ -65,6 +65,8 @@ pub(crate) enum Event {
     Transfer(Option<NodeId>, oneshot::Sender<Result<(), Error>>),
     /// The node's wish not to lead has changed.
     Weight(u32),
+    /// Too many databases are open.
+    Evict,
     /// The data directory was looked at.
     Disk(Look),
     /// The log writer has finished something.

@@ -44,6 +44,7 @@ impl Replica {
             Event::Change(change, answer) => self.queue_change(now, change, Some(answer)),
             Event::Transfer(target, answer) => self.queue_transfer(now, target, answer),
             Event::Weight(weight) => self.set_weight(weight),
+            Event::Evict => self.send_job(Job::Evict),
             Event::Disk(look) => self.looked_at_disk(now, look),
             Event::Stored(stored) => self.stored(now, stored),
             Event::Checkpointed(outcome) => self.checkpointed(now, outcome),

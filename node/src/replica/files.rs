@@ -1,6 +1,6 @@
 //! What the replica knows of the database files and the log, and when the one is written into the other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolite_consensus::{Configuration, Index};
 use ferrolite_wal::frames::Assembler;
@@ -9,6 +9,7 @@ use super::retention::Sending;
 use super::{Phase, Replica};
 use crate::databases::checkpoint::Job;
 use crate::options::Options;
+use crate::storage::capacity::Capacity;
 
 /// The least that an entry counts for when it is decided whether to write the files. Small entries have a cost, too: as frames of
 /// the engine's log, and in redo.
@@ -23,6 +24,9 @@ pub(super) struct Files {
     pub(super) log_bytes: u64,
     /// Bytes of entries applied since the last checkpoint was begun.
     fresh_bytes: u64,
+    /// The databases that those entries changed, and the number of them at which a checkpoint is due.
+    dirty: BTreeSet<String>,
+    max_dirty: usize,
     /// Jobs under way that write all files. A new leader does not wait for the one before, so there may be several.
     checkpoints: u32,
     /// The transactions that the applied entries have not completed.
@@ -43,6 +47,8 @@ impl Files {
             checkpoint_bytes: options.checkpoint_bytes,
             log_bytes: options.log_bytes,
             fresh_bytes: 0,
+            dirty: BTreeSet::new(),
+            max_dirty: Capacity::dirty_databases(options),
             checkpoints: 0,
             open: Assembler::default(),
             examined_at: 0,
@@ -55,6 +61,16 @@ impl Files {
     /// An entry was applied, with a payload of this length.
     pub(super) fn count(&mut self, len: usize) {
         self.fresh_bytes += (len as u64).max(LEAST_ENTRY_BYTES);
+    }
+
+    /// An applied entry has changed this database.
+    pub(super) fn note_dirty(&mut self, database: &str) {
+        if self.dirty.len() < self.max_dirty && !self.dirty.contains(database) {
+            self.dirty.insert(database.to_owned());
+        }
+        if self.dirty.len() >= self.max_dirty {
+            self.want_checkpoint();
+        }
     }
 
     /// Whether a job is under way that writes all files.
@@ -86,6 +102,7 @@ impl Files {
         self.open.new_leader();
         self.configurations = vec![configuration];
         self.fresh_bytes = 0;
+        self.dirty.clear();
         self.log_reset_after = Some(index);
     }
 }
@@ -116,7 +133,7 @@ impl Replica {
                 to: self.applied_in_log(),
             },
             Some(Phase::Serving) => Job::Checkpoint {
-                databases: self.node.registry.all(),
+                databases: self.node.registry.for_checkpoint(),
                 applied: self.applied,
                 open_from: self.files.open.oldest_open(),
             },
@@ -125,6 +142,7 @@ impl Replica {
         let store = &self.node.store;
         store.counters.sizes.forget(store.mark.done());
         self.files.fresh_bytes = 0;
+        self.files.dirty.clear();
         self.files.checkpoint_begun();
         self.send_job(job);
     }

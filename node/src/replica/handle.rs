@@ -15,7 +15,7 @@ use ferrolite_wal::view::{StagedPage, TakenTransaction, ViewError};
 use tokio::sync::{oneshot, watch};
 
 use crate::databases::follower_reads::{Attached, Unopened};
-use crate::databases::live::{LiveDatabase, OpenRefusal};
+use crate::databases::live::{Admission, LiveDatabase, OpenRefusal};
 use crate::environment::Workers;
 use crate::error::Error;
 use crate::messages::{KNOWS_NAMES, KNOWS_USERS};
@@ -214,7 +214,13 @@ impl Handle {
             self.registry.wait_for_reopening(name, REOPENING_PATIENCE);
         }
         let mut changed = None;
-        let database = self.registry.get_or_open(name, || {
+        let admission = Admission {
+            limit: self.store.capacity.engines(),
+            may_wait: self.workers.may_wait(),
+            is_exhausted: &|| self.store.capacity.is_exhausted(),
+            request_pass: &|| self.send(Event::Evict),
+        };
+        let database = self.registry.get_or_open(name, &admission, || {
             let sql = self.store.open_engine(name)?;
             sql.write_small_names(!self.all_know_names());
             changed = sql.bring_up_to_date()?;
@@ -279,12 +285,7 @@ impl Handle {
 
     /// Whether there is a database of that name, here on the leader. Blocks on the disk.
     pub(crate) fn has_database(&self, name: &str) -> Result<bool, Error> {
-        let is_open = self
-            .registry
-            .all()
-            .iter()
-            .any(|database| database.name == name);
-        Ok(is_open || self.store.list()?.iter().any(|(known, _)| known == name))
+        Ok(self.registry.is_open(name) || self.store.has_file(name)?)
     }
 
     /// Names and sizes in bytes of the databases in which something was written. Transactions that are not in the files yet count

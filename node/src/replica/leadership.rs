@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::{Index, State, Term};
 
@@ -226,6 +227,10 @@ impl Replica {
         {
             leadership.phase = Phase::TakingOver;
             self.files.checkpoint_begun();
+            self.node
+                .store
+                .awaits_takeover
+                .store(true, Ordering::Relaxed);
             self.send_job(Job::TakeOver {
                 to: self.applied,
                 term: self.term,

@@ -19,6 +19,7 @@
 mod answering;
 mod attempt;
 mod counting;
+mod eviction;
 mod execution;
 mod placeholder;
 mod reuse;
@@ -47,7 +48,7 @@ use super::staleness::{self, Setting, Staleness};
 use super::statements::Statements;
 use super::text::{Text, has_statement, has_tail, may_have_tail};
 use crate::counters::Client;
-use crate::databases::live::LiveDatabase;
+use crate::databases::live::{DeletionWatch, LiveDatabase};
 use crate::replica::handle::Handle;
 use crate::scheduling::places::Purpose;
 
@@ -92,6 +93,8 @@ pub(crate) struct Parked {
     pub(super) statements: Statements,
     pub(super) counters: SessionCounters,
     pub(super) settings: Settings,
+    /// Present after an [`eviction`].
+    deletion: Option<DeletionWatch>,
 }
 
 /// Where batches of rows go.
@@ -228,7 +231,8 @@ impl ClientDatabase {
             SessionState::Open(session) => SessionState::Parked(Box::new(Parked {
                 counters: session.counters.for_another(&session.sql),
                 settings: session.sql.settings(),
-                statements: session.statements,
+                statements: session.statements.released(),
+                deletion: None,
             })),
             other => other,
         };

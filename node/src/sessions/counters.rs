@@ -15,6 +15,8 @@ use super::shared::Changed;
 pub(crate) struct SessionCounters {
     /// Whether its writes may be shared.
     shares: bool,
+    /// Whether it may have temporary objects, or settings that affect results.
+    has_state: bool,
     /// The last row that was inserted by the session, or for it.
     rowid: i64,
     /// How many rows the last change was of.
@@ -29,6 +31,7 @@ impl Default for SessionCounters {
     fn default() -> Self {
         Self {
             shares: true,
+            has_state: false,
             rowid: 0,
             rows: 0,
             total: 0,
@@ -43,6 +46,7 @@ impl SessionCounters {
         let shared = if self.shares { self.total } else { 0 };
         Self {
             shares: !session.settings().matter(),
+            has_state: session.settings().matter(),
             total: shared + session.total_changes() - self.inherited,
             inherited: 0,
             ..*self
@@ -75,6 +79,11 @@ impl SessionCounters {
         self.shares
     }
 
+    /// Whether the session has state that another session could not take over.
+    pub(super) fn has_session_state(&self) -> bool {
+        self.has_state
+    }
+
     /// A write was run for the session.
     pub(super) fn shared(&mut self, changed: Changed) -> Effect {
         self.rowid = changed.rowid.unwrap_or(self.rowid);
@@ -88,6 +97,7 @@ impl SessionCounters {
 
     /// The session is about to run this statement: if that must not be shared, nothing is any more.
     pub(super) fn before(&mut self, session: &Session, statement: &Statement) -> Result<(), Error> {
+        self.has_state |= statement.has_session_state();
         if !self.shares || !statement.is_personal() {
             return Ok(());
         }

@@ -79,6 +79,8 @@ enum Slot {
     Prepared(Box<CachedStatement>),
     /// A statement about the connection, which the engine does not know.
     Setting(Setting),
+    /// Its session has ended; the next one prepares it again.
+    Released(Arc<str>),
     /// It could not be prepared any more when the database was reopened.
     Broken(Arc<str>, Error),
 }
@@ -141,6 +143,18 @@ impl Statements {
         }
     }
 
+    /// Keeps only the texts of what the client has prepared. A compiled statement would keep its engine and files open.
+    pub(super) fn released(self) -> Self {
+        let slots = self.prepared.into_iter().map(|slot| match slot {
+            Slot::Prepared(cached) => Slot::Released(cached.sql),
+            other => other,
+        });
+        Self {
+            prepared: slots.collect(),
+            texts: VecDeque::new(),
+        }
+    }
+
     /// What the client has prepared, for another session of the same database, under the same numbers.
     pub(super) fn for_another(
         self,
@@ -153,7 +167,7 @@ impl Statements {
         };
         let slots = self.prepared.into_iter().map(|slot| match slot {
             Slot::Prepared(cached) => again(cached.sql),
-            Slot::Broken(sql, _) => again(sql),
+            Slot::Released(sql) | Slot::Broken(sql, _) => again(sql),
             other => other,
         });
         Self {

@@ -1,17 +1,20 @@
-//! The database files of a node, of which few need be open.
+//! The database files of a node, of which only a bounded number are open.
 //!
 //! A file costs two descriptors, its own and that of its sums, and a node may have thousands of databases. So a file is open
-//! while somebody uses it; of those that nobody does, some are kept open for the next one, and the others closed. One that has
-//! something to remember stays open: what is not synced, a failure, pages that have rotted.
+//! while it is in use, and a [bounded number](Capacity::unused_files) of others stay open for the next user. A file with a failure or
+//! a corrupt page stays open, because closing it would forget that.
+//!
+//! Redo can write more files than may be open. Those are closed without a sync, and reopened for [`Files::sync`]. The system may
+//! forget a failed write-back of a file that is closed, so the written pages are verified when the file is reopened.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ferrolite_pager::{CheckpointMark, Directory, Error, PageFile};
 
-/// Maximum files that are open and unused.
-const KEPT_OPEN: usize = 64;
+use crate::storage::capacity::Capacity;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -19,6 +22,7 @@ pub(crate) struct Files {
     directory: Directory,
     page_size: u32,
     mark: Arc<CheckpointMark>,
+    capacity: Capacity,
     state: Mutex<State>,
 }
 
@@ -26,15 +30,32 @@ pub(crate) struct Files {
 struct State {
     open: BTreeMap<String, Arc<PageFile>>,
     closed: BTreeSet<String>,
+    unsynced: BTreeMap<String, Unsynced>,
+    /// The directory may have names that are not durable.
+    has_new_names: bool,
+}
+
+/// What redo wrote to a file since its last sync.
+#[derive(Debug, Default)]
+struct Unsynced {
+    pages: BTreeSet<u32>,
+    /// The [digest](Self::digest) at the time when the file was closed.
+    closed_with: Option<u32>,
 }
 
 impl Files {
-    /// None is known so far.
-    pub(crate) fn new(directory: Directory, page_size: u32, mark: Arc<CheckpointMark>) -> Self {
+    /// No file is known so far.
+    pub(crate) fn new(
+        directory: Directory,
+        page_size: u32,
+        mark: Arc<CheckpointMark>,
+        capacity: Capacity,
+    ) -> Self {
         Self {
             directory,
             page_size,
             mark,
+            capacity,
             state: Mutex::default(),
         }
     }
@@ -43,7 +64,7 @@ impl Files {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The file of the database `name`, made if there is none.
+    /// The file of the database `name`, created if there is none. Its name is durable after the next [`sync`](Self::sync).
     pub(crate) fn get(&self, name: &str) -> Result<Arc<PageFile>, Error> {
         self.open(&mut self.state(), name)
     }
@@ -52,16 +73,74 @@ impl Files {
         if let Some(file) = state.open.get(name) {
             return Ok(Arc::clone(file));
         }
-        state.close_unused(KEPT_OPEN);
-        let file = Arc::new(PageFile::open_checked_in(
+        state.close_unused(self.capacity.unused_files());
+        // Also if the file exists: the previous process may not have synced its name.
+        state.has_new_names |= !state.closed.contains(name);
+        let file = Arc::new(PageFile::open_without_directory_sync(
             &self.directory,
             &ferrolite_pager::file_name(name)?,
             self.page_size,
             Arc::clone(&self.mark),
         )?);
+        if let Some(unsynced) = state.unsynced.get_mut(name) {
+            unsynced.resume(&file)?;
+        }
         state.closed.remove(name);
         state.open.insert(name.to_owned(), Arc::clone(&file));
         Ok(file)
+    }
+
+    /// Lets `write` write these pages into the file of a database. They are durable after the next [`sync`](Self::sync).
+    pub(crate) fn write(
+        &self,
+        name: &str,
+        pages: impl IntoIterator<Item = u32>,
+        write: impl FnOnce(&PageFile) -> io::Result<()>,
+    ) -> Result<(), Error> {
+        let file = self.get(name)?;
+        let written = write(&file);
+        let mut state = self.state();
+        let unsynced = state.unsynced.entry(name.to_owned()).or_default();
+        written.map_err(|error| Error::io("write pages to", file.path(), error))?;
+        unsynced.pages.extend(pages);
+        Ok(())
+    }
+
+    /// Makes all [writes](Self::write) and all names durable, several files at a time. Returns false if `interrupted` ended it
+    /// between two batches; the next call continues.
+    pub(crate) fn sync(&self, interrupted: impl Fn() -> bool) -> Result<bool, Error> {
+        while self.sync_batch()? {
+            if interrupted() {
+                return Ok(false);
+            }
+        }
+        if std::mem::take(&mut self.state().has_new_names) {
+            let synced = self.directory.sync();
+            synced.inspect_err(|_| self.state().has_new_names = true)?;
+        }
+        Ok(true)
+    }
+
+    /// Syncs some files. Returns whether more are left.
+    fn sync_batch(&self) -> Result<bool, Error> {
+        let names: Vec<_> = {
+            let state = self.state();
+            let names = state.unsynced.keys().take(self.capacity.unused_files());
+            names.cloned().collect()
+        };
+        let files = names.iter().map(|name| self.get(name));
+        let sync = |file: Arc<PageFile>| {
+            file.sync()
+                .map_err(|error| Error::io("sync", file.path(), error))
+        };
+        let files = files.collect::<Result<_, _>>()?;
+        let synced = self.directory.in_parallel(files, sync);
+        let mut state = self.state();
+        for (name, synced) in names.iter().zip(synced) {
+            synced?;
+            state.unsynced.remove(name);
+        }
+        Ok(!state.unsynced.is_empty())
     }
 
     /// The file of a database that is known.
@@ -94,7 +173,7 @@ impl Files {
         open.chain(state.closed.iter().cloned()).collect()
     }
 
-    /// Those that are open. All that have rotten pages are.
+    /// The files that are open, which include all that have corrupt pages.
     pub(crate) fn all_open(&self) -> Vec<(String, Arc<PageFile>)> {
         let state = self.state();
         let open = state.open.iter();
@@ -102,81 +181,106 @@ impl Files {
             .collect()
     }
 
-    /// Removes the file of a database, durably. It need not be there.
+    /// Removes the file of a database, durably. It need not exist.
     pub(crate) fn remove(&self, name: &str) -> Result<(), Error> {
         let mut state = self.state();
         state.open.remove(name);
         state.closed.remove(name);
+        state.unsynced.remove(name);
         self.directory.remove_database(name)
     }
 
-    /// Closes those that nobody uses any more, if they are many.
-    pub(crate) fn close_unused(&self) {
-        self.state().close_unused(KEPT_OPEN);
+    /// Closes the files that are not in use, if they are many or their descriptors are needed.
+    pub(crate) fn close_unused(&self, needs_descriptors: bool) {
+        let limit = match needs_descriptors {
+            true => 0,
+            false => self.capacity.unused_files(),
+        };
+        self.state().close_unused(limit);
     }
 
-    /// Forgets all: they have been replaced.
+    /// Forgets all files, because they have been replaced.
     pub(crate) fn forget(&self) {
         *self.state() = State::default();
     }
 }
 
 impl State {
-    fn close_unused(&mut self, most: usize) {
-        if self.open.len() < most {
-            return;
+    /// Closes unused files until fewer than `limit` are open, as far as possible.
+    fn close_unused(&mut self, limit: usize) {
+        // A file cannot come into use meanwhile: that takes the lock.
+        let is_unused = |file: &Arc<PageFile>| Arc::strong_count(file) == 1;
+        let Self {
+            open,
+            closed,
+            unsynced,
+            ..
+        } = self;
+        // Files that redo has written are closed last, because they have to be reopened.
+        for closes_unsynced in [false, true] {
+            if open.values().filter(|file| is_unused(file)).count() < limit {
+                return;
+            }
+            let closes = |name: &String, file: &mut Arc<PageFile>| {
+                is_unused(file)
+                    && match unsynced.get_mut(name) {
+                        Some(unsynced) => closes_unsynced && unsynced.suspend(file),
+                        // Rare: the first page of a new database, or sums that the scrubber added. The mark does not cover them.
+                        None if !file.is_at_rest() => {
+                            closes_unsynced && file.is_healthy() && file.sync().is_ok()
+                        }
+                        None => true,
+                    }
+            };
+            closed.extend(open.extract_if(.., closes).map(|(name, _)| name));
         }
-        // Nobody can come to have one meanwhile: that takes the lock.
-        let is_unused = |_: &String, file: &mut Arc<PageFile>| {
-            Arc::strong_count(file) == 1 && file.is_at_rest()
+    }
+}
+
+impl Unsynced {
+    /// Prepares the file for being closed without a sync. Returns false if it has to stay open; its sync reports the reason.
+    fn suspend(&mut self, file: &PageFile) -> bool {
+        if file.is_healthy() && file.flush().is_ok() {
+            self.closed_with = self.digest(file).ok();
+        }
+        self.closed_with.is_some()
+    }
+
+    /// Verifies that the reopened file still has what was written. A loss is as final as a failed sync.
+    fn resume(&mut self, file: &PageFile) -> Result<(), Error> {
+        let Some(digest) = self.closed_with else {
+            return Ok(());
         };
-        let closed = self.open.extract_if(.., is_unused);
-        self.closed.extend(closed.map(|(name, _)| name));
+        let mut is_intact = self.digest(file)? == digest;
+        for &page_no in self.pages.range(..=file.pages()?) {
+            let sum = file.page_sum(page_no)?;
+            is_intact &= match file.read_page(page_no) {
+                Err(error) if error.is_rot() => false,
+                read => read?.sum == sum,
+            };
+        }
+        if !is_intact {
+            let lost = io::Error::other("the disk has lost pages that were written to it");
+            return Err(Error::io("reopen", file.path(), lost));
+        }
+        file.resume_unsynced();
+        self.closed_with = None;
+        Ok(())
+    }
+
+    /// A checksum of the file's length and of the sums of the written pages.
+    fn digest(&self, file: &PageFile) -> Result<u32, Error> {
+        let mut hasher = crc32fast::Hasher::new();
+        hasher.update(&file.pages()?.to_le_bytes());
+        for &page_no in &self.pages {
+            if let Some(known) = file.page_sum(page_no)? {
+                hasher.update(&known.sum.to_le_bytes());
+                hasher.update(&known.index.to_le_bytes());
+            }
+        }
+        Ok(hasher.finalize())
     }
 }
 
 #[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use ferrolite_wal::backend::MemBackend;
-
-    use super::*;
-
-    /// However many databases there are, few files are open; all are found, in order; and one that is not synced, or in use,
-    /// is not closed.
-    #[test]
-    fn few_are_open() {
-        let directory = tempfile::tempdir().unwrap();
-        let mark = Arc::new(CheckpointMark::open(&MemBackend::new()).unwrap());
-        let files = Files::new(Directory::at(directory.path()), 512, mark);
-        let name = |number: usize| format!("{number:04}");
-        let count = 3 * KEPT_OPEN;
-        let used = files.get(&name(0)).unwrap();
-        used.sync().unwrap();
-        files.get(&name(1)).unwrap().write_at(0, &[1; 512]).unwrap();
-        for number in 2..count {
-            let file = files.get(&name(number)).unwrap();
-            file.write_at(0, &[2; 512]).unwrap();
-            file.sync().unwrap();
-            drop(file);
-            assert!(files.all_open().len() <= KEPT_OPEN + 2);
-        }
-        let is_open = |number| files.state().open.contains_key(&name(number));
-        assert!(is_open(0) && is_open(1) && !is_open(2));
-        assert!(Arc::ptr_eq(&used, &files.get(&name(0)).unwrap()));
-        assert_eq!(files.names().len(), count);
-
-        let (mut from, mut found) = (String::new(), Vec::new());
-        while let Some((next, file)) = files.first_from(&from).unwrap() {
-            assert_eq!(file.pages().unwrap(), u32::from(next != name(0)));
-            from = format!("{next}\0");
-            found.push(next);
-        }
-        assert!(found.into_iter().eq((0..count).map(name)));
-
-        assert!(files.known("other").unwrap().is_none());
-        assert!(files.known(&name(7)).unwrap().is_some());
-        files.remove(&name(7)).unwrap();
-        assert!(files.known(&name(7)).unwrap().is_none());
-    }
-}
+mod tests;

@@ -7,6 +7,7 @@
 
 pub(crate) mod anchors;
 pub(crate) mod backup_hold;
+pub(crate) mod capacity;
 pub(crate) mod deletion;
 pub(crate) mod disk_space;
 pub(crate) mod files;
@@ -23,6 +24,7 @@ pub(crate) mod redo;
 pub(crate) mod repair;
 pub(crate) mod scrub;
 pub(crate) mod snapshot;
+mod spill;
 pub(crate) mod store;
 pub(crate) mod successors;
 pub(crate) mod takeover;

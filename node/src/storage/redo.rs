@@ -13,10 +13,10 @@
 //! another transaction comes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::{Entry, EntryKind, Index};
-use ferrolite_pager::{PageFile, write_outcome};
+use ferrolite_pager::write_outcome;
 use ferrolite_wal::frames::{self, Assembler, Frame, Part};
 use ferrolite_wal::view::FramePlace;
 
@@ -72,24 +72,21 @@ impl Store {
             return Ok(from);
         }
         let open_from = self.write_pages(from, to, wanted)?;
-        self.sync_pages()?;
+        if !self.sync_pages()? {
+            return Ok(from);
+        }
         let done = open_from.map_or(to, |open| to.min(open.saturating_sub(1)));
         self.mark.finish(done)?;
         Ok(done.max(from))
     }
 
-    /// Makes what [`write_pages`](Self::write_pages) wrote durable. The mark may move only after that.
-    pub(crate) fn sync_pages(&self) -> Result<(), Error> {
-        let unsynced = self.take_unsynced();
-        for (name, file) in &unsynced {
-            file.sync()
-                .map_err(|error| Error::io(format!("syncing the file of {name}"), error))?;
-        }
-        // New files have new names in the directory.
-        if !unsynced.is_empty() {
-            self.databases.sync()?;
-        }
-        Ok(())
+    /// Makes what [`write_pages`](Self::write_pages) wrote durable, and the names of new files. The mark may move only if this
+    /// returns true: a new leader postpones most of the syncs until it serves.
+    pub(crate) fn sync_pages(&self) -> Result<bool, Error> {
+        // The files of a snapshot are validated when the mark reaches its end, which must happen before they are served.
+        let postpones =
+            || self.awaits_takeover.load(Ordering::Relaxed) && self.unexamined().is_none();
+        Ok(self.files.sync(postpones)?)
     }
 
     /// Writes the pages of the transactions that committed in `(from, to]`, of the databases that are `wanted`, without a
@@ -110,17 +107,12 @@ impl Store {
             redo.follow(entry, &wanted)
         })?;
         redo.write()?;
-        let files = redo.files.into_iter();
-        let written = files.filter_map(|(name, outcome)| Some((name, outcome.file?)));
-        self.note_unsynced(written.collect());
         Ok(redo.open.oldest_whole())
     }
 }
 
 /// What the entries of one database have come to, as far as it is not in the file.
 struct Outcome {
-    /// The file, once it was written to.
-    file: Option<Arc<PageFile>>,
     page_size: u32,
     pages: BTreeMap<u32, Page>,
     /// Pages of the database now, and the fewest since the file was written; none if it is deleted.
@@ -188,7 +180,6 @@ impl Redo<'_> {
         let name = last.database();
         if !self.files.contains_key(name) {
             let outcome = Outcome {
-                file: None,
                 page_size: last.page_size(),
                 pages: BTreeMap::new(),
                 db_size,
@@ -254,15 +245,10 @@ impl Redo<'_> {
                 continue;
             }
             if outcome.db_size == 0 {
-                outcome.file = None;
                 self.store.remove_file(name)?;
                 (outcome.least_size, outcome.is_unwritten) = (0, false);
                 continue;
             }
-            let file = match &outcome.file {
-                Some(file) => file,
-                None => outcome.file.insert(self.store.file(name)?),
-            };
             debug_assert!(
                 outcome.pages.values().all(|page| page.committed <= target),
                 "pages of {name} are newer than the mark allows"
@@ -270,14 +256,16 @@ impl Redo<'_> {
             let pages = outcome.pages.iter();
             let pages =
                 pages.map(|(page_no, page)| (*page_no, page.image.as_slice(), page.committed));
-            write_outcome(
-                file,
-                outcome.page_size,
-                pages,
-                outcome.least_size,
-                outcome.db_size,
-            )
-            .map_err(|error| Error::io("writing pages into a database file", error))?;
+            let numbers = outcome.pages.keys().copied();
+            self.store.files.write(name, numbers, |file| {
+                write_outcome(
+                    file,
+                    outcome.page_size,
+                    pages,
+                    outcome.least_size,
+                    outcome.db_size,
+                )
+            })?;
             outcome.pages.clear();
             outcome.least_size = outcome.db_size;
             outcome.is_unwritten = false;

@@ -29,7 +29,8 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
 use ferrolite_consensus::{Configuration, Index, NodeId, Position, SnapshotMeta};
-use ferrolite_pager::{Directory, PendingInstall, SnapshotSink, SnapshotSource};
+use ferrolite_pager::snapshot::DatabaseFiles;
+use ferrolite_pager::{Directory, PageFile, PendingInstall, SnapshotSink, SnapshotSource};
 use serde::{Deserialize, Serialize};
 
 use crate::buffers::Buffers;
@@ -203,11 +204,9 @@ impl Snapshots {
         // nothing.
         let index = anchor.saturating_sub(1);
         let base = Some(base).filter(|base| *base <= done).unwrap_or(0);
-        let mut files = Vec::new();
-        for (name, _) in self.store.list()? {
-            files.push((name.clone(), self.store.file(&name)?));
-        }
-        let source = SnapshotSource::since(files, self.store.page_size, base)?;
+        let names = self.store.list()?.into_iter().map(|(name, _)| name);
+        let files = Arc::clone(&self.store);
+        let source = SnapshotSource::on_demand(names.collect(), files, self.store.page_size, base)?;
         self.next_id += 1;
         log::info!(peer, index, done, base, bytes = source.len(); "sending a snapshot");
         self.sending.insert(self.next_id, Sending { index, source });
@@ -313,6 +312,13 @@ impl Snapshots {
             }
             Err(error) => Err(error.into()),
         }
+    }
+}
+
+impl DatabaseFiles for Store {
+    fn open(&self, database: &str) -> Result<Option<Arc<PageFile>>, ferrolite_pager::Error> {
+        let exists = self.has_file(database)?;
+        exists.then(|| self.files.get(database)).transpose()
     }
 }
 

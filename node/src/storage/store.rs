@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -22,7 +22,7 @@ use ferrolite_consensus::{Entry, EntryKind, HardState};
 use ferrolite_pager::{CheckpointMark, Directory, PageFile, Rot};
 use ferrolite_sql::{Caches, Database, Limits};
 use ferrolite_users::schema::DATABASE as USERS;
-use ferrolite_wal::backend::{Backend, BackendFile};
+use ferrolite_wal::backend::Backend;
 use ferrolite_wal::frames::TransactionId;
 use ferrolite_wal::slot::SlotFile;
 use ferrolite_wal::view::WalView;
@@ -37,11 +37,13 @@ use crate::error::Error;
 use crate::options::Options;
 use crate::storage::anchors::Anchors;
 use crate::storage::backup_hold::BackupHold;
+use crate::storage::capacity::Capacity;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::files::Files;
 use crate::storage::identity::{self, identify, open_hard_state};
 use crate::storage::images::Images;
 use crate::storage::pages::{LogPages, TransactionIds};
+use crate::storage::spill::SpillFile;
 use crate::storage::times::CommitTimes;
 use crate::thresholds::Thresholds;
 
@@ -90,8 +92,11 @@ pub(crate) struct Store {
     pub(crate) files: Files,
     /// The last entry that may have changed the cluster's users, of those that this node has applied; 0 if it never had any.
     pub(crate) users_changed: watch::Sender<u64>,
-    /// Files that were written to since they were synced.
-    unsynced: Mutex<BTreeMap<String, Arc<PageFile>>>,
+    pub(crate) capacity: Capacity,
+    /// This node was elected and clients wait for it, so a checkpoint in progress postpones its remaining syncs.
+    pub(crate) awaits_takeover: AtomicBool,
+    /// The checkpointer waits for disk space or a file descriptor.
+    pub(crate) is_stalled: AtomicBool,
     /// How far the database files of other nodes are at least, as they said when they connected.
     peers_done: Mutex<BTreeMap<u64, u64>>,
     /// The files came with a snapshot and were not looked at since; they can be once they hold everything up to there.
@@ -154,7 +159,13 @@ impl Store {
         let mark = Arc::new(CheckpointMark::open(&*root)?);
         let databases = disk.pages().subdirectory("databases");
         databases.make()?;
-        let files = Files::new(databases.clone(), options.page_size, Arc::clone(&mark));
+        let capacity = Capacity::new(options, engine.is_none());
+        let files = Files::new(
+            databases.clone(),
+            options.page_size,
+            Arc::clone(&mark),
+            capacity,
+        );
         let spill = emptied(disk.part(SPILL_DIRECTORY)?, SPILL_DIRECTORY)?;
         emptied(disk.part(IMPORTS_DIRECTORY)?, IMPORTS_DIRECTORY)?;
         let log = Arc::new(log);
@@ -175,7 +186,9 @@ impl Store {
             hard_state,
             files,
             users_changed: watch::Sender::new(0),
-            unsynced: Mutex::default(),
+            capacity,
+            awaits_takeover: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
             peers_done: Mutex::default(),
             unexamined: Mutex::default(),
             times: options.backup.as_ref().map(|_| CommitTimes::read(&*root)),
@@ -341,28 +354,12 @@ impl Store {
 
     /// Removes the file of a database that is [deleted](crate::storage::deletion), durably. It need not be there.
     pub(crate) fn remove_file(&self, name: &str) -> Result<(), Error> {
-        self.unsynced
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(name);
         Ok(self.files.remove(name)?)
-    }
-
-    pub(crate) fn note_unsynced(&self, files: BTreeMap<String, Arc<PageFile>>) {
-        self.unsynced
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .extend(files);
-    }
-
-    pub(crate) fn take_unsynced(&self) -> BTreeMap<String, Arc<PageFile>> {
-        std::mem::take(&mut *self.unsynced.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Opens the files again, because a snapshot has replaced them; they are consistent once they hold everything up to
     /// `newest`.
     pub(crate) fn files_replaced(&self, newest: u64) -> Result<(), Error> {
-        drop(self.take_unsynced());
         self.files.forget();
         if let Some(witness) = self.witness.get() {
             witness.files_replaced();
@@ -412,8 +409,15 @@ impl Store {
     /// Whether something was written in the database `name`, as far as its file has it. One that was only opened, or that was to be
     /// imported and was not, is as good as none.
     pub(crate) fn has_written(&self, name: &str) -> Result<bool, Error> {
-        let is_there = self.list()?.iter().any(|(known, _)| known == name);
-        Ok(is_there && !self.databases.is_blank(name, self.page_size)?)
+        Ok(self.has_file(name)? && !self.databases.is_blank(name, self.page_size)?)
+    }
+
+    /// Whether the database `name` is in the [list](Self::list).
+    pub(crate) fn has_file(&self, name: &str) -> Result<bool, ferrolite_pager::Error> {
+        let Ok(file) = ferrolite_pager::file_name(name) else {
+            return Ok(false);
+        };
+        Ok(self.databases.len_of(&file)?.is_some_and(|len| len > 0))
     }
 
     /// Names and sizes in bytes of those in which something was.
@@ -485,15 +489,6 @@ impl Store {
         Ok(found)
     }
 
-    /// A file for what does not fit into memory. It has no name, so that nothing is left of it.
-    fn spill_file(&self) -> Result<Arc<dyn BackendFile>, Error> {
-        let name = self.next_file.fetch_add(1, Ordering::Relaxed).to_string();
-        let unable = |error| Error::io("making a file for large transactions", error);
-        let file = self.spill.open(&name, true).map_err(unable)?;
-        self.spill.remove(&name).map_err(unable)?;
-        Ok(file)
-    }
-
     /// Opens the SQL engine on the database `name`, whose file holds everything committed. One that the engine cannot read is
     /// opened as well, and gives the reason when a session is asked for.
     ///
@@ -504,7 +499,7 @@ impl Store {
                 code: CANTOPEN,
                 message: format!(
                     "this node has no file descriptor left for another database: it may have {limit}, some of which it keeps for its \
-                     log; drop databases that are not used, or let it have more (ulimit -n, or LimitNOFILE= of systemd)"
+                     log; close connections that keep databases open, or raise the limit (ulimit -n, or LimitNOFILE= of systemd)"
                 ),
             });
         }
@@ -517,9 +512,10 @@ impl Store {
             file: Arc::clone(&file),
             page_size: self.page_size,
         };
+        let spill_name = self.next_file.fetch_add(1, Ordering::Relaxed).to_string();
         let view = WalView::new(self.page_size, self.max_transaction_bytes, Box::new(source))
             .with_spill(
-                self.spill_file().map_err(unable)?,
+                Arc::new(SpillFile::new(Arc::clone(&self.spill), spill_name)),
                 self.thresholds.spill_bytes,
             );
         let path = self

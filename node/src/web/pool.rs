@@ -2,7 +2,7 @@
 //!
 //! To open a session costs more than a small statement, and one that has run a statement before need not compile it again. So a
 //! session that is as if it had just been opened waits here for the next client of its database, for a while. One that still has the
-//! engine's counters of earlier writes waits for the same user.
+//! engine's counters of earlier writes waits for the same user. A session is closed early if the node needs to close its database.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -66,15 +66,20 @@ impl Pool {
             drop(kept);
             return;
         }
+        let registry = &kept.database.handle.registry;
+        let requests = (!waiting.is_watched).then(|| registry.release_requests());
         waiting.sessions.push((Instant::now(), kept));
-        if !waiting.is_watched
+        if let Some(mut requests) = requests
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
             waiting.is_watched = true;
             let pool = Arc::downgrade(self);
             runtime.spawn(async move {
                 loop {
-                    tokio::time::sleep(PATIENCE / 2).await;
+                    tokio::select! {
+                        () = tokio::time::sleep(PATIENCE / 2) => {}
+                        Ok(()) = requests.changed() => {}
+                    }
                     let pool = pool.upgrade();
                     if pool.is_none_or(|pool| pool.let_go()) {
                         return;
@@ -84,13 +89,13 @@ impl Pool {
         }
     }
 
-    /// Closes those that wait for too long. Says whether none is left.
+    /// Closes the sessions that have waited for too long, or whose database is to be closed. Returns whether none is left.
     fn let_go(&self) -> bool {
         let mut waiting = self.waiting();
-        let sessions = &waiting.sessions;
-        let is_old = |(since, _): &(Instant, Kept)| since.elapsed() >= PATIENCE;
-        let old = sessions.iter().take_while(|kept| is_old(kept)).count();
-        let old: Vec<_> = waiting.sessions.drain(..old).collect();
+        let is_due = |(since, kept): &mut (Instant, Kept)| {
+            since.elapsed() >= PATIENCE || kept.database.should_release()
+        };
+        let old: Vec<_> = waiting.sessions.extract_if(.., is_due).collect();
         let is_empty = waiting.sessions.is_empty();
         waiting.is_watched = !is_empty;
         drop(waiting);

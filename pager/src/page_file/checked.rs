@@ -45,13 +45,13 @@ pub struct CheckedPage {
 }
 
 impl Checked {
-    /// Opens a database file and its sums.
+    /// Opens a database file and its sums. The flag is set if either was created; its name is not durable yet.
     pub(super) fn open(
         directory: &Directory,
         name: &str,
         page_size: u32,
         mark: Option<Arc<CheckpointMark>>,
-    ) -> Result<(Arc<dyn BackendFile>, Checked), Error> {
+    ) -> Result<(Arc<dyn BackendFile>, Checked, bool), Error> {
         if !is_page_size(page_size) {
             return Err(Error::Refused {
                 reason: "SQLite has no such page size",
@@ -69,9 +69,6 @@ impl Checked {
             Some(ref file) => Arc::clone(file),
             None => directory.create(name)?,
         };
-        if is_new || existing.is_none() {
-            directory.sync()?;
-        }
         let checked = Checked {
             page_size,
             installs: mark.as_ref().map_or(0, |mark| mark.installs()),
@@ -80,7 +77,7 @@ impl Checked {
             writing: Mutex::new(()),
             rotten: Mutex::default(),
         };
-        Ok((file, checked))
+        Ok((file, checked, is_new || existing.is_none()))
     }
 
     pub(super) fn target(&self) -> u64 {
@@ -322,6 +319,14 @@ impl Checked {
 
     pub(super) fn is_at_rest(&self) -> bool {
         self.rotten().is_empty() && self.change(|sums| sums.is_at_rest())
+    }
+
+    pub(super) fn write_sums(&self) -> io::Result<()> {
+        self.change(Sums::flush)
+    }
+
+    pub(super) fn resume_unsynced(&self) {
+        self.change(Sums::resume_unsynced);
     }
 
     /// Writes the sums out, and returns their file if it has to be synced.

@@ -320,20 +320,25 @@ impl PendingInstall {
     }
 
     fn write_changes(&self, databases: &Directory) -> Result<(), Error> {
+        let open = |file: &str, database| {
+            ChangedPages::open(&self.directory, file, self.complete.page_size, database)
+        };
         let mut changes = Vec::new();
         let mut wanted = HashSet::new();
         for database in &self.complete.databases {
             let file = naming::file_name(&database.name)?;
-            let page_size = self.complete.page_size;
-            let changed = ChangedPages::open(&self.directory, &file, page_size, database)?;
-            changed.check()?;
+            // Opened again below: there may be more databases than file descriptors.
+            open(&file, database)?.check()?;
             wanted.insert(format!("{file}{SUMS_SUFFIX}"));
             wanted.insert(file.clone());
-            changes.push((file, changed));
+            changes.push((file, database));
         }
         remove_others(databases, &wanted)?;
-        for (file, changed) in changes {
-            changed.write_to(&self.directory, databases, &file)?;
+        for batch in changes.chunks(databases.concurrency()) {
+            let written = databases.in_parallel(batch.iter().collect(), |(file, database)| {
+                open(file, database)?.write_to(&self.directory, databases, file)
+            });
+            written.into_iter().collect::<Result<(), Error>>()?;
         }
         Ok(())
     }

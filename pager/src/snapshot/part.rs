@@ -107,6 +107,11 @@ impl Incoming {
         self.done_records >= self.records
     }
 
+    /// Frees the write buffer, once all pages have come.
+    pub(super) fn free_buffer(&mut self) {
+        self.run = Vec::new();
+    }
+
     /// Makes what came durable.
     pub(super) fn finish(mut self) -> Result<(), Error> {
         let failed = |e| Error::io("sync", &self.path, e);
@@ -366,7 +371,7 @@ fn replace_sums(incoming: &Directory, databases: &Directory, name: &str) -> Resu
     let to = incoming.create(&name)?;
     let failed = |e| Error::io("copy", &databases.path_of(&name), e);
     to.set_len(0).map_err(failed)?;
-    let mut run = vec![0; 1 << 20];
+    let mut run = vec![0; 64 << 10];
     let mut at = 0;
     loop {
         let read = from.read_at(at, &mut run).map_err(failed)?;

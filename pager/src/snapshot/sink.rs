@@ -13,7 +13,7 @@ use crate::naming;
 
 /// Writes a snapshot into a directory of its own. See the [module](super).
 ///
-/// It keeps the list of databases and one chunk in memory, and one file open. A sink that is dropped leaves its files;
+/// It keeps the list of databases and one chunk in memory, and a few files open. A sink that is dropped leaves its files;
 /// [`discard`](super::discard) or the next [`begin`](SnapshotSink::begin) removes them.
 #[derive(Debug)]
 pub struct SnapshotSink {
@@ -30,6 +30,8 @@ pub struct SnapshotSink {
     names: HashSet<String>,
     /// The database whose pages are due; `None` until all records of databases came, and when all is there.
     current: Option<Incoming>,
+    /// Complete databases that wait to be synced together.
+    filled: Vec<Incoming>,
     /// The only database that is kept, if it is not all of them.
     only: Option<String>,
     /// The first failure of the system; from then on the only answer.
@@ -72,6 +74,7 @@ impl SnapshotSink {
             databases: Vec::new(),
             names: HashSet::new(),
             current: None,
+            filled: Vec::new(),
             only: None,
             failed: None,
         })
@@ -198,12 +201,12 @@ impl SnapshotSink {
         Ok(())
     }
 
-    /// Puts the filled file away, durably, and goes to the next database of which pages come.
+    /// Puts the filled file away, and goes to the next database of which pages come. After the last one, all files are durable.
     fn open_next(&mut self, head: &Head) -> Result<(), Error> {
         let mut ordinal = 0;
         if let Some(filled) = self.current.take() {
             ordinal = filled.ordinal() + 1;
-            filled.finish()?;
+            self.put_away(filled)?;
         }
         while let Some(database) = self.databases.get(ordinal as usize) {
             let incoming = if self.is_wanted(database) {
@@ -216,10 +219,25 @@ impl SnapshotSink {
                 self.current = Some(incoming);
                 return Ok(());
             }
-            incoming.finish()?;
+            self.put_away(incoming)?;
             ordinal += 1;
         }
-        Ok(())
+        self.sync_filled()
+    }
+
+    fn put_away(&mut self, mut filled: Incoming) -> Result<(), Error> {
+        filled.free_buffer();
+        self.filled.push(filled);
+        if self.filled.len() < self.directory.concurrency() {
+            return Ok(());
+        }
+        self.sync_filled()
+    }
+
+    fn sync_filled(&mut self) -> Result<(), Error> {
+        let filled = std::mem::take(&mut self.filled);
+        let synced = self.directory.in_parallel(filled, Incoming::finish);
+        synced.into_iter().collect()
     }
 
     /// Decides that this snapshot will be installed: durable on return, with `meta`, which is the caller's own (which
@@ -239,7 +257,7 @@ impl SnapshotSink {
                 total: self.head.map(|head| head.total),
             });
         };
-        // Every file was synced when its last page came; their names were not.
+        // Every file was synced when the last page came; their names were not.
         self.directory.sync()?;
         let kept = self
             .databases

@@ -9,6 +9,7 @@ use super::format::{Database, Head, MAX_DATABASES, PageRecord, STREAM_VERSION, t
 use crate::error::Error;
 use crate::naming;
 use crate::page_file::{PageFile, is_page_size};
+use crate::sums::UNKNOWN_INDEX;
 
 /// Most bytes that one read gives, whatever was asked for.
 const MAX_CHUNK_BYTES: usize = 16 << 20;
@@ -16,25 +17,36 @@ const MAX_CHUNK_BYTES: usize = 16 << 20;
 /// when they are looked at.
 const RUN_BYTES: usize = 32 << 10;
 
+/// Opens database files on demand, for a snapshot of more databases than can be open at once.
+pub trait DatabaseFiles: std::fmt::Debug + Send + Sync {
+    /// The file of a database, with its sums; `None` if the database does not exist.
+    ///
+    /// # Errors
+    /// If the file cannot be opened.
+    fn open(&self, database: &str) -> Result<Option<Arc<PageFile>>, Error>;
+}
+
 /// A stream of pages of a set of databases. See the [module](super).
 ///
-/// It holds the files open, and in memory no more than which pages are sent, as ranges. Reads may come in any order,
-/// from any thread.
+/// It keeps in memory no more than which pages are sent, as ranges, and holds the files open unless it opens them [on
+/// demand](Self::on_demand). Reads may come in any order, from any thread.
 #[derive(Debug)]
 pub struct SnapshotSource {
     head: Head,
     /// In the order of the stream.
     databases: Vec<Part>,
+    /// Opens the files that are not held open.
+    files: Option<Arc<dyn DatabaseFiles>>,
 }
 
 /// A database that was chosen: its name, its file, its pages, and those of them that are sent, in order.
-type Chosen = (String, Arc<PageFile>, u32, Vec<RangeInclusive<u32>>);
+type Chosen = (String, Option<Arc<PageFile>>, u32, Vec<RangeInclusive<u32>>);
 
 /// One database, and where it stands in the stream.
 #[derive(Debug)]
 struct Part {
     database: Database,
-    file: Arc<PageFile>,
+    file: Option<Arc<PageFile>>,
     /// The pages that are sent, each range after the number of pages before it.
     ranges: Vec<(u32, RangeInclusive<u32>)>,
     /// Where its record begins, in bytes.
@@ -71,7 +83,7 @@ impl SnapshotSource {
     ) -> Result<SnapshotSource, Error> {
         let parts = databases.into_iter().map(|(name, file, pages)| {
             let ranges = if pages == 0 { vec![] } else { vec![1..=pages] };
-            (name, file, pages, ranges)
+            (name, Some(file), pages, ranges)
         });
         SnapshotSource::freeze(0, page_size, parts.collect())
     }
@@ -90,25 +102,36 @@ impl SnapshotSource {
     ) -> Result<SnapshotSource, Error> {
         let mut parts = Vec::with_capacity(databases.len());
         for (name, file) in databases {
-            if file.page_size() != Some(page_size) {
-                return Err(Error::Refused {
-                    reason: "a database of the snapshot has no sums, or pages of another size",
-                });
-            }
-            let pages = file.pages()?;
-            let mut ranges = match base {
-                0 if pages == 0 => vec![],
-                0 => vec![1..=pages],
-                base => file.changed_since(base)?,
-            };
-            // The file may have grown since it was measured.
-            ranges.retain_mut(|range| {
-                *range = *range.start()..=pages.min(*range.end());
-                !range.is_empty()
-            });
-            parts.push((name, file, pages, ranges));
+            let (pages, ranges) = changed_pages(&file, page_size, base)?;
+            parts.push((name, Some(file), pages, ranges));
         }
         SnapshotSource::freeze(base, page_size, parts)
+    }
+
+    /// Like [`since`](SnapshotSource::since), but each file is open only while it is read.
+    ///
+    /// The pages of a database that is deleted meanwhile read as zeros, like those of a file that was truncated. The receiver
+    /// replays the deletion from the log before it uses the files.
+    ///
+    /// # Errors
+    /// Those of `since`, and those of `files`.
+    pub fn on_demand(
+        databases: Vec<String>,
+        files: Arc<dyn DatabaseFiles>,
+        page_size: u32,
+        base: u64,
+    ) -> Result<SnapshotSource, Error> {
+        let mut parts = Vec::with_capacity(databases.len());
+        for name in databases {
+            if let Some(file) = files.open(&name)? {
+                let (pages, ranges) = changed_pages(&file, page_size, base)?;
+                parts.push((name, None, pages, ranges));
+            }
+        }
+        Ok(SnapshotSource {
+            files: Some(files),
+            ..SnapshotSource::freeze(base, page_size, parts)?
+        })
     }
 
     fn freeze(base: u64, page_size: u32, parts: Vec<Chosen>) -> Result<SnapshotSource, Error> {
@@ -179,7 +202,11 @@ impl SnapshotSource {
             record_at += part.database.record_bytes(STREAM_VERSION);
             pages_at += u64::from(part.database.records) * head.page_record_bytes();
         }
-        Ok(SnapshotSource { head, databases })
+        Ok(SnapshotSource {
+            head,
+            databases,
+            files: None,
+        })
     }
 
     /// The log index since which pages have changed; 0 when all pages are sent.
@@ -251,6 +278,21 @@ impl SnapshotSource {
         Ok(at == self.head.total)
     }
 
+    /// The file of a database; `None` if it was deleted after the snapshot began.
+    fn file_of(&self, part: &Part) -> io::Result<Option<Arc<PageFile>>> {
+        let Some(files) = &self.files else {
+            return Ok(part.file.clone());
+        };
+        files.open(&part.database.name).map_err(|error| {
+            let kind = if error.is_full() {
+                io::ErrorKind::StorageFull
+            } else {
+                io::ErrorKind::Other
+            };
+            io::Error::new(kind, error)
+        })
+    }
+
     /// The database whose record begins at `at`, with its number.
     fn record_at(&self, at: u64) -> Option<(u32, &Part)> {
         let ordinal = self
@@ -296,6 +338,7 @@ impl SnapshotSource {
         let page_bytes = self.head.page_size as usize;
         let mut run = vec![0; page_bytes.max(RUN_BYTES)];
         let mut before = before;
+        let file = self.file_of(part)?;
         while left > 0 {
             // A chunk that ends early would be asked for again and again.
             let miscounted =
@@ -303,18 +346,48 @@ impl SnapshotSource {
             let (first, count) = part.run_after(before).ok_or_else(miscounted)?;
             let count = (count as usize).min(left).min(run.len() / page_bytes);
             let run = run.get_mut(..count * page_bytes).ok_or_else(miscounted)?;
-            part.file
-                .read_for_snapshot(first, page_bytes, run, |page_no, index, page| {
-                    let record = PageRecord {
-                        page_no,
-                        index,
-                        page,
-                    };
-                    record.encode(ordinal, chunk);
-                })?;
+            let mut encode = |page_no, index, page: &[u8]| {
+                let record = PageRecord {
+                    page_no,
+                    index,
+                    page,
+                };
+                record.encode(ordinal, chunk);
+            };
+            match &file {
+                Some(file) => file.read_for_snapshot(first, page_bytes, run, encode)?,
+                None => (first..)
+                    .zip(run.chunks_exact(page_bytes))
+                    .for_each(|(page_no, zeros)| encode(page_no, UNKNOWN_INDEX, zeros)),
+            }
             left -= count;
             before += u32::try_from(count).unwrap_or(u32::MAX);
         }
         Ok(())
     }
+}
+
+/// The number of pages of a file, and those of them that entries after `base` may have written.
+fn changed_pages(
+    file: &PageFile,
+    page_size: u32,
+    base: u64,
+) -> Result<(u32, Vec<RangeInclusive<u32>>), Error> {
+    if file.page_size() != Some(page_size) {
+        return Err(Error::Refused {
+            reason: "a database of the snapshot has no sums, or pages of another size",
+        });
+    }
+    let pages = file.pages()?;
+    let mut ranges = match base {
+        0 if pages == 0 => vec![],
+        0 => vec![1..=pages],
+        base => file.changed_since(base)?,
+    };
+    // The file may have grown since it was measured.
+    ranges.retain_mut(|range| {
+        *range = *range.start()..=pages.min(*range.end());
+        !range.is_empty()
+    });
+    Ok((pages, ranges))
 }

@@ -204,6 +204,11 @@ impl Sums {
         std::mem::take(&mut self.unsynced).then(|| Arc::clone(&self.file))
     }
 
+    /// Notes that the file has unsynced writes from before it was opened.
+    pub(crate) fn resume_unsynced(&mut self) {
+        self.unsynced = true;
+    }
+
     /// Whether the file has all that is known here.
     pub(crate) fn is_at_rest(&self) -> bool {
         let is_whole = self.damaged.is_empty() && !self.header_damaged;

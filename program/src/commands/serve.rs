@@ -135,6 +135,10 @@ pub(crate) struct ServeArgs {
     /// for each
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
     cache_mib: u64,
+    /// Databases to keep open; beyond this the least recently used are closed. Default: 409, fewer with little memory or few file
+    /// descriptors
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    max_open_databases: Option<u16>,
     /// The most pages that one transaction may change, in MiB
     #[arg(long, value_name = "N", default_value_t = 512, value_parser = clap::value_parser!(u64).range(1..=65_536))]
     max_transaction_mib: u64,
@@ -223,6 +227,7 @@ impl ServeArgs {
         options.read_lease = !self.no_read_lease;
         options.stale_idle = Duration::from_millis(self.stale_idle_ms);
         options.cache_bytes = self.cache_mib << 20;
+        options.max_open_databases = self.max_open_databases.map(usize::from);
         options.max_transaction_bytes = self.max_transaction_mib << 20;
         options.max_value_bytes = self.max_value_mib.map(|mib| mib << 20);
         options.max_statement_bytes = self.max_statement_mib.map(|mib| mib << 20);

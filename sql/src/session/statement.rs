@@ -177,13 +177,15 @@ impl Statement {
     #[must_use]
     pub fn is_personal(&self) -> bool {
         let Marks {
-            observes,
-            conflict,
-            temporary,
-            ..
+            observes, conflict, ..
         } = self.marks;
-        let is_set = self.pragma.as_ref().is_some_and(Pragma::is_personal);
-        observes || conflict || temporary || is_set
+        observes || conflict || self.has_session_state()
+    }
+
+    /// Whether the statement involves temporary objects or a setting, which would be lost with its session.
+    #[must_use]
+    pub fn has_session_state(&self) -> bool {
+        self.marks.temporary || self.pragma.as_ref().is_some_and(Pragma::is_personal)
     }
 
     /// Whether the statement is one that makes room: DELETE, DROP or VACUUM.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ferrolite_consensus::Index;
 use tokio::time::Instant;
 
-use crate::databases::live::LiveDatabase;
+use crate::databases::live::{Committed, LiveDatabase};
 use crate::error::Error;
 use crate::storage::store::Store;
 
@@ -19,9 +19,9 @@ const SETTLE_PAUSE: Duration = Duration::from_micros(200);
 
 /// Has the engines of these databases copy what is committed into the files, as far as their readers let them, and moves the
 /// mark. They have everything up to `applied`; nothing from `open_from` on counts as done. Returns how far the files are.
-pub(crate) fn checkpoint(
+pub(crate) fn checkpoint<'a>(
     store: &Store,
-    databases: &[Arc<LiveDatabase>],
+    databases: &'a [Arc<LiveDatabase>],
     applied: Index,
     open_from: Option<Index>,
 ) -> Result<Index, Error> {
@@ -39,13 +39,25 @@ pub(crate) fn checkpoint(
     if !store.begin(newest.unwrap_or(0).max(applied))? {
         return Ok(store.mark.done());
     }
-    for (database, committed) in plan {
+    // One without new frames may have been closed for being unused since the checkpoint was queued.
+    let has_work =
+        |database: &LiveDatabase| database.needed_from().is_some() || !database.sql.is_closed();
+    let (dirty, clean): (Vec<_>, Vec<_>) = plan
+        .into_iter()
+        .filter(|(database, _)| has_work(database))
+        .partition(|(database, _)| database.needed_from().is_some());
+    let copy = |(database, committed): (&'a Arc<LiveDatabase>, Committed)| {
         debug_assert!(
             committed.index <= store.mark.target(),
             "the engine of {} copies pages that are newer than the mark allows",
             database.name
         );
-        let (needed, was_busy) = match database.checkpoint(committed.frame) {
+        (database, database.checkpoint(committed.frame))
+    };
+    let mut copied = store.databases.in_parallel(dirty, copy);
+    copied.extend(clean.into_iter().map(copy));
+    for (database, copied) in copied {
+        let (needed, was_busy) = match copied {
             Ok(needed) => (needed, false),
             // A reader of the file as it was before its log view had anything is in the way: the pages stay in the log.
             Err(error) if error.is_busy() => (database.needed_from(), true),
@@ -71,8 +83,9 @@ pub(crate) fn checkpoint(
             start_over(store, database)?;
         }
     }
-    store.sync_pages()?;
-    store.mark.finish(done)?;
+    if store.sync_pages()? {
+        store.mark.finish(done)?;
+    }
     Ok(store.mark.done())
 }
 
@@ -116,7 +129,6 @@ fn start_over(store: &Store, database: &LiveDatabase) -> Result<(), Error> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::databases::live::Committed;
     use crate::options::Options;
     use crate::storage::open::open_for_test;
 

@@ -1,12 +1,18 @@
 //! Which databases are open on this node: none, unless it leads.
 
+mod eviction;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use ferrolite_sql::Database;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub(crate) use self::eviction::Admission;
+use self::eviction::Passes;
 use super::LiveDatabase;
 use crate::error::Error;
 
@@ -17,6 +23,22 @@ pub(crate) enum OpenRefusal {
     NotLeader,
     /// The engine or the disk said no.
     Failed(ferrolite_sql::Error),
+}
+
+/// Tells a client that has released a database whether it was deleted since.
+#[derive(Debug)]
+pub(crate) struct DeletionWatch(Arc<AtomicBool>);
+
+impl DeletionWatch {
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+}
+
+/// The references to a database, except those of queued checkpoints. The caller has the registry's lock.
+fn references(database: &Arc<LiveDatabase>) -> usize {
+    let checkpoints = database.usage.checkpoints.load(Ordering::Relaxed);
+    Arc::strong_count(database).saturating_sub(checkpoints)
 }
 
 #[derive(Debug, Default)]
@@ -31,6 +53,10 @@ struct Open {
     idle: BTreeMap<String, Instant>,
     /// There may be a file of these though nothing was ever written in them.
     doubtful: BTreeSet<String>,
+    deletions: BTreeMap<String, Weak<AtomicBool>>,
+    /// The number of `deletions` at which those without a watcher are removed.
+    prunes_at: usize,
+    passes: Passes,
 }
 
 impl Open {
@@ -44,8 +70,11 @@ impl Open {
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
     open: Mutex<Open>,
-    /// Signalled when a database is no longer blocked.
+    /// Signalled when a database is no longer blocked, and after each eviction pass.
     released: Condvar,
+    /// Orders the uses of databases, on a follower as well.
+    clock: AtomicU64,
+    release_requests: watch::Sender<()>,
 }
 
 impl Registry {
@@ -105,6 +134,28 @@ impl Registry {
         if let Some(database) = database {
             database.delete();
         }
+        // A watch that begins after this finds the database closed.
+        let watched = self.open().deletions.remove(name);
+        if let Some(is_deleted) = watched.and_then(|watched| watched.upgrade()) {
+            is_deleted.store(true, Ordering::Release);
+        }
+    }
+
+    /// Watches for the next deletion of the database `name` by this node.
+    pub(crate) fn watch_deletion(&self, name: &str) -> DeletionWatch {
+        let mut open = self.open();
+        if let Some(shared) = open.deletions.get(name).and_then(Weak::upgrade) {
+            return DeletionWatch(shared);
+        }
+        if open.deletions.len() >= open.prunes_at {
+            open.deletions
+                .retain(|_, watched| watched.strong_count() > 0);
+            open.prunes_at = 2 * open.deletions.len();
+        }
+        let is_deleted = Arc::default();
+        open.deletions
+            .insert(name.to_owned(), Arc::downgrade(&is_deleted));
+        DeletionWatch(is_deleted)
     }
 
     /// Closes a database whose engine has failed, and keeps it closed until it is [released](Self::release). It counts as open until
@@ -153,6 +204,22 @@ impl Registry {
         self.open().databases.values().map(Arc::clone).collect()
     }
 
+    /// The databases that are open, for a checkpoint that is being queued. They can still be closed until the checkpointer
+    /// [drops the references](super::Usage::checkpoint_done).
+    pub(crate) fn for_checkpoint(&self) -> Vec<Arc<LiveDatabase>> {
+        let open = self.open();
+        let queued = open.databases.values().map(|database| {
+            database.usage.checkpoints.fetch_add(1, Ordering::Relaxed);
+            Arc::clone(database)
+        });
+        queued.collect()
+    }
+
+    /// Whether the database `name` is open.
+    pub(crate) fn is_open(&self, name: &str) -> bool {
+        self.open().databases.contains_key(name)
+    }
+
     /// Some of the databases that nobody has used for so long.
     pub(crate) fn idle(&self, limit: Duration, count: usize) -> Vec<Arc<LiveDatabase>> {
         let mut open = self.open();
@@ -160,7 +227,7 @@ impl Registry {
             databases, idle, ..
         } = &mut *open;
         let now = Instant::now();
-        let unused = |database: &Arc<LiveDatabase>| Arc::strong_count(database) == 1;
+        let unused = |database: &Arc<LiveDatabase>| references(database) == 1;
         idle.retain(|name, _| databases.get(name).is_some_and(unused));
         let unused = databases.iter().filter(|(_, database)| unused(database));
         let due = unused.filter(|(name, _)| {
@@ -182,10 +249,9 @@ impl Registry {
     ) -> Result<bool, Error> {
         let mut open = self.open();
         // The registry's own, and the caller's.
-        let is_unused = Arc::strong_count(database) == 2
-            && database.needed_from().is_none()
-            && database.is_settled();
-        if !is_unused || !open.has(database) {
+        let is_unused =
+            references(database) == 2 && database.needed_from().is_none() && database.is_settled();
+        if !is_unused || !open.has(database) || open.blocked.contains(&database.name) {
             return Ok(false);
         }
         open.databases.remove(&database.name);
@@ -234,13 +300,14 @@ impl Registry {
         remove()
     }
 
-    /// The database `name`, opened by `open` if it is not open yet. Blocks while another one is opened.
+    /// The database `name`, opened by `open` if it is not open yet. Blocks while another one is opened, and while too many are open.
     pub(crate) fn get_or_open(
         &self,
         name: &str,
+        admission: &Admission<'_>,
         open: impl FnOnce() -> Result<Arc<Database>, ferrolite_sql::Error>,
     ) -> Result<Arc<LiveDatabase>, OpenRefusal> {
-        let mut registry = self.open();
+        let mut registry = self.admit(name, admission);
         if !registry.serving {
             return Err(OpenRefusal::NotLeader);
         }
@@ -248,10 +315,12 @@ impl Registry {
             return Err(OpenRefusal::Failed(ferrolite_sql::Error::Busy));
         }
         if let Some(database) = registry.databases.get(name) {
+            self.touch(database);
             return Ok(Arc::clone(database));
         }
         let sql = open().map_err(OpenRefusal::Failed)?;
         let database = Arc::new(LiveDatabase::new(name.to_owned(), sql));
+        self.touch_new(&database);
         registry
             .databases
             .insert(name.to_owned(), Arc::clone(&database));

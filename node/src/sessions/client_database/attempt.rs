@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{ClientDatabase, Parked, SessionState};
 use crate::databases::follower_reads::Attached;
-use crate::databases::live::LiveDatabase;
+use crate::databases::live::{DeletionWatch, LiveDatabase};
 use crate::scheduling::places::Purpose;
 use crate::sessions::client_session::ClientSession;
 use crate::sessions::failure::Failure;
@@ -46,6 +46,9 @@ impl ClientDatabase {
 
     /// Has a session to run the statement in, which sees what it has to see.
     pub(crate) async fn get_ready(&mut self, attempt: &Attempt) -> Result<(), Failure> {
+        if let SessionState::Open(session) = &self.state {
+            self.handle.registry.touch(&session.database);
+        }
         let Some(staleness) = self.staleness else {
             return self.get_linearizable(attempt).await;
         };
@@ -80,6 +83,14 @@ impl ClientDatabase {
             let can_move = match &self.state {
                 // A new one of that name is not what its client had.
                 SessionState::Open(session) if session.database.is_deleted() => {
+                    return Err(Failure::deleted(&self.name));
+                }
+                SessionState::Parked(parked)
+                    if parked
+                        .deletion
+                        .as_ref()
+                        .is_some_and(DeletionWatch::is_deleted) =>
+                {
                     return Err(Failure::deleted(&self.name));
                 }
                 SessionState::Open(session) if session.attached.is_some() => true,
@@ -157,6 +168,7 @@ impl ClientDatabase {
                         statements,
                         counters,
                         settings,
+                        ..
                     } = *parked;
                     session.sql.adopt(&settings);
                     session.statements = statements.for_another(|sql| session.sql.prepare(sql));

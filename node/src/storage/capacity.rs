@@ -1,0 +1,117 @@
+//! How many databases and files a node keeps open, however many it has.
+//!
+//! The bounds follow the memory and the descriptor limit of the process. The limit is read each time, because it can be changed
+//! while the node runs. Nothing about a simulated node depends on this machine.
+
+use crate::environment::{descriptors, machine};
+use crate::options::Options;
+
+/// Memory for the engines of open databases: this much, but at most a quarter of the node's memory.
+const ENGINES_BYTES: u64 = 128 << 20;
+/// An engine with a small schema and two sessions.
+const ENGINE_BYTES: u64 = 320 << 10;
+/// The engine requests transparent huge pages for its buffers, so the first page that it reads takes this much where they are enabled.
+const HUGE_PAGE_BYTES: u64 = 2 << 20;
+/// An open database takes two descriptors, so engines take at most two fifths of them.
+const DESCRIPTORS_PER_ENGINE: u64 = 5;
+const DESCRIPTORS_PER_UNUSED_FILE: u64 = 32;
+const MAX_UNUSED_FILES: usize = 64;
+/// A checkpoint is due when this many databases have changed. It bounds what a new leader has to write before it serves.
+const DIRTY_DATABASES: usize = 512;
+
+/// See the [module](self).
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Capacity {
+    /// Engines, as far as memory and the options decide.
+    engines: usize,
+    unused_files: usize,
+    on_this_machine: bool,
+}
+
+impl Capacity {
+    pub(crate) fn new(options: &Options, on_this_machine: bool) -> Self {
+        let default = || {
+            if options.tiny_thresholds {
+                1
+            } else if on_this_machine {
+                engines_for(machine::memory_limit(), machine::has_huge_pages())
+            } else {
+                engines_for(None, false)
+            }
+        };
+        Self {
+            engines: options.max_open_databases.unwrap_or_else(default),
+            unused_files: MAX_UNUSED_FILES,
+            on_this_machine,
+        }
+    }
+
+    /// A capacity of this many unused files, on any machine.
+    #[cfg(test)]
+    pub(crate) fn of_files(unused_files: usize) -> Self {
+        Self {
+            unused_files,
+            ..Self::new(&Options::default(), false)
+        }
+    }
+
+    /// The number of changed databases at which a checkpoint is due. A working set that fits the open engines stays below it.
+    pub(crate) fn dirty_databases(options: &Options) -> usize {
+        if options.tiny_thresholds {
+            return 3;
+        }
+        let open = options.max_open_databases.unwrap_or(0);
+        DIRTY_DATABASES.max(open.saturating_add(1))
+    }
+
+    /// The number of databases that stay open for SQL.
+    pub(crate) fn engines(&self) -> usize {
+        self.within_descriptors(self.engines, DESCRIPTORS_PER_ENGINE)
+    }
+
+    /// The number of database files that stay open without being in use.
+    pub(crate) fn unused_files(&self) -> usize {
+        self.within_descriptors(self.unused_files, DESCRIPTORS_PER_UNUSED_FILE)
+    }
+
+    /// Whether connections need the descriptors of databases that are not in use.
+    pub(crate) fn is_tight(&self) -> bool {
+        self.on_this_machine && descriptors::are_scarce()
+    }
+
+    /// Whether no descriptor is left for another database.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.on_this_machine && descriptors::limit_for_databases().is_some()
+    }
+
+    /// Whether no descriptor is left for anything.
+    pub(crate) fn has_no_descriptor(&self) -> bool {
+        self.on_this_machine && descriptors::spare().is_none()
+    }
+
+    fn within_descriptors(&self, wanted: usize, descriptors_each: u64) -> usize {
+        let limit = self.on_this_machine.then(descriptors::limit).flatten();
+        let allowed = limit.and_then(|limit| usize::try_from(limit / descriptors_each).ok());
+        wanted.min(allowed.unwrap_or(usize::MAX)).max(1)
+    }
+}
+
+fn engines_for(memory_bytes: Option<u64>, has_huge_pages: bool) -> usize {
+    let budget = ENGINES_BYTES.min(memory_bytes.unwrap_or(u64::MAX) / 4);
+    let each = ENGINE_BYTES + if has_huge_pages { HUGE_PAGE_BYTES } else { 0 };
+    usize::try_from(budget / each).unwrap_or(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The figures in `docs/limits.md`.
+    #[test]
+    fn engines_follow_memory() {
+        assert_eq!(engines_for(None, false), 409);
+        assert_eq!(engines_for(Some(256 << 20), false), 204);
+        assert_eq!(engines_for(Some(8 << 30), true), 55);
+        assert!(Capacity::dirty_databases(&Options::default()) > engines_for(None, false));
+    }
+}
