@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use ferrolite_pager::snapshot::DatabaseFiles;
 use ferrolite_pager::{
     CheckpointMark, Error, PageFile, SnapshotSink, SnapshotSource, database_name, pending_install,
 };
@@ -366,4 +367,40 @@ fn impossible_lists_are_refused() {
     }
     let many = vec![(String::from("x"), Arc::clone(&file), 1); 65_537];
     assert!(SnapshotSource::new(many, 4096).unwrap_err().is_refused());
+}
+
+/// Opens the files of a directory anew for each use.
+#[derive(Debug)]
+struct OnDisk(std::path::PathBuf);
+
+impl DatabaseFiles for OnDisk {
+    fn open(&self, database: &str) -> Result<Option<Arc<PageFile>>, Error> {
+        let path = self.0.join(database);
+        let mark = Arc::new(CheckpointMark::open(&MemBackend::new())?);
+        let open = || PageFile::open_checked(&path, PAGE as u32, mark).map(Arc::new);
+        path.exists().then(open).transpose()
+    }
+}
+
+/// Files that are opened on demand arrive whole, in more than one batch of syncs. One that is deleted meanwhile arrives as zeros.
+#[test]
+fn files_are_opened_on_demand() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut expected: BTreeMap<_, _> = (1..=40_u8)
+        .map(|number| (number.to_string(), vec![number; 2 * PAGE]))
+        .collect();
+    for (name, bytes) in &expected {
+        std::fs::write(dir.path().join(name), bytes).unwrap();
+    }
+    let names = expected.keys().cloned().chain(["missing".to_owned()]);
+    let files = Arc::new(OnDisk(dir.path().to_owned()));
+    let source = SnapshotSource::on_demand(names.collect(), files, PAGE as u32, 0).unwrap();
+    std::fs::remove_file(dir.path().join("7")).unwrap();
+    expected.get_mut("7").unwrap().fill(0);
+
+    let incoming = dir.path().join("incoming");
+    let mut sink = SnapshotSink::begin(&incoming, 1).unwrap();
+    sink.write(0, &stream(&source)).unwrap();
+    sink.finish(b"").unwrap();
+    assert!(received(&incoming) == expected);
 }
