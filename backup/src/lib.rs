@@ -8,6 +8,7 @@
 //!        └─► Codec      their bytes: entries of the log, parts of snapshots; compressed, checked, encrypted
 //!            Name       what is in an object; a listing of names makes a
 //!            Catalogue  which moments can be brought back, from what, and what may go
+//!            History    keeps the backups of diverged copies of a cluster apart; a `ChainCheck` proves that objects belong together
 //! ```
 //!
 //! What a node is, and what stands in the entries, nothing here knows. There is no task and no clock: who puts objects away and tries
@@ -44,8 +45,10 @@
 
 mod bucket;
 mod catalogue;
+mod chain;
 mod config;
 mod error;
+mod history;
 pub mod http;
 mod mac;
 mod name;
@@ -56,10 +59,13 @@ pub use bucket::{
     Answer, Bucket, Faults, Folder, MAX_OBJECT_BYTES, Memory, Object, Page, S3, list_all,
 };
 pub use catalogue::{
-    Archive, Catalogue, Frontier, Moment, Plan, Refusal, Span, Target, Trouble, Until,
+    Archive, Catalogue, ClockStep, Frontier, Moment, Plan, Refusal, Span, Target, TimeSearch,
+    Trouble, Until,
 };
+pub use chain::{ChainCheck, Conflict, Link, LogObject, Origin};
 pub use config::{Config, Place, Store, duration};
 pub use error::Error;
+pub use history::{History, InvalidHistory};
 pub use name::{Cluster, End, MAX_ENTRIES, Name, NotAName, Part, Snapshot, Stretch};
 pub use piece::{Codec, Entry, Key, MAX_CONTENT_BYTES, Piece, Summary};
 pub use time::{CLOCK_TOLERANCE, NotATime, Time};

@@ -257,7 +257,7 @@ fn backup(survey: &Survey) -> Option<String> {
     let place = text("place").unwrap_or_default();
     let behind = backup.get("behind_seconds").and_then(Json::as_u64);
     let behind = behind.unwrap_or_default();
-    Some(match (text("trouble"), text("last_success")) {
+    let state = match (text("trouble"), text("last_success")) {
         (Some(trouble), last) => format!(
             "the backup to {place} is {behind} s behind, and waits: {trouble}{}",
             last.map(|last| format!("; it last worked at {last}"))
@@ -265,7 +265,19 @@ fn backup(survey: &Survey) -> Option<String> {
         ),
         (None, Some(last)) => format!("backed up to {place}, {behind} s behind; last at {last}"),
         (None, None) => format!("the backup to {place} begins"),
-    })
+    };
+    let histories = backup.get("histories").and_then(Json::as_u64);
+    let Some(histories) = histories.filter(|histories| *histories > 1) else {
+        return Some(state);
+    };
+    Some(format!(
+        "{state}\nwarning: the backup has {histories} histories, because the cluster was cloned or restored from a disk image{}; \
+         this cluster writes to history {}. See `ferrolite restore --list`",
+        text("fork")
+            .map(|reason| format!(" ({reason})"))
+            .unwrap_or_default(),
+        text("history").unwrap_or_default()
+    ))
 }
 
 fn to_json(answer: &Answer, survey: &Survey) -> Json {

@@ -90,6 +90,9 @@ pub enum Error {
     /// The backup has not the moment that is asked for.
     #[error(transparent)]
     NotInBackup(#[from] ferrolite_backup::Refusal),
+    /// The backup mixes objects of two histories, so the requested state never existed.
+    #[error(transparent)]
+    BackupConflict(#[from] Box<ferrolite_backup::Conflict>),
     /// What a backup brings is no sound database.
     #[error("the backup cannot be restored: {0}")]
     Unsound(&'static str),

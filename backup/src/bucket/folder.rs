@@ -135,7 +135,7 @@ impl Inner {
                 entries => entries.map_err(|error| self.failed(&name, &error))?,
             };
             for entry in entries {
-                let found = entry.and_then(|entry| look(&entry, &name));
+                let found = entry.and_then(|entry| look(&entry, &name, after));
                 match found {
                     Ok(Found::Folder(path, name)) => folders.push((path, name)),
                     Ok(Found::Object(object)) => objects.push(object),
@@ -215,8 +215,9 @@ enum Found {
     Nothing,
 }
 
-/// What an entry of the folder `parent` is. Its name has to be a text without a dot in front.
-fn look(entry: &DirEntry, parent: &str) -> io::Result<Found> {
+/// What an entry of the folder `parent` is. Its name has to be a text without a dot in front. Files up to `after` are
+/// skipped without a system call.
+fn look(entry: &DirEntry, parent: &str, after: &str) -> io::Result<Found> {
     let own = entry.file_name();
     let Some(own) = own.to_str().filter(|own| !own.starts_with('.')) else {
         return Ok(Found::Nothing);
@@ -229,7 +230,7 @@ fn look(entry: &DirEntry, parent: &str) -> io::Result<Found> {
     if kind.is_dir() {
         return Ok(Found::Folder(entry.path(), name));
     }
-    if !kind.is_file() {
+    if !kind.is_file() || name.as_str() <= after {
         return Ok(Found::Nothing);
     }
     let bytes = entry.metadata()?.len();

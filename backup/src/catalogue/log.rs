@@ -1,7 +1,6 @@
 //! The stretches of the log that there are, and how they follow each other.
 
 use super::{Moment, Trouble};
-use crate::Time;
 use crate::name::Stretch;
 
 /// All stretches of the log.
@@ -45,17 +44,12 @@ impl Log {
         self.holes = holes.map(|(at, _)| at).collect();
     }
 
-    fn cover(&self) -> &[Found] {
+    pub(super) fn cover(&self) -> &[Found] {
         self.all.get(..self.needed).unwrap_or_default()
     }
 
     pub(super) fn all(&self) -> &[Found] {
         &self.all
-    }
-
-    pub(super) fn latest(&self) -> Time {
-        let times = self.all.iter().map(|found| found.stretch.until);
-        times.max().unwrap_or_default()
     }
 
     /// What there is of the log after an index without a hole: the first stretch has the entry after it.

@@ -8,12 +8,13 @@
 //!
 //! A snapshot is *fuzzy*: it claims an index, and has pages as new as its `newest`. So it brings back the moments from `newest` on,
 //! as far as the log goes on without a hole from its index. One of changed pages stands on another that claims its base or more, and
-//! is no newer than itself. Stretches of the log may overlap, because two nodes have put them away: entries that are committed are the same
-//! everywhere, so any cover will do.
+//! is no newer than itself. Stretches of the log may overlap, because two nodes have put them away: within one history,
+//! committed entries are the same everywhere, so any cover will do. A [`ChainCheck`](crate::ChainCheck) verifies that when they are read.
 //!
 //! All of this is decided from names alone, by pure functions. What was taken for granted and turns out to be damaged is
 //! [taken out](Archive::lose), and the next plan does without it.
 
+mod clock;
 mod log;
 mod obsolete;
 mod plan;
@@ -25,25 +26,27 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fmt;
 
+pub use clock::{ClockStep, TimeSearch};
 pub use plan::{Plan, Refusal, Target, Until};
 
 use crate::bucket::{Bucket, MAX_OBJECT_BYTES, Object, each_after};
 use crate::name::{Cluster, End, MAX_ENTRIES, Name, Part, Snapshot, Stretch};
-use crate::{Error, Time};
+use crate::{Error, History, Time};
 use log::Log;
 use snapshots::Snapshots;
 
 /// All that is in a bucket.
 #[derive(Debug, Clone, Default)]
 pub struct Catalogue {
-    archives: BTreeMap<Cluster, Archive>,
+    archives: BTreeMap<(Cluster, History), Archive>,
     strangers: usize,
 }
 
-/// The backup of one cluster.
+/// The backup of one history of a cluster.
 #[derive(Debug, Clone)]
 pub struct Archive {
     cluster: Cluster,
+    history: History,
     log: Log,
     snapshots: Snapshots,
 }
@@ -127,37 +130,71 @@ impl Catalogue {
         Ok(draft.finish())
     }
 
-    /// What a leader needs to go on: all snapshots of its cluster, and the log after the newest of them. That takes a few requests
-    /// where a listing of everything takes hundreds.
+    /// What a leader needs to go on: for each history of its cluster, all snapshots and the log after the newest of them. That takes a few
+    /// requests where a listing of everything takes hundreds.
     ///
     /// # Errors
     /// As the bucket's.
     pub async fn newest(bucket: &dyn Bucket, cluster: Cluster) -> Result<Self, Error> {
         let mut draft = Draft::default();
-        let snapshots = format!("{cluster}/snapshots/");
-        each_after(bucket, &snapshots, "", |object| draft.add(&object)).await?;
-        let known = draft.clone().finish();
-        let frontier = known.cluster(cluster).and_then(Archive::frontier);
-        if let Some(frontier) = frontier {
-            let index = frontier.snapshot.snapshot.index;
-            let log = format!("{cluster}/log/");
+        for history in History::list(bucket, cluster).await? {
+            let prefix = history.key(&cluster.prefix());
+            let snapshots = format!("{prefix}snapshots/");
+            each_after(bucket, &snapshots, "", |object| draft.add(&object)).await?;
+            let known = draft.clone().finish();
+            let frontier = known.history(cluster, history).and_then(Archive::frontier);
+            let index = frontier.map_or(0, |frontier| frontier.snapshot.snapshot.index);
+            let log = format!("{prefix}log/");
             let after = format!("{log}{:020}", index.saturating_sub(MAX_ENTRIES));
             each_after(bucket, &log, &after, |object| draft.add(&object)).await?;
         }
         Ok(draft.finish())
     }
 
-    /// The backup of this cluster.
+    /// Lists the log objects of one history that begin at the index `first` or later.
+    ///
+    /// # Errors
+    /// As the bucket's.
+    pub async fn log_from(
+        bucket: &dyn Bucket,
+        cluster: Cluster,
+        history: History,
+        first: u64,
+    ) -> Result<Self, Error> {
+        let mut draft = Draft::default();
+        let log = history.key(&format_args!("{cluster}/log/"));
+        let after = format!("{log}{first:020}");
+        each_after(bucket, &log, &after, |object| draft.add(&object)).await?;
+        Ok(draft.finish())
+    }
+
+    /// The backup of this cluster. Of several histories, the one that was written to last.
     #[must_use]
     pub fn cluster(&self, cluster: Cluster) -> Option<&Archive> {
-        self.archives.get(&cluster)
+        self.histories(cluster).first().copied()
+    }
+
+    /// One history of a cluster.
+    #[must_use]
+    pub fn history(&self, cluster: Cluster, history: History) -> Option<&Archive> {
+        self.archives.get(&(cluster, history))
+    }
+
+    /// All histories of a cluster, the one that was written to last first.
+    #[must_use]
+    pub fn histories(&self, cluster: Cluster) -> Vec<&Archive> {
+        let mut archives = self.archives();
+        archives.retain(|archive| archive.cluster == cluster);
+        archives
     }
 
     /// All backups, the one that was written to last first. A cluster that was restored goes on as another.
     #[must_use]
     pub fn archives(&self) -> Vec<&Archive> {
         let mut archives: Vec<_> = self.archives.values().collect();
-        archives.sort_by_key(|archive| std::cmp::Reverse((archive.latest(), archive.cluster)));
+        archives.sort_by_cached_key(|archive| {
+            std::cmp::Reverse((archive.latest(), archive.cluster, archive.history))
+        });
         archives
     }
 
@@ -168,16 +205,20 @@ impl Catalogue {
     }
 }
 
+/// The log objects with their lengths, and the snapshots.
+type Listed = (Vec<(Stretch, u64)>, Snapshots);
+
 /// What a catalogue is made of while names come: a name is several times as long as what it says, and there may be many.
 #[derive(Debug, Clone, Default)]
 struct Draft {
-    archives: BTreeMap<Cluster, (Vec<(Stretch, u64)>, Snapshots)>,
+    archives: BTreeMap<(Cluster, History), Listed>,
     strangers: usize,
 }
 
 impl Draft {
     fn add(&mut self, object: &Object) {
-        let name = match object.name.parse::<Name>() {
+        let (history, name) = History::split(&object.name);
+        let name = match name.parse::<Name>() {
             // A file that a crash has emptied is no object, and neither is one that is too large.
             Ok(name) if (1..=MAX_OBJECT_BYTES as u64).contains(&object.bytes) => name,
             Ok(_) => return,
@@ -186,7 +227,7 @@ impl Draft {
                 return;
             }
         };
-        let (log, snapshots) = self.archives.entry(name.cluster()).or_default();
+        let (log, snapshots) = self.archives.entry((name.cluster(), history)).or_default();
         match name {
             Name::Log(stretch) => log.push((stretch, object.bytes)),
             Name::Part(part) => snapshots.add_part(part, object.bytes),
@@ -195,15 +236,16 @@ impl Draft {
     }
 
     fn finish(self) -> Catalogue {
-        let archive = |(cluster, (log, mut snapshots)): (Cluster, (Vec<_>, Snapshots))| {
+        let archive = |((cluster, history), (log, mut snapshots)): (_, Listed)| {
             snapshots.connect();
             let log = Log::new(log);
             let archive = Archive {
                 cluster,
+                history,
                 log,
                 snapshots,
             };
-            (cluster, archive)
+            ((cluster, history), archive)
         };
         Catalogue {
             archives: self.archives.into_iter().map(archive).collect(),
@@ -219,10 +261,29 @@ impl Archive {
         self.cluster
     }
 
-    /// When the latest entry was committed of which anything is known.
+    /// Which history of the cluster it is.
+    #[must_use]
+    pub fn history(&self) -> History {
+        self.history
+    }
+
+    /// The key of one of its objects in the bucket.
+    #[must_use]
+    pub fn key(&self, name: &Name) -> String {
+        self.history.key(name)
+    }
+
+    /// When the last entry was committed of which anything is known.
     #[must_use]
     pub fn latest(&self) -> Time {
-        self.log.latest().max(self.snapshots.latest())
+        let log = self.stretches().map(|it| (it.last, it.until));
+        let last = log.chain(self.snapshots.latest()).max();
+        last.map(|(_, time)| time).unwrap_or_default()
+    }
+
+    /// All log objects, in no particular order.
+    pub fn stretches(&self) -> impl Iterator<Item = Stretch> {
+        self.log.all().iter().map(|found| found.stretch)
     }
 
     /// All objects that count: not those of snapshots without an end.
@@ -378,6 +439,6 @@ impl Error {
     /// The name of the object that is missing, damaged or locked, for [`Archive::lose`].
     #[must_use]
     pub fn lost(&self) -> Option<Name> {
-        self.object()?.parse().ok()
+        History::split(self.object()?).1.parse().ok()
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Archive;
+use super::{Archive, Moment};
 use crate::Time;
 use crate::name::{Name, Snapshot};
 
@@ -17,9 +17,23 @@ impl Archive {
     /// The names come in an order in which one may stop anywhere: whatever is left is a backup with nothing else missing.
     #[must_use]
     pub fn obsolete(&self, oldest: Time, current: Option<&Snapshot>) -> Vec<Name> {
+        self.obsolete_before(|moment| moment.time <= oldest, current)
+    }
+
+    /// As [`obsolete`](Self::obsolete), for the moments from the log index `oldest` on.
+    #[must_use]
+    pub fn obsolete_through(&self, oldest: u64, current: Option<&Snapshot>) -> Vec<Name> {
+        self.obsolete_before(|moment| moment.index <= oldest, current)
+    }
+
+    fn obsolete_before(
+        &self,
+        is_expired: impl Fn(Moment) -> bool,
+        current: Option<&Snapshot>,
+    ) -> Vec<Name> {
         let usable = self.usable();
         // By their first moments; with clocks that did not agree, one that seems to be later ends the search.
-        let early = usable.iter().take_while(|basis| basis.from.time <= oldest);
+        let early = usable.iter().take_while(|basis| is_expired(basis.from));
         let anchor = early.last().map(|basis| basis.snapshot);
         let newest = usable.iter().map(|basis| basis.snapshot).max();
         let is_kept = |snapshot: &Snapshot| {

@@ -93,6 +93,26 @@ impl Archive {
         }
     }
 
+    /// The log objects to read for a plan, in the order of their names: those that it applies, and those that could
+    /// [contradict](crate::ChainCheck) them. The latter overlap others, or lead to the entry `through`.
+    #[must_use]
+    pub fn log_to_check(&self, plan: &Plan, through: u64) -> Vec<Stretch> {
+        let index = |end: Option<&End>| end.map_or(0, |end| end.snapshot.index);
+        let (oldest, newest) = (index(plan.snapshots.first()), index(plan.snapshots.last()));
+        let end = plan.log.last().map_or(through, |it| it.last.max(through));
+        let mut all: Vec<Stretch> = self.stretches().collect();
+        all.retain(|it| it.last > oldest && it.first <= end);
+        all.sort_unstable();
+        let mut reached = 0;
+        let next_firsts = all.iter().skip(1).map(|next| next.first).chain([u64::MAX]);
+        let needed = all.iter().zip(next_firsts).filter(|(it, next_first)| {
+            let overlaps = it.first <= reached || *next_first <= it.last;
+            reached = reached.max(it.last);
+            overlaps || it.last > newest
+        });
+        needed.map(|(stretch, _)| *stretch).collect()
+    }
+
     fn plan_index(&self, usable: &[Basis], index: u64) -> Result<Plan, Refusal> {
         let has = |basis: &&Basis| basis.from.index <= index && index <= basis.to.index;
         let best = usable.iter().filter(has).max_by_key(|basis| basis.snapshot);
@@ -149,7 +169,7 @@ impl Archive {
     }
 
     /// Says what there is around a moment that there is not.
-    fn refuse(&self, is_before: impl Fn(&Moment) -> bool) -> Refusal {
+    pub(super) fn refuse(&self, is_before: impl Fn(&Moment) -> bool) -> Refusal {
         let spans = self.spans();
         let after = spans.iter().rfind(|span| is_before(&span.from));
         let before = spans.iter().find(|span| !is_before(&span.from));

@@ -209,9 +209,10 @@ impl Snapshots {
         })
     }
 
-    pub(super) fn latest(&self) -> Time {
+    /// The index and the time of the newest page in any snapshot.
+    pub(super) fn latest(&self) -> Option<(u64, Time)> {
         let ends = self.all.values().filter_map(Objects::end);
-        ends.map(|end| end.time).max().unwrap_or_default()
+        ends.map(|end| (end.newest, end.time)).max()
     }
 
     pub(super) fn troubles(&self) -> Vec<Trouble> {

@@ -52,6 +52,7 @@ fn archive(names: impl IntoIterator<Item = Name>) -> Archive {
         // Nothing is there any more.
         Archive {
             cluster: CLUSTER,
+            history: crate::History::ORIGINAL,
             log: Log::default(),
             snapshots: Snapshots::default(),
         }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::writer::Writer;
 use crate::name::Stretch;
-use crate::{Error, Time};
+use crate::{Error, Link, LogObject, Origin, Time};
 
 /// An entry of the log, as it stands there, and when it was committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,8 +41,20 @@ pub(super) fn write_entry(writer: &mut Writer<'_>, entry: &Entry) -> Result<(), 
     write_bytes(writer, &entry.payload)
 }
 
-pub(super) fn read_entries(name: &Stretch, content: &Bytes) -> Option<Vec<Entry>> {
+pub(super) fn write_origin(writer: &mut Writer<'_>, origin: Origin) -> Result<(), Error> {
+    let mut link = Vec::with_capacity(Link::BYTES);
+    origin.follows.encode(&mut link);
+    writer.write(&link)?;
+    writer.write(&origin.writer.to_le_bytes())
+}
+
+pub(super) fn read_log(name: &Stretch, has_origin: bool, content: &Bytes) -> Option<LogObject> {
     let mut rest = Rest(content.clone());
+    let before = name.first.checked_sub(1)?;
+    let (follows, writer) = match has_origin {
+        true => (Link::decode(&mut rest.0)?, rest.number()?),
+        false => (Link::start(before, 0), 0),
+    };
     let mut entries = Vec::new();
     for index in name.first..=name.last {
         entries.push(Entry {
@@ -54,7 +66,9 @@ pub(super) fn read_entries(name: &Stretch, content: &Bytes) -> Option<Vec<Entry>
         });
     }
     let until = entries.iter().map(|entry| entry.time).max();
-    (rest.0.is_empty() && until == Some(name.until)).then_some(entries)
+    let matches_name = follows.index == before && until == Some(name.until);
+    let origin = Origin { follows, writer };
+    (rest.0.is_empty() && matches_name).then_some(LogObject { origin, entries })
 }
 
 pub(super) fn write_summary(writer: &mut Writer<'_>, summary: &Summary) -> Result<(), Error> {

@@ -3,7 +3,10 @@
 use crate::{Error, Key, Name};
 
 pub(crate) const MAGIC: &[u8; 8] = b"FERRBKUP";
-pub(crate) const VERSION: u32 = 1;
+/// The first format version, which snapshots still have.
+pub(crate) const FIRST_VERSION: u32 = 1;
+/// The version of log objects that name what they follow.
+pub(crate) const CHAINED_VERSION: u32 = 2;
 /// Bytes before the name.
 const FIXED: usize = 44;
 
@@ -17,10 +20,15 @@ pub(crate) enum Kind {
 }
 
 /// The header of an object, its CRC included. If it is encrypted, it has the key's mark and a salt.
-pub(crate) fn write(kind: Kind, name: &str, lock: Option<(&Key, [u8; 16])>) -> Vec<u8> {
+pub(crate) fn write(
+    kind: Kind,
+    version: u32,
+    name: &str,
+    lock: Option<(&Key, [u8; 16])>,
+) -> Vec<u8> {
     let mut header = Vec::with_capacity(FIXED + name.len() + 4);
     header.extend_from_slice(MAGIC);
-    header.extend_from_slice(&VERSION.to_le_bytes());
+    header.extend_from_slice(&version.to_le_bytes());
     header.extend_from_slice(&crc32fast::hash(&header).to_le_bytes());
     header.push(kind as u8);
     header.push(u8::from(lock.is_some()));
@@ -35,13 +43,14 @@ pub(crate) fn write(kind: Kind, name: &str, lock: Option<(&Key, [u8; 16])>) -> V
     header
 }
 
-/// Takes the header off an object, after it was found to be the one that this object has to have.
+/// Takes the header off an object, after it was found to be the one that this object has to have. Returns the version, the
+/// header and the rest.
 pub(crate) fn read<'a>(
     kind: Kind,
     name: Name,
     key: Option<&Key>,
     object: &'a [u8],
-) -> Result<(&'a [u8], &'a [u8]), Error> {
+) -> Result<(u32, &'a [u8], &'a [u8]), Error> {
     let name = name.to_string();
     let damaged = |why| Error::Damaged {
         name: name.clone(),
@@ -54,11 +63,15 @@ pub(crate) fn read<'a>(
         return Err(damaged("it is not an object of a backup"));
     }
     let version = said.last_chunk().copied().map_or(0, u32::from_le_bytes);
-    if version > VERSION {
+    let known = match kind {
+        Kind::Log => CHAINED_VERSION,
+        Kind::Part | Kind::End => FIRST_VERSION,
+    };
+    if version > known {
         return Err(Error::Newer {
             name: name.clone(),
             version,
-            known: VERSION,
+            known,
         });
     }
     let (header, rest) = object
@@ -88,8 +101,8 @@ pub(crate) fn read<'a>(
         _ => None,
     };
     let lock = key.zip(salt);
-    if write(kind, &name, lock) != header {
+    if write(kind, version.max(FIRST_VERSION), &name, lock) != header {
         return Err(damaged("it is of another kind"));
     }
-    Ok((header, rest))
+    Ok((version, header, rest))
 }

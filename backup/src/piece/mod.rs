@@ -30,8 +30,8 @@ pub use content::{Entry, Summary};
 pub use key::Key;
 
 use crate::name::{End, MAX_ENTRIES, Name, Part, Snapshot, Stretch};
-use crate::{Cluster, Error};
-use header::Kind;
+use crate::{Cluster, Error, LogObject, Origin};
+use header::{CHAINED_VERSION, FIRST_VERSION, Kind};
 use reader::read;
 use writer::Writer;
 
@@ -71,11 +71,33 @@ impl Codec {
         self
     }
 
-    /// Entries of a cluster's log, in order and without a gap.
+    /// Entries of a cluster's log, in order and without a gap, in format 1, which does not name what they follow.
     ///
     /// # Errors
     /// If they are not, or are none, more than [`MAX_ENTRIES`], or too large for one object.
     pub fn log(&self, cluster: Cluster, entries: &[Entry]) -> Result<Piece, Error> {
+        self.write_log(cluster, None, entries)
+    }
+
+    /// The same in format 2, which names what the entries follow.
+    ///
+    /// # Errors
+    /// As [`log`](Self::log), or if the first entry does not follow `origin`.
+    pub fn chained_log(
+        &self,
+        cluster: Cluster,
+        origin: Origin,
+        entries: &[Entry],
+    ) -> Result<Piece, Error> {
+        self.write_log(cluster, Some(origin), entries)
+    }
+
+    fn write_log(
+        &self,
+        cluster: Cluster,
+        origin: Option<Origin>,
+        entries: &[Entry],
+    ) -> Result<Piece, Error> {
         let first = entries.first().map_or(0, |entry| entry.index);
         let last = entries.last().map_or(0, |entry| entry.index);
         let until = entries.iter().map(|entry| entry.time).max();
@@ -88,13 +110,17 @@ impl Codec {
         let is_in_order = (first..)
             .zip(entries)
             .all(|(index, entry)| entry.index == index);
-        if first == 0 || !is_in_order {
+        if first == 0 || !is_in_order || origin.is_some_and(|it| it.follows.index != first - 1) {
             return Err(unfit(name, "its entries are not in order"));
         }
         if entries.len() as u64 > MAX_ENTRIES {
             return Err(unfit(name, "it has too many entries"));
         }
-        let mut writer = Writer::begin(self, Kind::Log, name)?;
+        let version = origin.map_or(FIRST_VERSION, |_| CHAINED_VERSION);
+        let mut writer = Writer::begin(self, Kind::Log, version, name)?;
+        if let Some(origin) = origin {
+            content::write_origin(&mut writer, origin)?;
+        }
         for entry in entries {
             content::write_entry(&mut writer, entry)?;
         }
@@ -106,8 +132,17 @@ impl Codec {
     /// # Errors
     /// If it is damaged, or is encrypted with another key.
     pub fn read_log(&self, name: &Stretch, bytes: &[u8]) -> Result<Vec<Entry>, Error> {
-        let content = read(self, Kind::Log, Name::Log(*name), bytes)?;
-        content::read_entries(name, &content).ok_or_else(|| damaged(Name::Log(*name)))
+        Ok(self.read_log_object(name, bytes)?.entries)
+    }
+
+    /// The entries in an object of the log, and what they follow.
+    ///
+    /// # Errors
+    /// As [`read_log`](Self::read_log).
+    pub fn read_log_object(&self, name: &Stretch, bytes: &[u8]) -> Result<LogObject, Error> {
+        let (version, content) = read(self, Kind::Log, Name::Log(*name), bytes)?;
+        let object = content::read_log(name, version >= CHAINED_VERSION, &content);
+        object.ok_or_else(|| damaged(Name::Log(*name)))
     }
 
     /// A part of a snapshot: as much of its bytes as the caller likes.
@@ -116,7 +151,12 @@ impl Codec {
     /// If that is too much for one object.
     pub fn part(&self, snapshot: &Snapshot, number: u32, bytes: &[u8]) -> Result<Piece, Error> {
         let snapshot = *snapshot;
-        let mut writer = Writer::begin(self, Kind::Part, Name::Part(Part { snapshot, number }))?;
+        let mut writer = Writer::begin(
+            self,
+            Kind::Part,
+            FIRST_VERSION,
+            Name::Part(Part { snapshot, number }),
+        )?;
         writer.write(bytes)?;
         writer.finish()
     }
@@ -126,7 +166,7 @@ impl Codec {
     /// # Errors
     /// As [`read_log`](Self::read_log).
     pub fn read_part(&self, name: &Part, bytes: &[u8]) -> Result<Bytes, Error> {
-        read(self, Kind::Part, Name::Part(*name), bytes)
+        Ok(read(self, Kind::Part, Name::Part(*name), bytes)?.1)
     }
 
     /// The object that makes a snapshot complete. It is put away when all parts are.
@@ -134,7 +174,7 @@ impl Codec {
     /// # Errors
     /// If a database has an impossible name, or the summary is too large.
     pub fn end(&self, end: &End, summary: &Summary) -> Result<Piece, Error> {
-        let mut writer = Writer::begin(self, Kind::End, Name::End(*end))?;
+        let mut writer = Writer::begin(self, Kind::End, FIRST_VERSION, Name::End(*end))?;
         content::write_summary(&mut writer, summary)?;
         writer.finish()
     }
@@ -144,7 +184,7 @@ impl Codec {
     /// # Errors
     /// As [`read_log`](Self::read_log).
     pub fn read_end(&self, name: &End, bytes: &[u8]) -> Result<Summary, Error> {
-        let content = read(self, Kind::End, Name::End(*name), bytes)?;
+        let (_, content) = read(self, Kind::End, Name::End(*name), bytes)?;
         content::read_summary(&content).ok_or_else(|| damaged(Name::End(*name)))
     }
 

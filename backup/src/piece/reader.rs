@@ -8,9 +8,14 @@ use super::writer::{HEAD_BYTES, IS_LAST, IS_SQUEEZED, MAX_BLOCK_BYTES, Seal};
 use super::{Codec, MAX_CONTENT_BYTES};
 use crate::{Error, Name};
 
-/// What was written into an object. Nothing of it is returned unless all of it is there and right.
-pub(super) fn read(codec: &Codec, kind: Kind, name: Name, object: &[u8]) -> Result<Bytes, Error> {
-    let (header, mut rest) = header::read(kind, name, codec.key.as_ref(), object)?;
+/// The format version, and what was written into an object. Nothing of it is returned unless all of it is there and right.
+pub(super) fn read(
+    codec: &Codec,
+    kind: Kind,
+    name: Name,
+    object: &[u8],
+) -> Result<(u32, Bytes), Error> {
+    let (version, header, mut rest) = header::read(kind, name, codec.key.as_ref(), object)?;
     let seal = Seal::of(codec, header);
     let mut content = Vec::new();
     let damaged = |why| Error::Damaged {
@@ -32,7 +37,7 @@ pub(super) fn read(codec: &Codec, kind: Kind, name: Name, object: &[u8]) -> Resu
     if !rest.is_empty() {
         return Err(damaged("something follows its end"));
     }
-    Ok(content.into())
+    Ok((version, content.into()))
 }
 
 struct Block<'a> {

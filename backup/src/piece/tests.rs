@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use super::*;
-use crate::Time;
+use crate::{Link, Time};
 
 const CLUSTER: Cluster = Cluster(0xfe);
 
@@ -180,11 +180,11 @@ fn newer_versions() {
     let codec = Codec::default();
     let piece = codec.log(CLUSTER, &[entry(1, b"x")]).unwrap();
     let mut bytes = piece.bytes.to_vec();
-    bytes[8] = 2;
+    bytes[8] = 3;
     let sum = crc32fast::hash(&bytes[..12]).to_le_bytes();
     bytes[12..16].copy_from_slice(&sum);
     let error = codec.read_log(&log_name(&piece), &bytes).unwrap_err();
-    assert!(error.to_string().contains("has format 2"), "{error}");
+    assert!(error.to_string().contains("has format 3"), "{error}");
 }
 
 /// What was written once is read for ever.
@@ -195,4 +195,22 @@ fn written_by_the_first_version() {
     let name = log_name(&Codec::default().log(CLUSTER, &entries).unwrap());
     let read = Codec::default().read_log(&name, object).unwrap();
     assert_eq!(read, entries);
+}
+
+/// Log objects of format 2 stay readable, and their checksums keep their meaning.
+#[test]
+fn written_by_the_second_version() {
+    let object = include_bytes!("../../testdata/log-2");
+    let entries = [entry(9, b"one one one one one one one one"), entry(10, b"")];
+    let origin = Origin {
+        follows: Link::start(7, 2).then(&entry(8, b"before")),
+        writer: 0xabcd,
+    };
+    let codec = Codec::default();
+    let name = log_name(&codec.chained_log(CLUSTER, origin, &entries).unwrap());
+    let read = codec.read_log_object(&name, object).unwrap();
+    assert_eq!((read.origin, &read.entries[..]), (origin, &entries[..]));
+    codec
+        .chained_log(CLUSTER, origin, &entries[1..])
+        .unwrap_err();
 }

@@ -65,7 +65,12 @@ impl Seal {
 }
 
 impl<'a> Writer<'a> {
-    pub(super) fn begin(codec: &'a Codec, kind: Kind, name: Name) -> Result<Self, Error> {
+    pub(super) fn begin(
+        codec: &'a Codec,
+        kind: Kind,
+        version: u32,
+        name: Name,
+    ) -> Result<Self, Error> {
         let mut salt = [0; 16];
         let lock = match &codec.key {
             None => None,
@@ -75,7 +80,7 @@ impl<'a> Writer<'a> {
                 Some((key, salt))
             }
         };
-        let object = header::write(kind, &name.to_string(), lock);
+        let object = header::write(kind, version, &name.to_string(), lock);
         Ok(Self {
             codec,
             name,

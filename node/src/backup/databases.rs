@@ -1,14 +1,14 @@
 //! Ships snapshots of the database files: those pages that have changed since the last one, and now and then all.
 
+use std::convert::Infallible;
 use std::fmt::Display;
 use std::time::Duration;
 
-use bytes::Bytes;
-use ferrolite_backup::{End, Snapshot, Summary, Time};
+use ferrolite_backup::{End, Link, Snapshot, Summary, Time};
 use ferrolite_consensus::Index;
 use tokio::sync::oneshot;
 
-use super::entries::PIECE_BYTES;
+use super::batch::PIECE_BYTES;
 use super::shipper::{Leading, Shipper};
 use crate::error::Error;
 use crate::replica::event::Event;
@@ -61,7 +61,7 @@ impl Reading<'_> {
 
 impl Shipper {
     /// Ships snapshots when they are due, for as long as this node leads.
-    pub(super) async fn ship_databases(&self, leading: &Leading) {
+    pub(super) async fn ship_databases(&self, leading: &Leading) -> Infallible {
         loop {
             let Some(base) = self.due_since(leading) else {
                 leading.bell.notified().await;
@@ -78,7 +78,7 @@ impl Shipper {
     /// The entry since which pages have changed that are to be shipped, if it is time for that; 0 for all pages.
     fn due_since(&self, leading: &Leading) -> Option<Index> {
         let chain = leading.chain();
-        let Some(newest) = &chain.newest else {
+        let Some(newest) = chain.newest.filter(|_| !chain.needs_full_snapshot) else {
             return Some(0);
         };
         let part = chain.snapshot_bytes / PART_OF_SNAPSHOT;
@@ -113,6 +113,7 @@ impl Shipper {
         chain.log_bytes = chain.log_bytes.saturating_sub(log_bytes);
         chain.log_pieces = chain.log_pieces.saturating_sub(log_pieces);
         chain.newest = Some(snapshot);
+        chain.needs_full_snapshot &= !is_whole;
         let (now, is_whole) = (self.now(), !chain.has_gap);
         self.progress.change(|doing| {
             doing.last_snapshot = Some(now);
@@ -149,13 +150,14 @@ impl Shipper {
             let (codec, data) = (leading.codec.clone(), copied.chunk.data);
             let encode = move || codec.part(&snapshot, number, &data);
             match self.compute(encode).await {
-                Ok(piece) => self.put(piece).await,
+                Ok(piece) => self.put(leading, piece).await,
                 Err(reason) => return self.give_up(&reason),
             }
             number += 1;
         };
         drop(reading);
         let newest = last.newest?.max(snapshot.index);
+        let link = self.confirmed_link(leading, newest).await?;
         let noted = store.committed_at(newest);
         let end = End {
             snapshot,
@@ -167,14 +169,23 @@ impl Shipper {
             term: last.term,
             bytes: offset,
             databases,
-            more: Bytes::copy_from_slice(&store.page_size.to_le_bytes()),
+            more: super::summary::encode(store.page_size, link),
         };
         match leading.codec.end(&end, &summary) {
-            Ok(piece) => self.put(piece).await,
+            Ok(piece) => self.put(leading, piece).await,
             Err(error) => return self.give_up(&error),
         }
         log::info!(index = snapshot.index, base = snapshot.base, bytes = offset; "the backup has a snapshot");
         Some((snapshot, offset))
+    }
+
+    /// Waits until the log is uploaded and [confirmed](super::tail) up to the entry `index`, and returns a link at or after it.
+    async fn confirmed_link(&self, leading: &Leading, index: Index) -> Option<Link> {
+        leading.chain().awaited = Some(index);
+        self.progress.bell.notify_one();
+        let mut confirmed = leading.confirmed.subscribe();
+        let reaches = |link: &Option<Link>| link.is_some_and(|link| link.index >= index);
+        *confirmed.wait_for(reaches).await.ok()?
     }
 
     fn give_up<T>(&self, error: &dyn Display) -> Option<T> {

@@ -1,59 +1,63 @@
-//! Ships the log's entries, as they stand there, in pieces.
+//! Uploads the log's entries when they are due.
 
+use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolite_backup::{Entry, MAX_ENTRIES, Piece, Time};
+use ferrolite_backup::{Link, Time};
 use ferrolite_consensus::Index;
+use tokio::time::Instant;
 
-use super::shipper::{Leading, Shipper};
+use super::batch::{PIECE_BYTES, Request, Times, Timestamp};
+use super::shipper::{Interruption, Leading, Shipper};
+use super::tail::Upload;
+use super::upload_record::Uploaded;
 
-/// A piece is shipped at once when it has so many bytes; and no piece has more, unless a single entry does.
-pub(super) const PIECE_BYTES: u64 = 2 << 20;
 /// How often it is looked whether what waits is due: so many times in the time that it may wait.
 const LOOKS: u32 = 10;
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
+/// After a clock step, an idle leader watches for the clock to be corrected: at this interval, and for this long.
+const CLOCK_WATCH: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(24 * 3600));
 
-/// Entries that are put away together.
-struct Batch {
-    piece: Piece,
-    last: Index,
-    time: Time,
-    bytes: u64,
+/// The last entry that this leader has uploaded.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LastEntry {
+    follows: Link,
+    committed: Timestamp,
 }
 
 impl Shipper {
-    /// Ships entries as they are committed, for as long as this node leads.
-    pub(super) async fn ship_entries(&self, leading: &Leading) {
+    /// Uploads entries as they are committed, until the history cannot be continued.
+    pub(super) async fn ship_entries(&self, leading: &Leading) -> Result<Infallible, Interruption> {
         let (least, most) = PAUSES;
         let pause = (self.config.delay / LOOKS).clamp(least, most);
+        let (watch_interval, watch_time) = CLOCK_WATCH;
+        let mut last_step: Option<Instant> = None;
         loop {
             self.look_for_gap(leading);
-            if !self.is_due(leading) {
-                let through = leading.chain().through;
-                tokio::select! {
-                    biased;
-                    () = self.pause_after(through, pause) => {}
-                    () = self.progress.bell.notified() => {}
+            if let Some((last, time)) = self.clock_step(leading) {
+                last_step = Some(Instant::now());
+                self.upload_corrected(leading, last, time).await?;
+            }
+            if self.is_due(leading) {
+                if !self.upload_next(leading).await? {
+                    tokio::time::sleep(pause).await;
                 }
                 continue;
             }
-            let Some(batch) = self.read_batch(leading).await else {
-                tokio::time::sleep(pause).await;
-                continue;
-            };
-            self.put(batch.piece).await;
-            let mut chain = leading.chain();
-            chain.through = batch.last;
-            chain.time = Some(batch.time);
-            chain.log_bytes = chain.log_bytes.saturating_add(batch.bytes);
-            chain.log_pieces += 1;
-            drop(chain);
-            leading.bell.notify_one();
-            self.progress.change(|doing| doing.through = batch.last);
+            let through = leading.chain().through;
+            let is_idle = self.handle.committed() <= through;
+            let watches_clock = is_idle && last_step.is_some_and(|at| at.elapsed() < watch_time);
+            tokio::select! {
+                biased;
+                () = self.pause_after(through, pause) => {}
+                () = self.progress.bell.notified() => {}
+                () = tokio::time::sleep(watch_interval), if watches_clock => {}
+            }
         }
     }
 
-    /// What the log has let go of before it was shipped can only be had with a snapshot. The entries after it are shipped at once.
+    /// Entries that left the log before they were uploaded can only be replaced by a snapshot. The entries after them are uploaded at once.
     fn look_for_gap(&self, leading: &Leading) {
         let store = &self.handle.store;
         let before = store.log.first_index().saturating_sub(1);
@@ -63,10 +67,12 @@ impl Shipper {
                 log::warn!(
                     from = chain.through.saturating_add(1),
                     to = before;
-                    "the backup was too slow for the log: it goes on with a snapshot"
+                    "entries left the log before they were backed up; the backup continues with a snapshot"
                 );
             }
             chain.through = before;
+            chain.link = None;
+            chain.last_entry = None;
             chain.has_gap = true;
             self.progress.change(|doing| {
                 doing.through = before;
@@ -77,7 +83,7 @@ impl Shipper {
         store.backup_hold.set_through(chain.through);
     }
 
-    /// Whether something waits for long enough, or is enough for a piece.
+    /// Whether entries have waited long enough, fill an object, or are needed now.
     fn is_due(&self, leading: &Leading) -> bool {
         let store = &self.handle.store;
         let next = leading.chain().through.saturating_add(1);
@@ -85,73 +91,115 @@ impl Shipper {
             return false;
         }
         let is_urgent = self.progress.hurries() || store.backup_hold.awaited().is_some();
-        if is_urgent || store.log.bytes_from(next) >= PIECE_BYTES {
+        if is_urgent || leading.snapshot_waits() || store.log.bytes_from(next) >= PIECE_BYTES {
             return true;
         }
-        let since = store.times.as_ref().and_then(|it| it.instant_of(next));
         // The other half of the delay is left for the upload.
-        since.is_none_or(|since| since.elapsed() >= self.config.delay / 2)
+        Timestamp::of_commit(store, next)
+            .is_none_or(|it| it.instant.elapsed() >= self.config.delay / 2)
     }
 
-    /// The next entries; nothing if they cannot be read now.
-    async fn read_batch(&self, leading: &Leading) -> Option<Batch> {
-        let store = self.handle.store.clone();
-        let codec = leading.codec.clone();
-        let (first, earlier) = {
-            let chain = leading.chain();
-            (chain.through.saturating_add(1), chain.time)
+    /// The last uploaded entry and its time on the current wall clock, if the clock was stepped between it and the next entry.
+    fn clock_step(&self, leading: &Leading) -> Option<(LastEntry, Time)> {
+        // Read first: an entry that is committed meanwhile must not be overtaken.
+        let now = Timestamp {
+            time: self.now(),
+            instant: Instant::now(),
         };
-        let end = self.handle.status.borrow().committed.saturating_add(1);
-        let now = self.now();
-        let cluster = leading.cluster;
-        let read = move || -> Result<Option<Batch>, String> {
-            let most = usize::try_from(PIECE_BYTES).unwrap_or(usize::MAX);
-            let mut records = match store.log.read(first, end, most) {
-                Ok(records) => records,
-                Err(error) if error.is_compacted() => return Ok(None),
-                Err(error) => return Err(error.to_string()),
-            };
-            records.truncate(usize::try_from(MAX_ENTRIES).unwrap_or(usize::MAX));
-            let mut time = earlier.unwrap_or(Time::from_micros(0));
-            let mut bytes = 0;
-            let mut entries = Vec::with_capacity(records.len());
-            for record in records {
-                let noted = store.committed_at(record.index);
-                let noted = noted.map_or(now, Time::from_micros);
-                // Small differences between the clocks of leaders do not change the order.
-                time = if time.is_step_after(noted) {
-                    noted
-                } else {
-                    time.max(noted)
-                };
-                bytes += record.payload.len() as u64;
-                entries.push(Entry {
-                    index: record.index,
-                    term: record.term,
-                    kind: record.kind,
-                    time,
-                    payload: record.payload,
-                });
-            }
-            let Some(last) = entries.last().map(|entry| entry.index) else {
-                return Ok(None);
-            };
-            let piece = codec
-                .log(cluster, &entries)
-                .map_err(|error| error.to_string())?;
-            Ok(Some(Batch {
-                piece,
-                last,
+        let chain = leading.chain();
+        let last = chain.last_entry?;
+        let next = Timestamp::of_commit(&self.handle.store, chain.through + 1);
+        Some((last, last.committed.after_step(next.unwrap_or(now))?))
+    }
+
+    /// Uploads the last entry again, so that `--at` finds it by the new clock too.
+    async fn upload_corrected(
+        &self,
+        leading: &Leading,
+        last: LastEntry,
+        time: Time,
+    ) -> Result<(), Interruption> {
+        let index = last.follows.index + 1;
+        log::warn!(
+            index, from:% = last.committed.time, to:% = time;
+            "the wall clock was stepped; the backup records the last commit under both times"
+        );
+        let mut request = self.request(leading, index, Times::Corrected(time));
+        request.after.through = last.follows.index;
+        request.follows = Some(last.follows);
+        leading.chain().last_entry = None;
+        if self.upload(leading, request).await? {
+            let committed = Timestamp {
                 time,
-                bytes,
-            }))
+                ..last.committed
+            };
+            leading.chain().last_entry = Some(LastEntry { committed, ..last });
+        }
+        Ok(())
+    }
+
+    /// Returns whether entries could be read.
+    async fn upload_next(&self, leading: &Leading) -> Result<bool, Interruption> {
+        let times = Times::Recorded {
+            previous: leading.chain().time,
+            now: self.now(),
         };
-        match self.compute(read).await {
-            Ok(batch) => batch,
+        let committed = self.handle.status.borrow().committed;
+        let request = self.request(leading, committed, times);
+        self.upload(leading, request).await
+    }
+
+    fn request(&self, leading: &Leading, last: Index, times: Times) -> Request {
+        let chain = leading.chain();
+        Request {
+            store: Arc::clone(&self.handle.store),
+            codec: Arc::clone(&leading.codec),
+            record: Arc::clone(&self.record),
+            after: Uploaded {
+                cluster: leading.cluster,
+                history: leading.history,
+                through: chain.through,
+            },
+            follows: chain.link,
+            last,
+            times,
+        }
+    }
+
+    /// Uploads one object between two [checks](super::tail) for another writer. Returns whether entries could be read.
+    async fn upload(&self, leading: &Leading, request: Request) -> Result<bool, Interruption> {
+        if leading.tail().is_check_due() {
+            self.check_tail(leading).await?;
+        }
+        let batch = match self.compute(move || request.read()).await {
+            Ok(Some(batch)) => batch,
+            Ok(None) => return Ok(false),
             Err(reason) => {
                 self.progress.failed(&reason);
-                None
+                return Ok(false);
             }
+        };
+        let (name, end) = (batch.name, batch.end);
+        let bytes = batch.piece.bytes.len() as u64;
+        self.put(leading, batch.piece).await;
+        leading.tail().add(Upload { name, bytes, end });
+        {
+            let committed = Timestamp::of_commit(&self.handle.store, name.last);
+            let follows = batch.before_last;
+            let mut chain = leading.chain();
+            chain.through = name.last;
+            chain.link = Some(end);
+            chain.time = Some(name.until);
+            chain.last_entry = committed.map(|committed| LastEntry { follows, committed });
+            chain.log_bytes = chain.log_bytes.saturating_add(batch.bytes);
+            chain.log_pieces += 1;
         }
+        // With a backlog, the check before the next upload serves for both.
+        if !self.is_due(leading) || leading.snapshot_waits() {
+            self.check_tail(leading).await?;
+        }
+        leading.bell.notify_one();
+        self.progress.change(|doing| doing.through = name.last);
+        Ok(true)
     }
 }

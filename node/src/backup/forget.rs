@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use ferrolite_backup::Cluster;
+use ferrolite_backup::{Archive, Cluster};
 
 use super::restore::Backup;
 use crate::error::Error;
@@ -17,19 +17,30 @@ impl Backup {
     /// in the same way.
     ///
     /// # Errors
-    /// When there is nothing of this cluster, or the bucket cannot be reached, or refuses.
+    /// When there is nothing of this cluster, it has several histories, or the bucket cannot be reached, or refuses.
     pub async fn forget(&self, cluster: Cluster) -> Result<u64, Error> {
-        let names = self.archive(cluster)?.everything();
+        if self.catalogue().histories(cluster).len() > 1 {
+            return Err(Error::Options(format!(
+                "the backup of cluster {cluster} has several histories; delete them one by one"
+            )));
+        }
+        self.forget_history(self.archive(cluster)?).await
+    }
+
+    /// The same for one history. Other histories of the cluster are not affected.
+    ///
+    /// # Errors
+    /// When the bucket cannot be reached, or refuses.
+    pub async fn forget_history(&self, archive: &Archive) -> Result<u64, Error> {
+        let names = archive.everything();
         let mut coming = VecDeque::new();
         let mut deleted = 0;
         for name in names {
             if coming.len() == ABREAST {
                 done(coming.pop_front()).await?;
             }
-            let bucket = Arc::clone(&self.bucket);
-            coming.push_back(tokio::spawn(async move {
-                bucket.delete(&name.to_string()).await
-            }));
+            let (bucket, key) = (Arc::clone(&self.bucket), archive.key(&name));
+            coming.push_back(tokio::spawn(async move { bucket.delete(&key).await }));
             deleted += 1;
         }
         while !coming.is_empty() {

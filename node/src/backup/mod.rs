@@ -13,7 +13,8 @@
 //!
 //! - Only the leader ships. Entries go out as they stand in the log, so no page is encoded anew: a transaction is some hundred
 //!   bytes. What is committed never changes, so two nodes that both believe to lead can only write the same.
-//! - A new leader reads from the bucket's list how far the one before came, and goes on from there with its own log.
+//! - A new leader compares the end of the backup with its own log (`resume`, `compare`) and continues from there. If they differ, the cluster
+//!   was cloned or restored from a disk image, and the leader starts a separate [`History`]. It keeps watching for another writer (`tail`).
 //! - Each node notes when entries were committed, and the pieces say it.
 //! - Nothing waits for the bucket. A log that grows too long lets go of entries that are not shipped, as it does for nodes that are away; then
 //!   a new snapshot of the pages that have changed since the last one closes the gap.
@@ -21,7 +22,9 @@
 //!
 //! What the objects are made of, and which of them a moment needs, is told in the crate `ferrolite-backup`.
 
+mod batch;
 mod check;
+mod compare;
 mod databases;
 mod entries;
 mod follower;
@@ -29,25 +32,18 @@ mod forget;
 pub(crate) mod progress;
 mod rebuild;
 mod restore;
+mod resume;
 pub(crate) mod shipper;
+mod summary;
+mod tail;
 mod tidy;
+mod upload_record;
 
 pub use ferrolite_backup::{
-    Archive, Bucket, Catalogue, Cluster, Config, Moment, Place, Span, Target, Time, Trouble,
-    duration,
+    Archive, Bucket, Catalogue, ClockStep, Cluster, Config, Conflict, History, Moment, Place,
+    Refusal, Span, Target, Time, Trouble, duration,
 };
-use ferrolite_backup::{Codec, End, Name, Summary};
 
 pub use self::check::Checked;
 pub use self::rebuild::{Database, Rebuilt};
 pub use self::restore::{Backup, Event};
-
-/// What the end of a snapshot says of it.
-async fn summary(
-    bucket: &dyn Bucket,
-    codec: &Codec,
-    end: &End,
-) -> Result<Summary, ferrolite_backup::Error> {
-    let object = bucket.get(&Name::End(*end).to_string()).await?;
-    codec.read_end(end, &object)
-}

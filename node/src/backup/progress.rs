@@ -5,10 +5,11 @@ use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use ferrolite_backup::Time;
+use ferrolite_backup::{History, Time};
 use ferrolite_consensus::Index;
 use serde_json::{Value as Json, json};
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use crate::replica::handle::Handle;
 
@@ -32,6 +33,15 @@ pub(crate) struct Doing {
     pub(crate) bytes: u64,
     /// Why it does not go on, if it does not.
     pub(crate) trouble: Option<String>,
+    /// The history that this node uploads to, or did when it last led.
+    pub(crate) history: Option<History>,
+    /// How many histories of this cluster the leader last saw in the location.
+    pub(crate) histories: usize,
+    /// How often this node has started a separate history, and the reason for the last one.
+    pub(crate) forks: u64,
+    pub(crate) fork: Option<String>,
+    /// Since when this leader's latest state cannot be restored for lack of a snapshot.
+    incomplete_since: Option<Instant>,
     /// What was told since it worked last.
     told: BTreeSet<String>,
 }
@@ -63,7 +73,12 @@ impl Progress {
     }
 
     pub(super) fn change(&self, change: impl FnOnce(&mut Doing)) {
-        self.doing.send_modify(change);
+        self.doing.send_modify(|doing| {
+            change(doing);
+            let is_incomplete = doing.ships && !doing.is_whole;
+            doing.incomplete_since =
+                is_incomplete.then(|| doing.incomplete_since.unwrap_or_else(Instant::now));
+        });
     }
 
     pub(super) fn hurries(&self) -> bool {
@@ -104,6 +119,20 @@ impl Progress {
         });
     }
 
+    /// This node starts a separate history.
+    pub(super) fn forked(&self, history: History, reason: &dyn Display) {
+        log::warn!(
+            to:% = self.place, history:%, reason:%;
+            "the backup has forked: this cluster was cloned or restored from a disk image, and continues as a separate history; \
+             give a clone its own --backup location, and see `ferrolite restore --list`"
+        );
+        self.change(|doing| {
+            doing.forks += 1;
+            doing.histories = doing.histories.max(1) + 1;
+            doing.fork = Some(reason.to_string());
+        });
+    }
+
     /// This node does not lead any more.
     pub(super) fn rest(&self) {
         self.change(|doing| {
@@ -113,18 +142,21 @@ impl Progress {
         });
     }
 
-    /// For how long the oldest entry has been committed that is not outside yet; zero if all are.
+    /// The age of the oldest commit that cannot be restored yet; zero if there is none.
     pub(crate) fn behind(&self, handle: &Handle) -> Duration {
-        let (ships, next) = {
+        let (ships, next, incomplete_since) = {
             let doing = self.doing.borrow();
-            (doing.ships, doing.through.saturating_add(1))
+            (
+                doing.ships,
+                doing.through.saturating_add(1),
+                doing.incomplete_since,
+            )
         };
-        if !ships || handle.status.borrow().committed < next {
-            return Duration::ZERO;
-        }
         let times = handle.store.times.as_ref();
+        let times = times.filter(|_| ships && handle.committed() >= next);
         let age = times.and_then(|times| times.age(next, handle.store.wall_clock()));
-        age.unwrap_or_default()
+        let incomplete = incomplete_since.map(|since| since.elapsed());
+        age.max(incomplete).unwrap_or_default()
     }
 
     /// For the node's status.
@@ -141,6 +173,9 @@ impl Progress {
             "failures": doing.failures,
             "bytes": doing.bytes,
             "trouble": doing.trouble,
+            "history": doing.history.map(|history| history.to_string()),
+            "histories": doing.histories,
+            "fork": doing.fork,
         })
     }
 }

@@ -6,9 +6,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ferrolite_backup::{Archive, Bucket, Catalogue, Cluster, Codec, Config, Name, Plan, Target};
+use ferrolite_backup::{
+    Archive, Bucket, Catalogue, ChainCheck, Cluster, Codec, Config, Conflict, Name, Plan, Target,
+};
 
 use super::rebuild::{Rebuild, Rebuilt};
+use super::summary;
 use crate::environment::Environment;
 use crate::error::Error;
 
@@ -56,6 +59,8 @@ impl Backup {
     /// Brings the databases of a cluster back, all or `only` one, as they were at `target`, in `directory`, which is made, and needs as much
     /// room as they take. Damaged objects are named to `tell`, and left out if the same moment can be had without them.
     ///
+    /// Of several histories of the cluster, the one that was written to last is used; [`restore_history`](Self::restore_history) selects one.
+    ///
     /// # Errors
     /// When the backup has not what is asked for, or not whole; when the bucket cannot be reached, or the disk is full.
     pub async fn restore(
@@ -66,35 +71,55 @@ impl Backup {
         directory: &Path,
         tell: &mut dyn FnMut(Event<'_>),
     ) -> Result<Rebuilt, Error> {
+        let archive = self.archive(cluster)?;
+        self.restore_history(archive, only, target, directory, tell)
+            .await
+    }
+
+    /// [`restore`](Self::restore) from one of the [catalogue](Self::catalogue)'s histories.
+    ///
+    /// # Errors
+    /// Those of `restore`.
+    pub async fn restore_history(
+        &self,
+        archive: &Archive,
+        only: Option<&str>,
+        target: Target,
+        directory: &Path,
+        tell: &mut dyn FnMut(Event<'_>),
+    ) -> Result<Rebuilt, Error> {
         let mut attempt = 0;
         let environment = || {
             attempt += 1;
             Environment::system(&directory.join(attempt.to_string()))
         };
-        self.restore_in(cluster, only, target, environment, tell)
+        self.restore_in(archive, only, target, environment, tell)
             .await
     }
 
     pub(crate) async fn restore_in(
         &self,
-        cluster: Cluster,
+        archive: &Archive,
         only: Option<&str>,
         target: Target,
         mut environment: impl FnMut() -> Result<Environment, Error>,
         tell: &mut dyn FnMut(Event<'_>),
     ) -> Result<Rebuilt, Error> {
-        let codec = self.codec(cluster)?;
-        let mut archive = Cow::Borrowed(self.archive(cluster)?);
+        let codec = self.codec(archive.cluster())?;
+        let mut archive = Cow::Borrowed(archive);
         self.unlock(&archive, &codec).await?;
         loop {
-            let plan = archive.plan(target)?;
-            let rebuild = self
-                .carry_out(&codec, &archive, &plan, only, environment()?, tell)
-                .await;
-            let unfit = match rebuild {
-                Ok(rebuild) if rebuild.last_index() >= plan.needs => return rebuild.finish(),
+            let attempt = async {
+                let plan = archive.plan(self.resolve(&codec, &archive, target).await?)?;
+                let rebuild = self.carry_out(&codec, &archive, &plan, only, environment()?, tell);
+                Ok((rebuild.await?, plan))
+            };
+            let unfit = match attempt.await {
+                Ok((rebuild, plan)) if rebuild.last_index() >= plan.needs => {
+                    return rebuild.finish();
+                }
                 // By the clocks of several nodes the snapshot seemed to be old enough.
-                Ok(_) => plan.snapshots.last().map(|end| Name::End(*end)),
+                Ok((_, plan)) => plan.snapshots.last().map(|end| Name::End(*end)),
                 Err(Error::Backup(error)) => {
                     let Some(object) = error.lost() else {
                         return Err(error.into());
@@ -131,7 +156,7 @@ impl Backup {
         let Some(frontier) = archive.frontier() else {
             return Ok(());
         };
-        match super::summary(&*self.bucket, codec, &frontier.snapshot).await {
+        match summary::read(&*self.bucket, codec, archive.history(), &frontier.snapshot).await {
             Err(error @ ferrolite_backup::Error::Locked { .. }) => Err(error.into()),
             _ => Ok(()),
         }
@@ -141,6 +166,31 @@ impl Backup {
         let archive = self.catalogue.cluster(cluster);
         archive
             .ok_or_else(|| Error::Options(format!("the backup has nothing of cluster {cluster}")))
+    }
+
+    /// Converts a time to a log index if the backup's clock was stepped.
+    async fn resolve(
+        &self,
+        codec: &Codec,
+        archive: &Archive,
+        target: Target,
+    ) -> Result<Target, Error> {
+        let search = match target {
+            Target::At(time) => archive.search(time),
+            Target::Last | Target::Index(_) => None,
+        };
+        let Some(mut search) = search else {
+            return Ok(target);
+        };
+        let names = search.objects().into_iter().map(Name::Log);
+        self.fetch(archive, names, |name, object| {
+            if let Name::Log(stretch) = name {
+                search.add(&codec.read_log(&stretch, &object?)?);
+            }
+            Ok(())
+        })
+        .await?;
+        Ok(search.finish()?)
     }
 
     async fn carry_out(
@@ -154,12 +204,15 @@ impl Backup {
     ) -> Result<Rebuild, Error> {
         let mut environment = Some(environment);
         let mut rebuild = None;
+        let (mut chain, mut linked) = (ChainCheck::default(), 0);
         for end in &plan.snapshots {
-            let summary = super::summary(&*self.bucket, codec, end).await?;
+            let summary = summary::read(&*self.bucket, codec, archive.history(), end).await?;
+            summary::add_to(&mut chain, *end, &summary);
+            linked = summary::link(&summary).map_or(linked, |link| link.index);
             if let Some(environment) = environment.take() {
                 rebuild = Some(Rebuild::begin(
                     environment,
-                    page_size(&summary.more)?,
+                    summary::page_size(&summary)?,
                     only,
                 )?);
             }
@@ -179,18 +232,37 @@ impl Backup {
             rebuild.end_snapshot(end)?;
         }
         let mut rebuild = rebuild.ok_or(Error::Bug("a plan without a snapshot"))?;
-        let log = plan.log.iter().copied().map(Name::Log);
+        let mut earliest: Option<Conflict> = None;
+        let log = archive
+            .log_to_check(plan, linked)
+            .into_iter()
+            .map(Name::Log);
         self.fetch(archive, log, |name, object| {
-            let (Name::Log(stretch), bytes) = (name, object?) else {
+            let Name::Log(stretch) = name else {
                 return Ok(());
             };
-            tell(Event::Read(bytes.len() as u64));
-            let mut entries = codec.read_log(&stretch, &bytes)?;
-            let wanted = entries
-                .iter()
-                .take_while(|entry| plan.until.includes(entry));
-            entries.truncate(wanted.count());
-            rebuild.entries(entries)
+            let is_applied = plan.log.binary_search(&stretch).is_ok();
+            let object = object.and_then(|bytes| {
+                tell(Event::Read(bytes.len() as u64));
+                codec.read_log_object(&stretch, &bytes)
+            });
+            let object = match object {
+                Err(error) if !is_applied && error.lost().is_some() => return Ok(()),
+                object => object?,
+            };
+            let conflicts = earliest.into_iter().chain(chain.add_log(stretch, &object));
+            earliest = conflicts.min_by_key(|conflict| conflict.index);
+            let entries = object.entries.into_iter();
+            let entries: Vec<_> = entries
+                .take_while(|it| is_applied && plan.until.includes(it))
+                .collect();
+            let last = rebuild
+                .last_index()
+                .max(entries.last().map_or(0, |it| it.index));
+            match earliest.filter(|conflict| conflict.index <= last) {
+                Some(conflict) => Err(Box::new(conflict).into()),
+                None => rebuild.entries(entries),
+            }
         })
         .await?;
         Ok(rebuild)
@@ -212,8 +284,8 @@ impl Backup {
                 let has_room = coming_bytes + bytes_of(name) <= AHEAD_BYTES;
                 coming.is_empty() || (coming.len() < AHEAD && has_room)
             }) {
-                let bucket = Arc::clone(&self.bucket);
-                let object = tokio::spawn(async move { bucket.get(&name.to_string()).await });
+                let (bucket, key) = (Arc::clone(&self.bucket), archive.key(&name));
+                let object = tokio::spawn(async move { bucket.get(&key).await });
                 coming_bytes += bytes_of(&name);
                 coming.push_back((name, object));
             }
@@ -224,12 +296,4 @@ impl Backup {
             take(name, object.await.map_err(|_| Error::Stopped)?)?;
         }
     }
-}
-
-/// The size of the databases' pages, which a snapshot says.
-fn page_size(more: &Bytes) -> Result<u32, Error> {
-    let bytes = more.first_chunk().copied().map(u32::from_le_bytes);
-    bytes.ok_or(Error::Unsound(
-        "a snapshot does not say how large its pages are",
-    ))
 }

@@ -8,14 +8,18 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use ferrolite_backup::{
-    Bucket, Catalogue, Cluster, Codec, Config, Entry, Frontier, Name, Piece, Snapshot, Target, Time,
+    Bucket, Cluster, Codec, Config, Frontier, History, Link, Piece, Snapshot, Time,
 };
 use ferrolite_consensus::{ClusterId, Index};
 use tokio::sync::{Notify, watch};
 
+use super::compare::Fork;
+use super::entries::LastEntry;
 use super::progress::Progress;
+use super::resume::Start;
+use super::tail::Tail;
+use super::upload_record::UploadRecord;
 use crate::replica::handle::Handle;
 
 /// The pauses after a failure: the first, and the longest. Each is twice the one before.
@@ -24,6 +28,8 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 /// The same for a list of many.
 pub(super) const LISTING_PATIENCE: Duration = Duration::from_secs(600);
+/// The pause before missing objects are replaced, so that a bucket that loses every object is not flooded.
+const RESUME_PAUSE: Duration = Duration::from_secs(1);
 /// When entries were committed is written down so often.
 const TIMES_PAUSE: Duration = Duration::from_secs(1);
 
@@ -34,14 +40,28 @@ pub(crate) struct Shipper {
     pub(super) config: Config,
     pub(super) bucket: Arc<dyn Bucket>,
     pub(super) progress: Arc<Progress>,
+    pub(super) record: Arc<UploadRecord>,
+}
+
+/// Why a leader cannot continue from its position.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Interruption {
+    /// Uploaded objects were deleted or damaged.
+    ObjectsMissing,
+    /// Another copy of the cluster writes to the same history.
+    Fork(Fork),
 }
 
 /// What this node knows of the backup while it leads.
 #[derive(Debug)]
 pub(super) struct Leading {
     pub(super) cluster: Cluster,
+    pub(super) history: History,
     pub(super) codec: Arc<Codec>,
     chain: Mutex<Chain>,
+    tail: Mutex<Tail>,
+    /// The link after the last [confirmed](super::tail) entry.
+    pub(super) confirmed: watch::Sender<Option<Link>>,
     /// Rings when a snapshot may be due.
     pub(super) bell: Notify,
 }
@@ -61,13 +81,30 @@ pub(super) struct Chain {
     /// The last entry that is outside, and its time.
     pub(super) through: Index,
     pub(super) time: Option<Time>,
+    /// The link after that entry; `None` if the next object starts a chain.
+    pub(super) link: Option<Link>,
+    pub(super) last_entry: Option<LastEntry>,
+    /// The newest snapshot is not known to belong to this log, so no incremental one may build on it.
+    pub(super) needs_full_snapshot: bool,
     /// The snapshot that is being shipped.
     pub(super) under_way: Option<Snapshot>,
+    /// That snapshot can be completed once this entry is confirmed.
+    pub(super) awaited: Option<Index>,
 }
 
 impl Leading {
     pub(super) fn chain(&self) -> MutexGuard<'_, Chain> {
         self.chain.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn tail(&self) -> MutexGuard<'_, Tail> {
+        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a snapshot waits for entries to be uploaded and confirmed.
+    pub(super) fn snapshot_waits(&self) -> bool {
+        let confirmed = self.confirmed.borrow().map(|link| link.index);
+        self.chain().awaited > confirmed
     }
 }
 
@@ -94,6 +131,7 @@ impl Shipper {
             config,
             bucket,
             progress,
+            record: Arc::default(),
         }
     }
 
@@ -161,32 +199,75 @@ impl Shipper {
             tokio::select! {
                 biased;
                 () = ended => {}
-                () = async { loop { self.lead(cluster).await } } => {}
+                () = self.lead(cluster) => {}
             }
             self.progress.rest();
         }
     }
 
-    /// Goes on from what is outside, until that turns out to be less than was shipped.
+    /// Continues this cluster's history, or starts a separate one after a fork. Never returns.
     async fn lead(&self, cluster: Cluster) {
-        let codec = self.persist(PATIENCE, || self.codec(cluster)).await;
-        let outside = || self.outside(cluster, &codec);
-        let chain = self.persist(LISTING_PATIENCE, outside).await;
+        let codec = Arc::new(self.persist(PATIENCE, || self.codec(cluster)).await);
+        let resume = || self.persist(LISTING_PATIENCE, || self.resume(cluster, &codec));
+        let mut position = resume().await;
+        loop {
+            let start = match position {
+                Ok(start) => start,
+                Err(fork) => self.start_history(fork).await,
+            };
+            position = match self.ship_history(cluster, &codec, start).await {
+                Interruption::Fork(fork) => Err(fork),
+                Interruption::ObjectsMissing => {
+                    log::warn!(from:% = self.progress.place; "objects of the backup were deleted or damaged; uploading their data again");
+                    tokio::time::sleep(RESUME_PAUSE).await;
+                    resume().await
+                }
+            };
+        }
+    }
+
+    async fn start_history(&self, fork: Fork) -> Start {
+        let draw = || async { self.handle.store.random().next() };
+        let history = History(self.persist(PATIENCE, draw).await.max(1));
+        self.progress.forked(history, &fork);
+        Start {
+            history,
+            ..Start::default()
+        }
+    }
+
+    async fn ship_history(
+        &self,
+        cluster: Cluster,
+        codec: &Arc<Codec>,
+        start: Start,
+    ) -> Interruption {
+        let Start {
+            history,
+            chain,
+            tail,
+        } = start;
         self.progress.change(|doing| {
+            doing.history = Some(history);
             doing.through = chain.through;
             doing.is_whole = chain.newest.is_some();
         });
         let leading = Leading {
             cluster,
-            codec: Arc::new(codec),
+            history,
+            codec: Arc::clone(codec),
+            confirmed: watch::Sender::new(chain.link),
             chain: Mutex::new(chain),
+            tail: Mutex::new(tail),
             bell: Notify::new(),
         };
-        tokio::select! {
+        let Err(interruption) = tokio::select! {
             biased;
-            ((), ()) = async { tokio::join!(self.ship_entries(&leading), self.ship_databases(&leading)) } => {}
-            () = self.tidy(&leading) => {}
-        }
+            ended = self.ship_entries(&leading) => ended,
+            never = self.ship_databases(&leading) => Ok(never),
+            ended = self.tidy(&leading) => ended,
+        };
+        interruption
     }
 
     /// Reads the key, which takes a moment.
@@ -204,58 +285,6 @@ impl Shipper {
             Ok(done) => done.map_err(|error| error.to_string()),
             Err(panicked) => Err(panicked.to_string()),
         }
-    }
-
-    /// What is outside already, and can be gone on with.
-    async fn outside(&self, cluster: Cluster, codec: &Codec) -> Result<Chain, String> {
-        let said = |error: ferrolite_backup::Error| error.to_string();
-        let catalogue = Catalogue::newest(&*self.bucket, cluster)
-            .await
-            .map_err(said)?;
-        let archive = catalogue.cluster(cluster);
-        let Some((archive, frontier)) = archive.and_then(|it| Some((it, it.frontier()?))) else {
-            return Ok(Chain::default());
-        };
-        match super::summary(&*self.bucket, codec, &frontier.snapshot).await {
-            Ok(_) => {}
-            // It was damaged, or the key is another one now.
-            Err(error) if error.lost().is_some() => {
-                log::warn!(error:%; "the backup begins anew");
-                return Ok(Chain::default());
-            }
-            Err(error) => return Err(said(error)),
-        }
-        let log = archive.plan(Target::Last).map(|plan| plan.log);
-        if let Some(stretch) = log.ok().and_then(|log| log.last().copied()) {
-            let object = self.bucket.get(&Name::Log(stretch).to_string()).await;
-            match object.and_then(|bytes| codec.read_log(&stretch, &bytes)) {
-                Ok(entries) => self.compare(entries.last())?,
-                Err(error) if error.lost().is_some() => return Ok(Chain::default()),
-                Err(error) => return Err(said(error)),
-            }
-        }
-        Ok(frontier.into())
-    }
-
-    /// Refuses to go on after an entry that this cluster does not have: it was put back to an earlier state, and has had another future
-    /// since.
-    fn compare(&self, entry: Option<&Entry>) -> Result<(), String> {
-        let Some(entry) = entry else {
-            return Ok(());
-        };
-        let is_same = match self.handle.store.log.entry(entry.index) {
-            Ok(own) => own.term == entry.term && own.payload == entry.payload,
-            // It need not be here any more.
-            Err(error) => error.is_compacted() || error.is_damaged(),
-        };
-        if is_same {
-            return Ok(());
-        }
-        Err(
-            "the backup has writes that this cluster does not have, as if its disks had been put back to an earlier state: choose another \
-             place for the backup"
-                .to_owned(),
-        )
     }
 
     /// Tries until it works, with growing pauses.
@@ -280,8 +309,8 @@ impl Shipper {
     }
 
     /// Puts a piece away, however long that takes.
-    pub(super) async fn put(&self, piece: Piece) {
-        let (name, bytes): (String, Bytes) = (piece.name, piece.bytes);
+    pub(super) async fn put(&self, leading: &Leading, piece: Piece) {
+        let (name, bytes) = (leading.history.key(&piece.name), piece.bytes);
         let put = || self.bucket.put(&name, bytes.clone());
         self.persist(PATIENCE, put).await;
         let len = bytes.len() as u64;

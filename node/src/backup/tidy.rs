@@ -1,10 +1,11 @@
 //! Keeps the bucket in order: removes what is not needed any more, and notices what others have removed.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
-use ferrolite_backup::{Archive, Catalogue, Name};
+use ferrolite_backup::{Archive, Catalogue, History, Name};
 
-use super::shipper::{Chain, LISTING_PATIENCE, Leading, PATIENCE, Shipper};
+use super::shipper::{Chain, Interruption, LISTING_PATIENCE, Leading, PATIENCE, Shipper};
 
 /// The bucket is looked through so often, or so many times in the time for which moments are kept if that is more often.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3600));
@@ -13,7 +14,7 @@ const ROUNDS: u32 = 10;
 impl Shipper {
     /// Removes what is too old, and what leaders have left that did not get to an end. Returns when something is missing of what was
     /// shipped: a rule of the bucket may delete what is old by its date, and needed.
-    pub(super) async fn tidy(&self, leading: &Leading) {
+    pub(super) async fn tidy(&self, leading: &Leading) -> Result<Infallible, Interruption> {
         let (least, most) = PAUSES;
         let keep = self.config.keep;
         let pause = keep.map_or(most, |keep| (keep / ROUNDS).clamp(least, most));
@@ -22,25 +23,44 @@ impl Shipper {
             let prefix = leading.cluster.prefix();
             let read = || Catalogue::read(&*self.bucket, &prefix);
             let catalogue = self.persist(LISTING_PATIENCE, read).await;
-            let archive = catalogue.cluster(leading.cluster);
-            if before.is_some_and(|before| !has_all(archive, &before)) {
-                log::warn!(from:% = self.progress.place; "somebody has removed parts of the backup: what is missing is shipped again");
-                return;
-            }
-            let oldest = self.now().before(keep.unwrap_or(Duration::MAX));
             let under_way = leading.chain().under_way;
-            let obsolete = archive.map(|archive| archive.obsolete(oldest, under_way.as_ref()));
-            self.remove(obsolete.unwrap_or_default()).await;
+            let archive = catalogue.history(leading.cluster, leading.history);
+            let histories =
+                catalogue.histories(leading.cluster).len() + usize::from(archive.is_none());
+            self.progress.change(|doing| doing.histories = histories);
+            // Another copy of the cluster may have taken over this history, and then its objects must not be deleted from here.
+            self.check_tail(leading).await?;
+            if before.is_some_and(|before| !has_all(archive, &before)) {
+                return Err(Interruption::ObjectsMissing);
+            }
+            if let Some(archive) = archive {
+                let obsolete =
+                    archive.obsolete_through(self.expired_through(archive), under_way.as_ref());
+                self.remove(leading.history, obsolete).await;
+            }
             tokio::time::sleep(pause).await;
             before = Some(leading.chain().clone());
         }
     }
 
+    /// The last entry whose state is older than `--keep`, or 0.
+    fn expired_through(&self, archive: &Archive) -> u64 {
+        let times = self.handle.store.times.as_ref();
+        let age = |index| {
+            times
+                .and_then(|it| it.observed_age(index))
+                .unwrap_or_default()
+        };
+        self.config
+            .keep
+            .map_or(0, |keep| archive.expired_through(keep, age))
+    }
+
     /// Removes objects in their order. What the bucket does not let go of is tried again with the next round: the backup itself does not
     /// suffer.
-    async fn remove(&self, names: Vec<Name>) {
+    async fn remove(&self, history: History, names: Vec<Name>) {
         for name in names {
-            let name = name.to_string();
+            let name = history.key(&name);
             let deleted = tokio::time::timeout(PATIENCE, self.bucket.delete(&name)).await;
             let reason = match deleted {
                 Ok(Ok(())) => continue,

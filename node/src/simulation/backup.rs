@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::disk::SimDisk;
 use super::world::{Dice, EngineWorld, NodeClock, SimClock};
-use crate::backup::{Backup, Event};
+use crate::backup::{Backup, Checked, Event};
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 
@@ -54,7 +54,21 @@ impl SimBackup {
         Ok(Self(Backup::in_bucket(&backup_settings(), bucket).await?))
     }
 
-    /// What there is of the cluster; nothing if there is none.
+    /// Every history of every cluster, the one that was written to last first.
+    #[must_use]
+    pub fn archives(&self) -> Vec<&Archive> {
+        self.0.catalogue().archives()
+    }
+
+    /// Verifies the objects and the chain of one of them.
+    ///
+    /// # Errors
+    /// When the bucket fails.
+    pub async fn check(&self, archive: &Archive) -> Result<Checked, Error> {
+        self.0.check_history(archive, &mut |_| {}).await
+    }
+
+    /// The history that was written to last; nothing if there is none.
     #[must_use]
     pub fn archive(&self) -> Option<&Archive> {
         self.0.catalogue().archives().first().copied()
@@ -65,8 +79,20 @@ impl SimBackup {
     /// # Errors
     /// When the backup does not have it, or has something that makes no sense.
     pub async fn restore(&self, database: &str, target: Target) -> Result<Restored, Error> {
-        let cluster = self.archive().map(Archive::cluster);
-        let cluster = cluster.ok_or(Error::Unsound("there is no backup"))?;
+        let archive = self.archive().ok_or(Error::Unsound("there is no backup"))?;
+        self.restore_history(archive, database, target).await
+    }
+
+    /// The same from one of the [`archives`](Self::archives).
+    ///
+    /// # Errors
+    /// As [`restore`](Self::restore).
+    pub async fn restore_history(
+        &self,
+        archive: &Archive,
+        database: &str,
+        target: Target,
+    ) -> Result<Restored, Error> {
         let random = Arc::new(Dice::new(0));
         let environment = || {
             Ok(Environment {
@@ -88,7 +114,7 @@ impl SimBackup {
         let mut tell = |_: Event<'_>| {};
         let rebuilt = self
             .0
-            .restore_in(cluster, Some(database), target, environment, &mut tell);
+            .restore_in(archive, Some(database), target, environment, &mut tell);
         let rebuilt = rebuilt.await?;
         let has = rebuilt.databases.iter().any(|found| found.name == database);
         Ok(Restored {

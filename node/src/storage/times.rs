@@ -109,6 +109,11 @@ impl CommitTimes {
         self.find(index)?.instant
     }
 
+    /// A lower bound for the time since the entry `index` was committed, by the monotonic clock alone.
+    pub(crate) fn observed_age(&self, index: Index) -> Option<Duration> {
+        Some(self.find(index)?.instant.unwrap_or(self.started).elapsed())
+    }
+
     /// How long ago the entry `index` was committed. The wall clock, which shows `now`, is only used for the time before the process
     /// started, and cannot reduce the result.
     pub(crate) fn age(&self, index: Index, now: Duration) -> Option<Duration> {

@@ -29,6 +29,20 @@ pub(super) fn families(backup: &Progress, handle: &Handle) -> Vec<Family> {
             "When this node last completed a snapshot of the backup, in seconds since 1970; 0 if it has not.",
             seconds(doing.last_snapshot),
         ),
+        gauge(
+            "ferrolite_backup_histories",
+            "Histories of this cluster in the backup location, as the leader sees them; more than 1 after a clone or a restored disk.",
+            float(if doing.ships {
+                doing.histories as u64
+            } else {
+                0
+            }),
+        ),
+        counter(
+            "ferrolite_backup_forks_total",
+            "Separate histories that this node has started.",
+            doing.forks,
+        ),
         counter(
             "ferrolite_backup_failures_total",
             "How often this node could not go on with the backup, and tried again.",

@@ -8,9 +8,10 @@ use anstream::println;
 use clap::Args;
 use ferrolite_cli::interrupt::Interrupts;
 use ferrolite_cli::{Error, Result};
-use ferrolite_node::backup::{Archive, Backup, Cluster, Config};
+use ferrolite_node::backup::{Archive, Cluster, History};
 
-use super::{describe, failed};
+use super::chosen::{choices, title};
+use super::{Chosen, describe, failed};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -28,6 +29,9 @@ pub(crate) struct ForgetArgs {
     /// The cluster whose backup is to be deleted
     #[arg(long, value_name = "NUMBER", value_parser = super::number)]
     cluster: Cluster,
+    /// The history to delete; required if the cluster has several
+    #[arg(long, value_name = "ID")]
+    history: Option<History>,
     /// Delete it without asking
     #[arg(long, short = 'y')]
     yes: bool,
@@ -35,21 +39,25 @@ pub(crate) struct ForgetArgs {
 
 pub(crate) async fn run(args: ForgetArgs) -> Result<()> {
     let mut interrupts = Interrupts::listen();
-    let config = Config::read(&args.place).map_err(failed)?;
-    let finding = async { Backup::open(&config).await.map_err(failed) };
-    let backup = interrupts.or_interrupt(finding).await?;
-    let archive = backup.catalogue().cluster(args.cluster);
-    let archive = archive.ok_or_else(|| {
-        let others = backup.catalogue().archives();
-        let others: Vec<String> = others.iter().map(|it| it.cluster().to_string()).collect();
-        Error::Input {
-            message: format!("there is no backup of the cluster {}", args.cluster),
-            advice: (!others.is_empty())
-                .then(|| format!("there are those of {}", others.join(", "))),
-        }
-    })?;
+    let chosen = Chosen {
+        cluster: Some(args.cluster),
+        history: args.history,
+        key: None,
+    };
+    let backup = interrupts.or_interrupt(chosen.open(&args.place)).await?;
+    let matching = chosen.matching(&backup)?;
+    let &[archive] = matching.as_slice() else {
+        return Err(Error::Input {
+            message: format!(
+                "nothing was deleted: the cluster {} has several histories",
+                args.cluster
+            ),
+            advice: Some(format!("select one:\n{}", choices(&backup, &matching))),
+        });
+    };
+    let title = title(&backup, archive);
     if !args.yes {
-        let question = question(archive);
+        let question = question(&title, archive);
         let cluster = args.cluster.to_string();
         let asking = tokio::task::spawn_blocking(move || ask(&question, &cluster));
         let answered = async { asking.await.map_err(|_| Error::Interrupted)? };
@@ -57,19 +65,15 @@ pub(crate) async fn run(args: ForgetArgs) -> Result<()> {
             return Err(failed("nothing was deleted"));
         }
     }
-    let forgetting = async { backup.forget(args.cluster).await.map_err(failed) };
+    let forgetting = async { backup.forget_history(archive).await.map_err(failed) };
     let objects = interrupts.or_interrupt(forgetting).await?;
-    println!(
-        "the backup of the cluster {} is deleted: {objects} objects",
-        args.cluster
-    );
+    println!("the backup of the {title} is deleted: {objects} objects");
     Ok(())
 }
 
-fn question(archive: &Archive) -> String {
+fn question(title: &str, archive: &Archive) -> String {
     format!(
-        "cluster {}, {}: {}\nAll of it will be deleted, for good. Type the number of the cluster to go on: ",
-        archive.cluster(),
+        "{title}, {}: {}\nAll of it will be deleted, for good. Type the number of the cluster to go on: ",
         super::size(archive),
         describe(&archive.spans())
     )

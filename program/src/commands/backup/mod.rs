@@ -1,28 +1,19 @@
 //! Commands for backups that nodes make by themselves (`ferrolite serve --backup`). They need no node.
 
+mod chosen;
 pub(crate) mod forget;
 pub(crate) mod moment;
 pub(crate) mod restore;
 pub(crate) mod verify;
 
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use clap::Args;
 use ferrolite_cli::Error;
-use ferrolite_node::backup::{Archive, Backup, Cluster, Config, Span};
+use ferrolite_node::backup::{Archive, Cluster, Span};
 use serde_json::{Value as Json, json};
 
-/// Where a backup is, and whose.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct Chosen {
-    /// Of several clusters whose backups are in one place, this one; else that which was written to last
-    #[arg(long, value_name = "NUMBER", value_parser = number)]
-    cluster: Option<Cluster>,
-    /// The file with the key of an encrypted backup
-    #[arg(long, value_name = "FILE")]
-    key: Option<PathBuf>,
-}
+pub(crate) use self::chosen::Chosen;
 
 /// Reads a cluster's number.
 pub(crate) fn number(text: &str) -> Result<Cluster, String> {
@@ -62,42 +53,6 @@ pub(crate) fn failed(error: impl std::fmt::Display) -> Error {
     Error::Input {
         message: error.to_string(),
         advice: None,
-    }
-}
-
-impl Chosen {
-    pub(crate) async fn open(&self, place: &str) -> Result<Backup, Error> {
-        let mut config = Config::read(place).map_err(failed)?;
-        if self.key.is_some() {
-            config.key_file.clone_from(&self.key);
-        }
-        Backup::open(&config).await.map_err(failed)
-    }
-
-    /// What to say when something is not in a cluster's backup, and may be in that of another.
-    pub(crate) fn others(&self, backup: &Backup, cluster: Cluster) -> Option<String> {
-        let all = backup.catalogue().archives().into_iter();
-        let others = all.map(Archive::cluster).filter(|other| *other != cluster);
-        let others: Vec<String> = others.map(|other| format!("--cluster {other}")).collect();
-        let is_open = self.cluster.is_none() && !others.is_empty();
-        is_open.then(|| {
-            format!(
-                "this is the backup of the cluster {cluster}; there are others: {}",
-                others.join(", ")
-            )
-        })
-    }
-
-    /// The cluster that is meant.
-    pub(crate) fn archive<'b>(&self, backup: &'b Backup) -> Result<&'b Archive, Error> {
-        let found = match self.cluster {
-            Some(cluster) => backup.catalogue().cluster(cluster),
-            None => backup.catalogue().archives().first().copied(),
-        };
-        found.ok_or_else(|| match self.cluster {
-            Some(cluster) => failed(format!("there is no backup of the cluster {cluster}")),
-            None => failed("there is no backup"),
-        })
     }
 }
 

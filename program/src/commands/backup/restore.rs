@@ -9,9 +9,12 @@ use ferrolite_cli::progress::bytes;
 use ferrolite_cli::report::ReportFormat;
 use ferrolite_cli::transfer::import::{self, ImportArgs};
 use ferrolite_cli::{Error, Result, Servers};
-use ferrolite_node::backup::{Archive, Backup, Database, Event, Rebuilt, Target, Time};
+use ferrolite_node::backup::{
+    Archive, Backup, ClockStep, Database, Event, Rebuilt, Refusal, Target, Time,
+};
 use serde_json::json;
 
+use super::chosen::{choices, title};
 use super::{Chosen, describe, failed, is_one, moment, spans_to_json, unread};
 
 /// The database with the users of a cluster.
@@ -116,13 +119,17 @@ pub(crate) async fn run(args: RestoreArgs) -> Result<()> {
 
 async fn list(args: &RestoreArgs) -> Result<()> {
     let backup = args.chosen.open(&args.source).await?;
-    let archives = backup.catalogue().archives();
+    let archives = match backup.catalogue().archives().is_empty() {
+        true => Vec::new(),
+        false => args.chosen.matching(&backup)?,
+    };
     if args.format == ReportFormat::Json {
         let all = archives.iter().map(|archive| {
             let troubles = archive.troubles();
             let troubles: Vec<String> = troubles.iter().map(ToString::to_string).collect();
             json!({
                 "cluster": archive.cluster().to_string(),
+                "history": archive.history().to_string(),
                 "bytes": super::bytes(archive),
                 "moments": spans_to_json(&archive.spans()),
                 "troubles": troubles,
@@ -136,16 +143,49 @@ async fn list(args: &RestoreArgs) -> Result<()> {
     }
     for archive in archives {
         println!(
-            "cluster {}, {}: {}",
-            archive.cluster(),
+            "{}, {}: {}",
+            title(&backup, archive),
             super::size(archive),
             describe(&archive.spans())
         );
         for trouble in archive.troubles() {
             println!("  {trouble}");
         }
+        for step in archive.clock_steps() {
+            println!("  {}", clock_step(step));
+        }
     }
     Ok(())
+}
+
+fn clock_step(step: ClockStep) -> String {
+    format!(
+        "the clock was stepped between {} and {}, near log index {}",
+        moment::local(step.earlier),
+        moment::local(step.later),
+        step.index
+    )
+}
+
+/// The history to restore from. Of several, it is the last written one that reaches back to the requested moment, and the choice is reported.
+fn choose<'b>(backup: &'b Backup, args: &RestoreArgs) -> Result<&'b Archive> {
+    let mut histories = args.chosen.of_one_cluster(backup)?;
+    let reaches_back = |archive: &&Archive| {
+        !matches!(
+            archive.plan(args.target(archive)),
+            Err(Refusal::TooEarly(_) | Refusal::TooLate(_))
+        )
+    };
+    let archive = histories.remove(histories.iter().position(reaches_back).unwrap_or(0));
+    if !histories.is_empty() {
+        eprintln!(
+            "-- the cluster was cloned or restored from a disk image, and has {} histories; restoring from {}. The others are:\n{}",
+            histories.len() + 1,
+            title(backup, archive),
+            choices(backup, &histories)
+        );
+    }
+    Ok(archive)
 }
 
 /// Where databases go.
@@ -217,9 +257,21 @@ impl<'a> To<'a> {
 async fn restore(args: RestoreArgs) -> Result<()> {
     let to = To::read(&args)?;
     let backup = args.chosen.open(&args.source).await?;
+    let archive = choose(&backup, &args)?;
+    let target = args.target(archive);
+    for step in archive.clock_steps() {
+        if args
+            .at
+            .is_some_and(|at| (step.earlier..=step.later).contains(&at))
+        {
+            eprintln!(
+                "-- {}, so --at may be ambiguous; --at-index is exact",
+                clock_step(step)
+            );
+        }
+    }
     // It loses what turns out to be damaged.
-    let mut left = args.chosen.archive(&backup)?.clone();
-    let (cluster, target) = (left.cluster(), args.target(&left));
+    let mut left = archive.clone();
     let aside = to.aside()?;
     let tell = &mut |event: Event<'_>| {
         if let Event::Lost(error) = event {
@@ -231,18 +283,17 @@ async fn restore(args: RestoreArgs) -> Result<()> {
     };
     let only = args.database.as_deref();
     let rebuilt = backup
-        .restore(cluster, only, target, aside.path(), tell)
+        .restore_history(archive, only, target, aside.path(), tell)
         .await;
     let rebuilt = rebuilt.map_err(|error| match error.is_full() {
         true => full(to, aside.path(), &error),
-        false => refused(&backup, &left, &args, &error),
+        false => refused(&left, &error),
     })?;
     let wanted = rebuilt.databases.iter();
     let wanted = wanted.filter(|found| only.is_none_or(|only| only == found.name));
     let mut wanted: Vec<&Database> = wanted.collect();
     if wanted.is_empty() {
-        let others = args.chosen.others(&backup, cluster);
-        return Err(unknown(only, &rebuilt, others));
+        return Err(unknown(only, &rebuilt));
     }
     // Once users are there, only they are let in.
     wanted.sort_by_key(|found| found.name == USERS);
@@ -313,14 +364,18 @@ fn full(to: To<'_>, aside: &Path, error: &ferrolite_node::Error) -> Error {
 }
 
 /// Why it cannot be restored, and what can be.
-fn refused(
-    backup: &Backup,
-    left: &Archive,
-    args: &RestoreArgs,
-    error: &ferrolite_node::Error,
-) -> Error {
+fn refused(left: &Archive, error: &ferrolite_node::Error) -> Error {
     if error.is_locked() {
         return unread(error);
+    }
+    if let ferrolite_node::Error::BackupConflict(conflict) = error {
+        return Error::Input {
+            message: error.to_string(),
+            advice: Some(format!(
+                "restore an earlier state, such as --at-index {}",
+                conflict.index - 1
+            )),
+        };
     }
     let spans = left.spans();
     let mut message = vec![error.to_string()];
@@ -330,14 +385,13 @@ fn refused(
         let last = spans.last().map(|span| span.to.index);
         advice.extend(last.map(|last| format!("  --at-index {last} takes the last of them")));
     }
-    advice.extend(args.chosen.others(backup, left.cluster()));
     Error::Input {
         message: message.join("\n  "),
         advice: Some(advice.join("\n")),
     }
 }
 
-fn unknown(database: Option<&str>, rebuilt: &Rebuilt, others: Option<String>) -> Error {
+fn unknown(database: Option<&str>, rebuilt: &Rebuilt) -> Error {
     let known = match rebuilt.known.is_empty() {
         true => "there was none around then".to_owned(),
         false => format!("around then there were: {}", rebuilt.known.join(", ")),
@@ -347,13 +401,7 @@ fn unknown(database: Option<&str>, rebuilt: &Rebuilt, others: Option<String>) ->
             Some(database) => format!("there was no database {database} at that moment"),
             None => "there was no database at that moment".to_owned(),
         },
-        advice: Some(
-            [Some(known), others]
-                .into_iter()
-                .flatten()
-                .collect::<Vec<_>>()
-                .join("\n"),
-        ),
+        advice: Some(known),
     }
 }
 

@@ -6,69 +6,110 @@ use std::process::ExitCode;
 use ferrolite_cli::Error;
 use ferrolite_cli::progress::bytes;
 use ferrolite_cli::report::ReportFormat;
-use ferrolite_node::backup::{Checked, Event};
-use serde_json::json;
+use ferrolite_node::backup::{Archive, Backup, Checked, Event};
+use serde_json::{Value as Json, json};
 
+use super::chosen::title;
 use super::{Chosen, describe, failed, spans_to_json, unread};
+use crate::commands::inspect::CANNOT_LOOK;
 
-/// Reads every object, and says what can be restored.
-pub(crate) async fn verify(place: &str, chosen: &Chosen, format: ReportFormat) -> ExitCode {
-    match check(place, chosen, format).await {
-        Ok(checked) => {
-            let is_sound = checked.damaged == 0 && checked.archive.troubles().is_empty();
-            ExitCode::from(u8::from(!is_sound))
-        }
-        Err(error) => {
-            eprintln!("{}", error.report());
-            ExitCode::from(super::super::inspect::CANNOT_LOOK)
-        }
-    }
+/// The result for one history.
+struct Report {
+    checked: Checked,
+    damage: Vec<String>,
 }
 
-async fn check(place: &str, chosen: &Chosen, format: ReportFormat) -> Result<Checked, Error> {
+/// Reads every object of every selected cluster and history, and reports what can be restored.
+pub(crate) async fn verify(place: &str, chosen: &Chosen, format: ReportFormat) -> ExitCode {
+    let status = verify_all(place, chosen, format).await;
+    ExitCode::from(status.unwrap_or_else(|error| {
+        eprintln!("{}", error.report());
+        CANNOT_LOOK
+    }))
+}
+
+async fn verify_all(place: &str, chosen: &Chosen, format: ReportFormat) -> Result<u8, Error> {
     let backup = chosen.open(place).await?;
-    let cluster = chosen.archive(&backup)?.cluster();
+    let mut status = 0;
+    let mut reports = Vec::new();
+    for archive in chosen.matching(&backup)? {
+        let title = title(&backup, archive);
+        // Another cluster may have another key, which does not prevent checking the rest.
+        let report = match check(&backup, archive).await {
+            Ok(report) => report,
+            Err(error) => {
+                eprintln!("cannot verify {title}\n{}", error.report());
+                status = CANNOT_LOOK;
+                continue;
+            }
+        };
+        status = status.max(u8::from(!report.damage.is_empty()));
+        if format == ReportFormat::Table {
+            report.print(&title).map_err(failed)?;
+        }
+        reports.push(report);
+    }
+    if let (ReportFormat::Json, Some(latest)) = (format, reports.first()) {
+        let mut whole = to_json(latest, &reports);
+        let each = reports
+            .iter()
+            .map(|it| to_json(it, std::slice::from_ref(it)));
+        if let Some(fields) = whole.as_object_mut() {
+            fields.insert("histories".to_owned(), each.collect());
+        }
+        writeln!(io::stdout(), "{whole:#}").map_err(failed)?;
+    }
+    Ok(status)
+}
+
+async fn check(backup: &Backup, archive: &Archive) -> Result<Report, Error> {
     let mut damage = Vec::new();
     let mut tell = |event: Event<'_>| {
         if let Event::Lost(error) = event {
             damage.push(error.to_string());
         }
     };
-    let checked = backup.check(cluster, &mut tell).await;
+    let checked = backup.check_history(archive, &mut tell).await;
     let checked = checked.map_err(|error| unread(&error))?;
-    let troubles = checked.archive.troubles();
-    damage.extend(troubles.iter().map(ToString::to_string));
-    let spans = checked.archive.spans();
-    let out = &mut io::stdout().lock();
-    let written = match format {
-        ReportFormat::Table => {
-            let lines = damage.iter().try_for_each(|line| writeln!(out, "{line}"));
-            let judgement = if damage.is_empty() {
-                "all is as it was written"
-            } else {
-                "parts of it are damaged or missing"
-            };
-            lines.and_then(|()| {
-                writeln!(
-                    out,
-                    "{} objects, {}: {judgement}; {}",
-                    checked.objects,
-                    bytes(checked.bytes),
-                    describe(&spans)
-                )
-            })
+    damage.extend(checked.archive.troubles().iter().map(ToString::to_string));
+    damage.extend(checked.conflicts.iter().map(ToString::to_string));
+    Ok(Report { checked, damage })
+}
+
+impl Report {
+    fn print(&self, title: &str) -> io::Result<()> {
+        let out = &mut io::stdout().lock();
+        writeln!(out, "{title}")?;
+        for line in &self.damage {
+            writeln!(out, "{line}")?;
         }
-        ReportFormat::Json => {
-            let whole = json!({
-                "cluster": cluster.to_string(),
-                "objects": checked.objects,
-                "bytes": checked.bytes,
-                "damage": damage,
-                "moments": spans_to_json(&spans),
-            });
-            writeln!(out, "{whole:#}")
-        }
-    };
-    written.map_err(failed)?;
-    Ok(checked)
+        let checked = &self.checked;
+        let moments = describe(&checked.archive.spans());
+        let judgement = match checked.conflicts.iter().map(|it| it.index).min() {
+            Some(index) => format!(
+                "it mixes two histories, so states from log index {index} on may not be restorable"
+            ),
+            None if self.damage.is_empty() => format!("all is as it was written; {moments}"),
+            None => format!("parts of it are damaged or missing; {moments}"),
+        };
+        writeln!(
+            out,
+            "{} objects, {}: {judgement}",
+            checked.objects,
+            bytes(checked.bytes)
+        )
+    }
+}
+
+/// The identity and the moments of one history, with the totals and the damage of `all`.
+fn to_json(report: &Report, all: &[Report]) -> Json {
+    let archive = &report.checked.archive;
+    json!({
+        "cluster": archive.cluster().to_string(),
+        "history": archive.history().to_string(),
+        "objects": all.iter().map(|it| it.checked.objects).sum::<u64>(),
+        "bytes": all.iter().map(|it| it.checked.bytes).sum::<u64>(),
+        "damage": all.iter().flat_map(|it| &it.damage).collect::<Vec<_>>(),
+        "moments": spans_to_json(&archive.spans()),
+    })
 }

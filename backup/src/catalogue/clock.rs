@@ -1,0 +1,221 @@
+//! Times in a backup whose wall clock was stepped.
+//!
+//! After a step, commit times no longer ascend with the log. A time then selects the entry with the latest commit time that is not
+//! after it. A leader that notices a step uploads the preceding entry again with its time on the new clock, so that entry is found by
+//! either clock.
+
+use std::time::Duration;
+
+use super::{Archive, Moment, Refusal, Target};
+use crate::{Entry, Stretch, Time};
+
+/// A gap between commit times counts towards an age for at most this fraction of the retention period.
+const GAP_DIVISOR: u32 = 10;
+
+/// A step of the wall clock. Times between `earlier` and `later` may have occurred twice, or never.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClockStep {
+    /// A log index near the step.
+    pub index: u64,
+    /// The earlier of the two times around the step.
+    pub earlier: Time,
+    /// The later one.
+    pub later: Time,
+}
+
+/// Finds the entry that a time selects. The caller reads the [objects](Self::objects) and [adds](Self::add) their entries.
+#[derive(Debug)]
+pub struct TimeSearch<'a> {
+    archive: &'a Archive,
+    time: Time,
+    objects: Vec<Stretch>,
+    best: Option<(Time, u64)>,
+}
+
+impl Archive {
+    /// The clock steps that object names reveal, in log order.
+    #[must_use]
+    pub fn clock_steps(&self) -> Vec<ClockStep> {
+        let log = self.stretches().map(|it| (it.last, it.until));
+        let ends = self
+            .snapshots
+            .complete()
+            .map(|it| (it.end.newest, it.end.time));
+        let mut points: Vec<_> = log.chain(ends).collect();
+        // Of two times for one entry the later comes first, so that they show as a step.
+        points.sort_unstable_by_key(|&(index, time)| (index, std::cmp::Reverse(time)));
+        let pairs = points.iter().zip(points.iter().skip(1));
+        let steps = pairs.map(|(&(index, later), &(_, earlier))| ClockStep {
+            index,
+            earlier,
+            later,
+        });
+        steps
+            .filter(|it| it.later.is_step_after(it.earlier))
+            .collect()
+    }
+
+    /// Starts a search for `time`; `None` if times ascend, so that [`Target::At`] is enough.
+    #[must_use]
+    pub fn search(&self, time: Time) -> Option<TimeSearch<'_>> {
+        if self.clock_steps().is_empty() {
+            return None;
+        }
+        let mut log: Vec<Stretch> = self.stretches().collect();
+        log.sort_unstable_by_key(|it| (it.last, it.until));
+        let mut objects = Vec::new();
+        let mut previous: &[Stretch] = &[];
+        for group in log.chunk_by(|one, other| one.last == other.last) {
+            let may_begin_earlier = |stretch: &&Stretch| {
+                let is_earlier = |it: &Stretch| it.until <= time || it.until > stretch.until;
+                previous.is_empty() || previous.iter().any(is_earlier)
+            };
+            let ending_later = group.iter().filter(|it| it.until > time);
+            objects.extend(ending_later.filter(may_begin_earlier));
+            previous = group;
+        }
+        let ends = log.iter().map(|it| (it.until, it.last));
+        Some(TimeSearch {
+            archive: self,
+            time,
+            objects,
+            best: ends.filter(|(until, _)| *until <= time).max(),
+        })
+    }
+
+    /// The last entry that is known to be older than `keep`, or 0. `observed_age` is a lower bound of an entry's age by the monotonic clock.
+    ///
+    /// The current wall clock is not used. Beyond the observed age, the gaps between commit times are added up, each with an upper limit, so
+    /// that a clock step does not make the backup look old.
+    #[must_use]
+    pub fn expired_through(&self, keep: Duration, observed_age: impl Fn(u64) -> Duration) -> u64 {
+        let gap = |later: Time, earlier: Time| {
+            Duration::from_micros(later.micros().saturating_sub(earlier.micros()))
+        };
+        let limit = keep / GAP_DIVISOR;
+        let mut log = self.log.cover().iter().rev().map(|found| found.stretch);
+        let Some(newest) = log.clone().next() else {
+            return 0;
+        };
+        let idle = observed_age(newest.last);
+        let (mut summed, mut later) = (idle, newest.until);
+        let expired = log.find(|stretch| {
+            summed = summed.saturating_add(gap(later, stretch.until).min(limit));
+            later = stretch.until;
+            let direct = idle.saturating_add(gap(newest.until, stretch.until));
+            let recorded_age = summed.saturating_sub(limit).min(direct);
+            recorded_age.max(observed_age(stretch.last)) >= keep
+        });
+        expired.map_or(0, |stretch| stretch.last)
+    }
+}
+
+impl TimeSearch<'_> {
+    /// The log objects that have to be read.
+    #[must_use]
+    pub fn objects(&self) -> Vec<Stretch> {
+        self.objects.clone()
+    }
+
+    /// Considers the entries of one of the objects.
+    pub fn add(&mut self, entries: &[Entry]) {
+        let times = entries.iter().map(|entry| (entry.time, entry.index));
+        let best = times.filter(|(time, _)| *time <= self.time).max();
+        self.best = self.best.max(best);
+    }
+
+    /// The entry that was found.
+    ///
+    /// # Errors
+    /// If the time precedes the backup, or may fall into a gap of the log.
+    pub fn finish(self) -> Result<Target, Refusal> {
+        let archive = self.archive;
+        let Some((time, index)) = self.best else {
+            return Err(archive.refuse(|_| false));
+        };
+        if archive.log.after(index).is_empty() && archive.last_index() > Some(index) {
+            let mut starts = archive.spans().into_iter().map(|span| span.from);
+            return Err(Refusal::Missing {
+                after: Moment { index, time },
+                before: starts.find(|from| from.index > index),
+            });
+        }
+        Ok(Target::Index(index))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+    use crate::{Catalogue, Cluster, Object};
+
+    fn seconds(seconds: u64) -> Time {
+        Time::from_micros(seconds * 1_000_000)
+    }
+
+    /// A log with one object per entry, given as index and commit time in seconds.
+    fn archive(entries: impl IntoIterator<Item = (u64, u64)>) -> Archive {
+        let cluster = Cluster(1);
+        let objects = entries.into_iter().map(|(index, time)| {
+            let stretch = Stretch {
+                cluster,
+                first: index,
+                last: index,
+                until: seconds(time),
+            };
+            let name = stretch.to_string();
+            Object { name, bytes: 1 }
+        });
+        Catalogue::new(objects).cluster(cluster).unwrap().clone()
+    }
+
+    #[test]
+    fn a_wrong_time_does_not_affect_other_entries() {
+        assert!(
+            archive([(1, 5000), (2, 4999), (3, 9000)])
+                .search(seconds(0))
+                .is_none()
+        );
+        for wrong in [1000, 9000] {
+            let archive = archive([
+                (1, 5000),
+                (2, 5010),
+                (3, wrong),
+                (3, 5020),
+                (4, 5030),
+                (6, 5050),
+            ]);
+            let find = |time| archive.search(seconds(time)).unwrap().finish();
+            for (time, index) in [(5005, 1), (5015, 2), (5025, 3), (5055, 6), (wrong, 3)] {
+                assert_eq!(find(time), Ok(Target::Index(index)), "{wrong}: {time}");
+            }
+            assert!(matches!(find(5035), Err(Refusal::Missing { .. })));
+            assert!(find(999).is_err());
+        }
+    }
+
+    #[test]
+    fn clock_steps_expire_nothing_early() {
+        let keep = Duration::from_secs(1000);
+        // One entry every 10 s, so entry 200 is exactly `keep` old.
+        let expired = |offset: &dyn Fn(u64) -> u64| {
+            let archive = archive((1..=300).map(|index| (index, index * 10 + offset(index))));
+            archive.expired_through(keep, |_| Duration::ZERO)
+        };
+        assert_eq!(expired(&|_| 50_000), 190);
+        for wrong in [0, 49_950, 50_050, 1_000_000] {
+            for when in [290..301, 250..260, 1..280] {
+                let through = expired(&|index| if when.contains(&index) { wrong } else { 50_000 });
+                assert!(through <= 200, "{wrong} {when:?}: {through}");
+                // A clock that was corrected again does not hold up retention either.
+                assert!(through >= 180 || when != (250..260), "{wrong}: {through}");
+            }
+        }
+        let sparse = archive([(1, 0), (2, 5000), (3, 10_000)]);
+        let observed = |index| Duration::from_secs((3 - index) * 5000);
+        assert_eq!(sparse.expired_through(keep, observed), 2);
+    }
+}

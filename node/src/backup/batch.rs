@@ -1,0 +1,179 @@
+//! Reads entries from the log and encodes them as one object.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use ferrolite_backup::{Codec, Entry, Link, MAX_ENTRIES, Origin, Piece, Stretch, Time};
+use ferrolite_consensus::Index;
+use tokio::time::Instant;
+
+use super::upload_record::{UploadRecord, Uploaded};
+use crate::storage::store::Store;
+
+/// A piece is shipped at once when it has so many bytes; and no piece has more, unless a single entry does.
+pub(super) const PIECE_BYTES: u64 = 2 << 20;
+
+/// A moment on both clocks.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Timestamp {
+    pub(super) time: Time,
+    pub(super) instant: Instant,
+}
+
+impl Timestamp {
+    /// When the entry `index` was committed, if that happened since the process started.
+    pub(super) fn of_commit(store: &Store, index: Index) -> Option<Self> {
+        let times = store.times.as_ref()?;
+        Some(Self {
+            time: Time::from_micros(times.of(index)?),
+            instant: times.instant_of(index)?,
+        })
+    }
+
+    /// This moment by the wall clock as it is set at `later`, if the clock was stepped in between.
+    pub(super) fn after_step(self, later: Self) -> Option<Time> {
+        let time = later.time.before(later.instant - self.instant);
+        (time.is_step_after(self.time) || self.time.is_step_after(time)).then_some(time)
+    }
+}
+
+/// The entries to read.
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) store: Arc<Store>,
+    pub(super) codec: Arc<Codec>,
+    pub(super) record: Arc<UploadRecord>,
+    /// The history, and the entry after which the object begins.
+    pub(super) after: Uploaded,
+    /// The link after that entry; `None` starts a chain.
+    pub(super) follows: Option<Link>,
+    /// The last entry that may be included.
+    pub(super) last: Index,
+    pub(super) times: Times,
+}
+
+/// Where the entries' times come from.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Times {
+    /// The recorded commit times, or `now` where there is none. `previous` is the time of the preceding entry.
+    Recorded { previous: Option<Time>, now: Time },
+    /// A time that was converted after a clock step.
+    Corrected(Time),
+}
+
+/// Entries that are uploaded together.
+#[derive(Debug)]
+pub(super) struct Batch {
+    pub(super) piece: Piece,
+    pub(super) name: Stretch,
+    /// The links before and after the last entry.
+    pub(super) before_last: Link,
+    pub(super) end: Link,
+    /// The length of the payloads.
+    pub(super) bytes: u64,
+}
+
+impl Request {
+    /// `None` if the entries are not in the log.
+    pub(super) fn read(self) -> Result<Option<Batch>, String> {
+        let before = self.after.through;
+        let read = || {
+            let start = || {
+                self.store
+                    .log
+                    .term(before)
+                    .map(|term| Link::start(before, term))
+            };
+            let follows = self.follows.map_or_else(start, Ok)?;
+            Ok((follows, self.entries(before + 1..self.last + 1)?))
+        };
+        let read: Result<_, ferrolite_wal::Error> = read();
+        let (follows, entries) = match read {
+            Ok(read) => read,
+            Err(error) if error.is_compacted() => return Ok(None),
+            Err(error) => return Err(error.to_string()),
+        };
+        let Some((last, others)) = entries.split_last() else {
+            return Ok(None);
+        };
+        let cluster = self.after.cluster;
+        let writer = self.record_upload(last.index);
+        let piece = self
+            .codec
+            .chained_log(cluster, Origin { follows, writer }, &entries);
+        let before_last = others.iter().fold(follows, Link::then);
+        Ok(Some(Batch {
+            piece: piece.map_err(|error| error.to_string())?,
+            name: Stretch {
+                cluster,
+                first: before + 1,
+                last: last.index,
+                until: last.time,
+            },
+            before_last,
+            end: before_last.then(last),
+            bytes: entries.iter().map(|it| it.payload.len() as u64).sum(),
+        }))
+    }
+
+    /// Their times ascend: the entries end at a clock step, so that object names reveal it.
+    fn entries(&self, indexes: Range<Index>) -> Result<Vec<Entry>, ferrolite_wal::Error> {
+        let most = usize::try_from(PIECE_BYTES).unwrap_or(usize::MAX);
+        let mut records = self.store.log.read(indexes.start, indexes.end, most)?;
+        records.truncate(usize::try_from(MAX_ENTRIES).unwrap_or(usize::MAX));
+        let mut entries: Vec<Entry> = Vec::with_capacity(records.len());
+        let mut previous_commit: Option<Timestamp> = None;
+        for record in records {
+            let (noted, previous) = match self.times {
+                Times::Recorded { previous, now } => {
+                    let noted = self.store.committed_at(record.index);
+                    (noted.map_or(now, Time::from_micros), previous)
+                }
+                Times::Corrected(time) => (time, None),
+            };
+            let previous = entries
+                .last()
+                .map(|it| it.time)
+                .or(previous)
+                .unwrap_or(noted);
+            let went_back = previous.is_step_after(noted);
+            let commit = Timestamp::of_commit(&self.store, record.index);
+            let commits = std::mem::replace(&mut previous_commit, commit).zip(commit);
+            let step = commits.and_then(|(previous, commit)| previous.after_step(commit));
+            if (went_back || step.is_some()) && !entries.is_empty() {
+                break;
+            }
+            entries.push(Entry {
+                index: record.index,
+                term: record.term,
+                kind: record.kind,
+                // Small differences between the clocks of leaders do not change the order.
+                time: if went_back {
+                    noted
+                } else {
+                    noted.max(previous)
+                },
+                payload: record.payload,
+            });
+            if went_back {
+                break;
+            }
+        }
+        Ok(entries)
+    }
+
+    /// Returns the writer id for the object. An upload that cannot be recorded is anonymous.
+    fn record_upload(&self, through: Index) -> u64 {
+        let upload = Uploaded {
+            through,
+            ..self.after
+        };
+        match self.record.advance(self.store.directory(), upload) {
+            Ok(()) => self.store.incarnation(),
+            Err(error) => {
+                log::debug!(error:%; "cannot record the backup position");
+                0
+            }
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Selects among the clusters and histories in a backup location. No command does so silently.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use ferrolite_cli::Error;
+use ferrolite_node::backup::{Archive, Backup, Cluster, Config, History};
+
+use super::{failed, moment, number};
+
+/// Which backup in a location is meant.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Chosen {
+    /// The cluster, if the location has backups of several
+    #[arg(long, value_name = "NUMBER", value_parser = number)]
+    pub(super) cluster: Option<Cluster>,
+    /// The history, if the cluster was cloned or restored from a disk image; restore --list shows the ids
+    #[arg(long, value_name = "ID")]
+    pub(super) history: Option<History>,
+    /// The file with the key of an encrypted backup
+    #[arg(long, value_name = "FILE")]
+    pub(super) key: Option<PathBuf>,
+}
+
+impl Chosen {
+    pub(crate) async fn open(&self, place: &str) -> Result<Backup, Error> {
+        let mut config = Config::read(place).map_err(failed)?;
+        if self.key.is_some() {
+            config.key_file.clone_from(&self.key);
+        }
+        Backup::open(&config).await.map_err(failed)
+    }
+
+    /// The histories that match the options, the one that was written to last first.
+    ///
+    /// # Errors
+    /// If there is none.
+    pub(super) fn matching<'b>(&self, backup: &'b Backup) -> Result<Vec<&'b Archive>, Error> {
+        let all = backup.catalogue().archives();
+        let mut matching = all.clone();
+        matching.retain(|archive| {
+            self.cluster.is_none_or(|it| it == archive.cluster())
+                && self.history.is_none_or(|it| it == archive.history())
+        });
+        if !matching.is_empty() {
+            return Ok(matching);
+        }
+        let cluster = self.cluster.map(|it| format!(" of the cluster {it}"));
+        let history = self.history.map(|it| format!(" with the history {it}"));
+        Err(Error::Input {
+            message: format!(
+                "there is no backup{}{}",
+                cluster.unwrap_or_default(),
+                history.unwrap_or_default()
+            ),
+            advice: (!all.is_empty())
+                .then(|| format!("the location has:\n{}", choices(backup, &all))),
+        })
+    }
+
+    /// The same, if all of them belong to one cluster.
+    pub(super) fn of_one_cluster<'b>(&self, backup: &'b Backup) -> Result<Vec<&'b Archive>, Error> {
+        let matching = self.matching(backup)?;
+        let cluster = matching.first().map(|archive| archive.cluster());
+        if matching.iter().all(|it| Some(it.cluster()) == cluster) {
+            return Ok(matching);
+        }
+        Err(Error::Input {
+            message: "the location has backups of several clusters".to_owned(),
+            advice: Some(format!("select one:\n{}", choices(backup, &matching))),
+        })
+    }
+}
+
+fn is_forked(backup: &Backup, archive: &Archive) -> bool {
+    archive.history() != History::ORIGINAL
+        || backup.catalogue().histories(archive.cluster()).len() > 1
+}
+
+/// Names the cluster, and the history if the cluster has forked.
+pub(super) fn title(backup: &Backup, archive: &Archive) -> String {
+    match is_forked(backup, archive) {
+        true => format!(
+            "cluster {}, history {}",
+            archive.cluster(),
+            archive.history()
+        ),
+        false => format!("cluster {}", archive.cluster()),
+    }
+}
+
+/// One line per history, with the options that select it.
+pub(super) fn choices(backup: &Backup, archives: &[&Archive]) -> String {
+    let lines = archives.iter().map(|archive| {
+        let history =
+            is_forked(backup, archive).then(|| format!(" --history {}", archive.history()));
+        format!(
+            "  --cluster {}{}  (last write {})",
+            archive.cluster(),
+            history.unwrap_or_default(),
+            moment::local(archive.latest())
+        )
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
