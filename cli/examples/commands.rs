@@ -14,10 +14,10 @@ use clap::Parser;
 #[command(name = "commands")]
 struct Arguments {
     #[command(subcommand)]
-    command: ferrolite_cli::Command,
+    command: ferrolite_cli::Invocation,
 }
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    ferrolite_cli::exit_code(ferrolite_cli::run(Arguments::parse().command).await)
+    ferrolite_cli::exit_code(Arguments::parse().command.run().await)
 }

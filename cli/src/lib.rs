@@ -43,6 +43,7 @@ pub mod deletion;
 pub mod error;
 pub mod help;
 pub mod interrupt;
+mod invocation;
 pub mod private;
 pub mod progress;
 pub mod render;
@@ -60,6 +61,7 @@ use clap::Subcommand;
 
 pub use error::{Error, Result};
 pub use ferrolite_sql_text as sql;
+pub use invocation::Invocation;
 pub use servers::Servers;
 
 /// The commands, for a program to embed among its own.

@@ -14,7 +14,7 @@ use clap::Parser;
 )]
 struct Program {
     #[command(subcommand)]
-    command: ferrolite_cli::Command,
+    command: ferrolite_cli::Invocation,
 }
 
 fn main() -> ExitCode {
@@ -31,7 +31,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let result = runtime.block_on(ferrolite_cli::run(program.command));
+    let result = runtime.block_on(program.command.run());
     // A thread that reads a terminal cannot be woken; it must not keep the program.
     runtime.shutdown_background();
     ferrolite_cli::exit_code(result)

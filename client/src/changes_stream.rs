@@ -3,13 +3,15 @@
 //! Any server can tell the changes, and a position means the same to all of them. So when a connection is lost the stream goes on
 //! from where it was, with the leader if there is one, and with any other server that has what comes next. Nothing is left out; what
 //! was on its way when a connection broke may come twice.
+//!
+//! Positions carry their [`History`], so a stream that reaches a restored or cloned cluster fails and skips nothing.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolite_wire::changes::json::Line;
-use ferrolite_wire::changes::{Change, Changes, Position};
+use ferrolite_wire::changes::json::{FullLine, Line};
+use ferrolite_wire::changes::{Change, Changes, FullPosition, History, Position};
 use ferrolite_wire::{ChangesFrom, ErrorCode, Request, Response};
 use tokio::time::{Instant, timeout};
 
@@ -28,18 +30,19 @@ const ELECTION: Duration = Duration::from_secs(3);
 /// Which changes are wanted.
 ///
 /// ```
-/// use ferrolite_client::{ChangesFrom, ChangesOptions};
+/// use ferrolite_client::ChangesOptions;
 ///
-/// let mut options = ChangesOptions::default();
-/// options.from = ChangesFrom::After("1234".parse()?);
+/// let mut options = ChangesOptions::after("1234@3fa2c81b.9d04e7aa".parse()?);
 /// options.tables = vec!["user".to_owned()];
-/// # Ok::<(), ferrolite_client::changes::NoPosition>(())
+/// # Ok::<(), ferrolite_client::changes::InvalidPosition>(())
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChangesOptions {
     /// Where the stream begins: with the next transaction by default.
     pub from: ChangesFrom,
+    /// The history of the position in `from`. Without it, a position of another cluster may go undetected.
+    pub history: Option<History>,
     /// Whether it ends with what is committed when it begins. By default it goes on for ever.
     pub until_now: bool,
     /// The tables whose rows are told of; all of them if none is named.
@@ -52,9 +55,23 @@ impl Default for ChangesOptions {
     fn default() -> Self {
         Self {
             from: ChangesFrom::Now,
+            history: None,
             until_now: false,
             tables: Vec::new(),
             columns: Vec::new(),
+        }
+    }
+}
+
+impl ChangesOptions {
+    /// Resumes after a position that a [change](ChangeEvent::full_position), a [stream](ChangeStream::full_position) or an
+    /// [export](crate::Export::position) has reported.
+    #[must_use]
+    pub fn after(position: FullPosition) -> Self {
+        Self {
+            from: ChangesFrom::After(position.position),
+            history: position.history,
+            ..Self::default()
         }
     }
 }
@@ -63,9 +80,11 @@ impl Default for ChangesOptions {
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct ChangeEvent {
-    /// Where to go on after it. Without a hyphen it is the last change of its transaction.
+    /// Its place in the order of changes. Store the [`full_position`](Self::full_position) to resume after it.
     pub position: Position,
-    /// When it was committed, in microseconds since 1970, by the clock of the server that tells it.
+    /// The history of that position; none from a server of an earlier release.
+    pub history: Option<History>,
+    /// When it was committed, in microseconds since 1970, by the leader's clock.
     pub time: u64,
     /// The user who has made it. None if nobody was logged in, or the servers have not kept it.
     pub user: Option<Arc<str>>,
@@ -74,7 +93,22 @@ pub struct ChangeEvent {
 }
 
 impl ChangeEvent {
-    /// The change as it is written as [JSON](ferrolite_wire::changes::json).
+    /// The position to [resume](ChangesOptions::after) from after this change.
+    #[must_use]
+    pub fn full_position(&self) -> FullPosition {
+        FullPosition {
+            position: self.position,
+            history: self.history,
+        }
+    }
+
+    /// The change as [JSON](ferrolite_wire::changes::json), with its full position.
+    #[must_use]
+    pub fn full_line(&self) -> FullLine<'_> {
+        self.line().with_history(self.history)
+    }
+
+    /// The change as [JSON](ferrolite_wire::changes::json), with its bare position.
     #[must_use]
     pub fn line(&self) -> Line<'_> {
         Line {
@@ -92,8 +126,10 @@ pub struct ChangeStream {
     pool: Arc<Pool>,
     options: ChangesOptions,
     /// How far the stream is, once a server has said it.
-    position: Option<Position>,
+    position: Option<FullPosition>,
     connection: Option<Connection>,
+    /// The messages of that connection begin with their history.
+    has_history: bool,
     /// Changes that were received and not handed out.
     ready: VecDeque<ChangeEvent>,
     has_ended: bool,
@@ -111,7 +147,7 @@ impl Client {
     /// # async fn example(client: Client) -> Result<()> {
     /// let mut changes = client.with_database("shop").changes(ChangesOptions::default()).await?;
     /// while let Some(event) = changes.next().await? {
-    ///     println!("{} {:?} {:?}", event.position, event.user, event.change);
+    ///     println!("{} {:?} {:?}", event.full_position(), event.user, event.change);
     /// }
     /// # Ok(())
     /// # }
@@ -125,6 +161,7 @@ impl Client {
             options,
             position: None,
             connection: None,
+            has_history: false,
             ready: VecDeque::new(),
             has_ended: false,
         };
@@ -143,21 +180,28 @@ impl Client {
 }
 
 impl ChangeStream {
-    /// Where to go on after all that the stream has handed out.
+    /// The bare position after all changes that the stream has returned.
     #[must_use]
     pub fn position(&self) -> Option<Position> {
+        self.position.map(|full| full.position)
+    }
+
+    /// The position to [resume](ChangesOptions::after) from after all changes that the stream has returned.
+    #[must_use]
+    pub fn full_position(&self) -> Option<FullPosition> {
         self.position
     }
 
     /// The next change, or none if the stream [ends](ChangesOptions::until_now). This future may be dropped, and nothing is lost.
     ///
     /// # Errors
-    /// [`Error::Server`] where [`Error::are_changes_gone`]: no server has all changes since the position any more. Otherwise what keeps
+    /// [`Error::Server`] where [`Error::are_changes_gone`]: no server has all changes since the position, or the position belongs to
+    /// another cluster or history. Otherwise what keeps
     /// the client from all servers for longer than its retry deadline; then the next call goes on.
     pub async fn next(&mut self) -> Result<Option<ChangeEvent>> {
         loop {
             if let Some(event) = self.ready.pop_front() {
-                self.position = Some(event.position);
+                self.position = Some(event.full_position());
                 return Ok(Some(event));
             }
             if self.has_ended {
@@ -181,7 +225,8 @@ impl ChangeStream {
 
     /// Goes on with a server that has what comes next.
     async fn connect(&mut self) -> Result<()> {
-        let (connection, first) = Search::new(self).run().await?;
+        let (connection, has_history, first) = Search::new(self).run().await?;
+        self.has_history = has_history;
         self.connection = Some(connection);
         self.take(first)
     }
@@ -190,7 +235,7 @@ impl ChangeStream {
         let options = &self.options;
         Request::Changes {
             name: self.pool.opening.database.clone(),
-            from: self.position.map_or(options.from, ChangesFrom::After),
+            from: self.position().map_or(options.from, ChangesFrom::After),
             until_now: options.until_now,
             with_users: true,
             tables: options.tables.clone(),
@@ -200,12 +245,17 @@ impl ChangeStream {
 
     /// Takes a message of the feed.
     fn take(&mut self, answer: Response) -> Result<()> {
-        let Response::Changes { more, changes } = answer else {
+        let Response::Changes { more, mut changes } = answer else {
             return Err(unexpected(&self.request(), &answer));
         };
+        let history = match self.has_history {
+            true => History::take(&mut changes).map_err(Error::Encode)?,
+            false => None,
+        };
         let some = Changes::decode(&changes).map_err(Error::Encode)?;
-        if some.changes.is_empty() {
-            self.position = self.position.max(Some(some.position()));
+        let position = some.position();
+        if some.changes.is_empty() && self.position() < Some(position) {
+            self.position = Some(FullPosition { position, history });
         }
         let positions: Vec<_> = some
             .changes
@@ -216,6 +266,7 @@ impl ChangeStream {
         self.ready
             .extend(events.map(|((_, change), position)| ChangeEvent {
                 position,
+                history,
                 time: some.time,
                 user: some.user.clone(),
                 change,
@@ -246,15 +297,17 @@ impl<'a> Search<'a> {
         }
     }
 
-    async fn run(mut self) -> Result<(Connection, Response)> {
-        let request = self.stream.request();
+    /// Returns the connection, whether its messages have a history, and the first of them.
+    async fn run(mut self) -> Result<(Connection, bool, Response)> {
         loop {
             let mut connection = self.connect().await?;
-            let error = match connection.call(&request).await.map_err(CallError::harmless) {
-                Ok(answer) => match check(answer) {
-                    Ok(answer) => return Ok((connection, answer)),
-                    Err(error) => error,
-                },
+            let error = match self.begin(&mut connection).await {
+                Ok((has_history, first)) => return Ok((connection, has_history, first)),
+                // Final: a server of an earlier release would accept the position without a check.
+                Err(Error::Server { code, message }) if code == ErrorCode::RANGE_HISTORY => {
+                    let code = ErrorCode::RANGE_CHANGES;
+                    return Err(Error::Server { code, message });
+                }
                 Err(error) => error,
             };
             let address = connection.address().to_owned();
@@ -274,6 +327,25 @@ impl<'a> Search<'a> {
                 return Err(error);
             }
         }
+    }
+
+    /// Requests the feed from one server.
+    async fn begin(&self, connection: &mut Connection) -> Result<(bool, Response)> {
+        let stream = self.stream;
+        let from = stream
+            .position
+            .map_or(stream.options.history, |full| full.history);
+        let answer = connection.call(&Request::History { from }).await;
+        let has_history = match answer.map_err(CallError::harmless)? {
+            Response::Position(_) => true,
+            // A server of an earlier release does not know the request.
+            Response::Failure { code, message } if code != ErrorCode::PARSE => {
+                return Err(Error::Server { code, message });
+            }
+            _ => false,
+        };
+        let first = connection.call(&stream.request()).await;
+        Ok((has_history, check(first.map_err(CallError::harmless)?)?))
     }
 
     /// A connection with the leader if it was not tried, or else with another server.

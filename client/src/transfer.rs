@@ -4,6 +4,7 @@
 //! Neither ever holds more than a chunk in memory.
 
 use bytes::Bytes;
+use ferrolite_wire::changes::FullPosition;
 use ferrolite_wire::{ErrorCode, Request, Response};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -285,6 +286,30 @@ impl Export {
             session: OneUse(session),
             next: Some(first),
             pages_done: 0,
+        }
+    }
+
+    /// The position in the change feed that the export corresponds to: the export has every change up to it and none after it.
+    /// Call this after the last pages, and pass the result to [`ChangesOptions::after`](crate::ChangesOptions::after).
+    ///
+    /// Returns none if the server reports no position, as those of earlier releases do.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] before the last pages were read, and [`Error::ConnectionLost`].
+    pub async fn position(&mut self) -> Result<Option<FullPosition>> {
+        let connection = &mut self.session.0.connection;
+        if self.next.is_some() || connection.is_awaiting() {
+            return Err(Error::Misuse(
+                "read all pages of an export before asking for its position",
+            ));
+        }
+        let answer = connection.call(&Request::ExportPosition).await;
+        match answer.map_err(CallError::harmless)? {
+            Response::Position(position) => Ok(position),
+            Response::Failure { code, message } if code != ErrorCode::PARSE => {
+                Err(Error::Server { code, message })
+            }
+            _ => Ok(None),
         }
     }
 

@@ -125,3 +125,26 @@ async fn servers_that_do_not_know_it() {
         other => panic!("{other:?}"),
     }
 }
+
+/// A position of another history is refused for good: a server of an earlier release would accept it without a check.
+#[tokio::test]
+async fn another_history_is_final() {
+    let leadership = Leadership::default();
+    let leader = Server::start(&leadership, |_, request| match request {
+        Request::History { from: Some(_) } => Some(vec![Act::Answer(Response::Position(None))]),
+        Request::Changes { .. } => Some(refused(ErrorCode::RANGE_HISTORY)),
+        _ => None,
+    })
+    .await;
+    let released = Server::start(&leadership, |_, request| match request {
+        Request::History { .. } => Some(refused(ErrorCode::PARSE)),
+        Request::Changes { .. } => Some(vec![changes(5, 1, false)]),
+        _ => None,
+    })
+    .await;
+    let client = client(&[&leader, &released]).await;
+    let options = ChangesOptions::after("4@00000001.00000002".parse().unwrap());
+    let error = client.changes(options).await.unwrap_err();
+    assert!(error.are_changes_gone(), "{error}");
+    assert_eq!(asked(&released), []);
+}

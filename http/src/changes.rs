@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_wire::ChangesFrom;
-use ferrolite_wire::changes::Changes;
 use ferrolite_wire::changes::json::Line;
+use ferrolite_wire::changes::{Changes, FullPosition, History};
 use hyper::header::{CACHE_CONTROL, HeaderName, HeaderValue};
 use hyper::{Method, Response, StatusCode};
 
@@ -39,8 +39,10 @@ pub(crate) async fn answer<N: Node>(
     if call.method != Method::GET {
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, ""));
     }
-    let last = call.headers.get(LAST).and_then(|last| last.to_str().ok());
-    let last = last.filter(|last| !last.is_empty());
+    let last = call.headers.get(LAST);
+    let last = last.map(|last| String::from_utf8_lossy(last.as_bytes()));
+    let last = last.as_deref().filter(|last| !last.is_empty());
+    let (from, history) = from(last.or(call.parameters.get("from")))?;
     let names = |name: &str| -> Vec<String> {
         let lists = call.parameters.all(name);
         let names = lists.flat_map(|list| list.split(','));
@@ -48,7 +50,7 @@ pub(crate) async fn answer<N: Node>(
         names.map(str::to_owned).collect()
     };
     let following = Following {
-        from: from(last.or(call.parameters.get("from")))?,
+        from,
         until_now: call.parameters.has("until_now"),
         tables: names("tables"),
         columns: names("columns"),
@@ -61,10 +63,18 @@ pub(crate) async fn answer<N: Node>(
             permit,
             out,
             text: RETRY.to_owned(),
+            history,
         };
+        let until_now = following.until_now;
         let telling = node.changes(&database, following, &mut events);
-        if let Ok(ended) = tokio::time::timeout(LONGEST, telling).await {
-            ended?;
+        match tokio::time::timeout(LONGEST, telling).await {
+            Ok(ended) => ended?,
+            // A regular end would claim that the client has all changes.
+            Err(_) if until_now => {
+                let message = "the stream timed out before its end; resume from the last event id";
+                return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message));
+            }
+            Err(_) => {}
         }
         Ok(events.out)
     });
@@ -75,33 +85,45 @@ pub(crate) async fn answer<N: Node>(
     Ok(response)
 }
 
-/// Where the stream begins.
-fn from(said: Option<&str>) -> Result<ChangesFrom, Refusal> {
-    match said {
-        None | Some("" | "now") => Ok(ChangesFrom::Now),
-        Some("first") => Ok(ChangesFrom::First),
-        Some(position) => position
-            .parse()
-            .map(ChangesFrom::After)
-            .map_err(|error: ferrolite_wire::changes::NoPosition| Refusal::bad(error.to_string())),
+/// Where the stream begins, and in which history.
+fn from(text: Option<&str>) -> Result<(ChangesFrom, Option<History>), Refusal> {
+    match text {
+        None | Some("" | "now") => Ok((ChangesFrom::Now, None)),
+        Some("first") => Ok((ChangesFrom::First, None)),
+        Some(position) => match position.parse::<FullPosition>() {
+            Ok(full) => Ok((ChangesFrom::After(full.position), full.history)),
+            Err(error) => Err(Refusal::bad(error.to_string())),
+        },
     }
 }
 
 /// Whether only the leader may know where that is, or has to note that changes are to be kept.
 pub(crate) fn begins(said: Option<&str>) -> bool {
-    !matches!(from(said), Ok(ChangesFrom::After(_)))
+    !matches!(from(said), Ok((ChangesFrom::After(_), _)))
 }
 
 struct Events {
     permit: Permit,
     out: Output,
     text: String,
+    /// At first the history of the requested position, then that of the next changes.
+    history: Option<History>,
 }
 
 impl Follower for Events {
+    fn history(&self) -> Option<History> {
+        self.history
+    }
+
+    fn set_history(&mut self, history: Option<History>) {
+        self.history = history;
+    }
+
     async fn take(&mut self, changes: &Changes) -> Result<(), Failure> {
         // These changes may have been committed after a revocation that has not ended the stream yet.
         self.permit.check(Rights::READ).await?;
+        let history = self.history;
+        let id = |position| FullPosition { position, history };
         for (number, change) in &changes.changes {
             let line = Line {
                 position: changes.position_of(*number),
@@ -109,13 +131,13 @@ impl Follower for Events {
                 user: changes.user.as_deref(),
                 change,
             };
-            let line_text = serde_json::to_string(&line);
+            let line_text = serde_json::to_string(&line.with_history(history));
             let line_text = line_text.map_err(|error| {
                 Failure::new(ferrolite_wire::ErrorCode::INTERNAL, error.to_string())
             })?;
             json::number(
                 &mut self.text,
-                format_args!("id: {}\ndata: ", line.position),
+                format_args!("id: {}\ndata: ", id(line.position)),
             );
             self.text.push_str(&line_text);
             self.text.push_str("\n\n");
@@ -124,7 +146,7 @@ impl Follower for Events {
             // Without any data it is no event, and yet where to go on.
             json::number(
                 &mut self.text,
-                format_args!("id: {}\n\n", changes.position()),
+                format_args!("id: {}\n\n", id(changes.position())),
             );
         }
         self.out

@@ -188,7 +188,8 @@ impl Guard {
         let any = self.browsers.lists("*").then(|| value("*"));
         if let Some(origin) = cors.origin.or(any).or_else(|| self.announced.clone()) {
             headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-            let exposed = "X-Ferrolite-Undone, X-Rqlite-Served-By, X-Rqlite-Version";
+            let exposed =
+                "X-Ferrolite-Position, X-Ferrolite-Undone, X-Rqlite-Served-By, X-Rqlite-Version";
             headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, value(exposed));
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use ferrolite_wire::changes::Changes;
+use ferrolite_wire::changes::{Changes, FullPosition, History};
 use ferrolite_wire::{ChangesFrom, ErrorCode, Value};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -340,6 +340,11 @@ pub trait Rows: Send {
 pub trait Chunks: Send {
     /// Takes the next part, and waits while its reader is slow.
     fn take(&mut self, chunk: Bytes) -> impl Future<Output = Result<(), Failure>> + Send;
+
+    /// Receives the change feed position of an export, before its first part. By default it is ignored.
+    fn set_position(&mut self, position: FullPosition) {
+        let _ = position;
+    }
 }
 
 /// Which changes somebody wants to be told.
@@ -361,6 +366,16 @@ pub struct Following {
 pub trait Follower: Send {
     /// Takes the next changes. None at all say how far the node is.
     fn take(&mut self, changes: &Changes) -> impl Future<Output = Result<(), Failure>> + Send;
+
+    /// The history of the position in [`Following::from`], which the node checks. By default there is none.
+    fn history(&self) -> Option<History> {
+        None
+    }
+
+    /// Receives the history of the changes that come next. By default it is ignored.
+    fn set_history(&mut self, history: Option<History>) {
+        let _ = history;
+    }
 }
 
 /// What a member does.

@@ -55,7 +55,10 @@ impl From<Failure> for Refusal {
         if failure.code == ErrorCode::IOERR_NOT_LEADER {
             return Self::no_leader();
         }
-        if failure.code == ErrorCode::RANGE_CHANGES {
+        if matches!(
+            failure.code,
+            ErrorCode::RANGE_CHANGES | ErrorCode::RANGE_HISTORY
+        ) {
             return Self::new(StatusCode::GONE, failure.message).coded(failure.code.name());
         }
         let status = match failure.code.primary() {

@@ -35,6 +35,8 @@ pub(crate) const LEAVES_ROLE: u16 = 2;
 pub(crate) const KNOWS_NAMES: u16 = 4;
 /// An ability: the node reads transactions that say which user has committed them.
 pub(crate) const KNOWS_USERS: u16 = 8;
+/// An ability: the node accepts feed positions with a history, and serves its change feed to the leader.
+pub(crate) const KNOWS_HISTORY: u16 = 256;
 /// Not an ability: the node has dialled in response to a greeting, so the receiver keeps its own connection.
 pub(crate) const RESPONDS: u16 = 16;
 

@@ -60,7 +60,7 @@ enum Command {
     Manual(commands::manual::ManualArgs),
     #[cfg(feature = "shell")]
     #[command(flatten)]
-    Client(ferrolite_cli::Command),
+    Client(ferrolite_cli::Invocation),
 }
 
 fn main() -> ExitCode {
@@ -109,7 +109,7 @@ fn main() -> ExitCode {
             #[cfg(feature = "shell")]
             Command::Manual(args) => commands::manual::run::<Program>(&args),
             #[cfg(feature = "shell")]
-            Command::Client(command) => ferrolite_cli::exit_code(ferrolite_cli::run(command).await),
+            Command::Client(command) => ferrolite_cli::exit_code(command.run().await),
         }
     });
     // A thread that reads a terminal cannot be woken; it must not keep the program.

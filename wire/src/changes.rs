@@ -6,6 +6,7 @@
 //!
 //! For people and programs that read no such bytes each change is also a line of JSON ([`json`]).
 
+mod history;
 pub mod json;
 mod position;
 mod stored;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use self::history::{FullPosition, History, InvalidPosition};
 pub use self::position::{NoPosition, Position};
 use crate::{Value, WireError};
 

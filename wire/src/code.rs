@@ -84,6 +84,8 @@ codes! {
     RANGE = 25, "SQLITE_RANGE";
     /// The server does not have all changes of the database since the position that was asked for. Another may. Ferrolite's own.
     RANGE_CHANGES = 10265, "SQLITE_RANGE_CHANGES";
+    /// The position belongs to another cluster or history, so no server has the changes since. Ferrolite's own.
+    RANGE_HISTORY = 10521, "SQLITE_RANGE_HISTORY";
     /// The file is no database.
     NOTADB = 26, "SQLITE_NOTADB";
     /// A statement that was run for its effect has a row to show.

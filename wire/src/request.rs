@@ -5,7 +5,7 @@
 
 use bytes::{Bytes, BytesMut};
 
-use crate::changes::Position;
+use crate::changes::{History, Position};
 use crate::field::{Reader, put_blob, put_message, put_text, put_u32, put_u64};
 use crate::tuple::{ParamsSchema, decode_params, encode_params};
 use crate::{Header, NodesFormat, Role, Value, WireError};
@@ -42,6 +42,8 @@ mod kind {
     pub(super) const LOGIN: u8 = 200;
     pub(super) const CHANGES: u8 = 201;
     pub(super) const END_CHANGES: u8 = 202;
+    pub(super) const HISTORY: u8 = 203;
+    pub(super) const EXPORT_POSITION: u8 = 204;
 }
 
 /// The bit of IMPORT's flags that lets it replace a database that exists.
@@ -259,6 +261,14 @@ pub enum Request {
     },
     /// Asks for the node's state in words. Answered by [`Response::Status`](crate::Response::Status).
     Status,
+    /// Asks for the [`History`] in each message of the connection's next feed. Answered by POSITION without a position. A Ferrolite
+    /// extension.
+    History {
+        /// The history of the position at which that feed begins, for the server to check.
+        from: Option<History>,
+    },
+    /// Asks for the feed position of the connection's last export. Answered by POSITION. A Ferrolite extension.
+    ExportPosition,
 }
 
 /// Where a feed of changes begins.
@@ -408,6 +418,10 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
             }
         }
         kind::END_CHANGES => Request::EndChanges { name: r.text()? },
+        kind::HISTORY => Request::History {
+            from: History::from_word(r.u64("a history")?),
+        },
+        kind::EXPORT_POSITION => Request::ExportPosition,
         kind::LOGIN => Request::Login {
             name: r.text()?,
             secret: Secret(r.text()?),
@@ -447,7 +461,7 @@ fn schema_of(header: Header) -> Result<ParamsSchema, WireError> {
 }
 
 fn is_request(kind: u8) -> bool {
-    matches!(kind, kind::LEADER..=kind::CLIENT | kind::OPEN..=kind::WEIGHT | kind::IMPORT..=kind::END_CHANGES)
+    matches!(kind, kind::LEADER..=kind::CLIENT | kind::OPEN..=kind::WEIGHT | kind::IMPORT..=kind::EXPORT_POSITION)
 }
 
 impl Request {
@@ -502,6 +516,8 @@ impl Request {
             Self::Login { .. } => kind::LOGIN,
             Self::Changes { .. } => kind::CHANGES,
             Self::EndChanges { .. } => kind::END_CHANGES,
+            Self::History { .. } => kind::HISTORY,
+            Self::ExportPosition => kind::EXPORT_POSITION,
         }
     }
 
@@ -538,6 +554,8 @@ impl Request {
             Self::Login { .. } => "LOGIN",
             Self::Changes { .. } => "CHANGES",
             Self::EndChanges { .. } => "END_CHANGES",
+            Self::History { .. } => "HISTORY",
+            Self::ExportPosition => "EXPORT_POSITION",
         }
     }
 
@@ -556,7 +574,12 @@ impl Request {
 
     fn encode_body(&self, schema: ParamsSchema, out: &mut BytesMut) -> Result<(), WireError> {
         match self {
-            Self::Leader | Self::ImportCommit | Self::Databases | Self::Status => put_u64(out, 0),
+            Self::Leader
+            | Self::ImportCommit
+            | Self::Databases
+            | Self::Status
+            | Self::ExportPosition => put_u64(out, 0),
+            Self::History { from } => put_u64(out, History::to_word(*from)),
             Self::Client { id } | Self::Remove { id } | Self::Transfer { id } => put_u64(out, *id),
             Self::Open { name, flags, vfs } => {
                 put_text(out, name)?;

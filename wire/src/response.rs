@@ -7,6 +7,7 @@
 
 use bytes::{Bytes, BytesMut};
 
+use crate::changes::{FullPosition, History, Position};
 use crate::field::{
     Reader, len_u64, put_blob, put_message, put_text, put_text_cut, put_u32, put_u64,
 };
@@ -30,6 +31,7 @@ pub(crate) mod kind {
     pub(crate) const DATABASES: u8 = 193;
     pub(crate) const STATUS: u8 = 194;
     pub(crate) const CHANGES: u8 = 195;
+    pub(crate) const POSITION: u8 = 196;
 }
 
 /// A file of a database, as DUMP returns it.
@@ -148,6 +150,8 @@ pub enum Response {
         /// As a JSON object.
         json: String,
     },
+    /// A position of the change feed at the end of a transaction, if there is one. A Ferrolite extension.
+    Position(Option<FullPosition>),
 }
 
 /// Decodes a response's body: version 1, nodes in format 1. Blobs share the body's memory.
@@ -159,7 +163,7 @@ pub fn decode_response(header: Header, body: Bytes) -> Result<Response, WireErro
     let kind = header.kind;
     match (kind, header.schema) {
         (_, 0) | (kind::STATEMENT, 1) => {}
-        (kind::FAILURE..=kind::METADATA | kind::EXPORT_PAGES..=kind::CHANGES, schema) => {
+        (kind::FAILURE..=kind::METADATA | kind::EXPORT_PAGES..=kind::POSITION, schema) => {
             return Err(WireError::UnknownSchema { kind, schema });
         }
         (other, _) => return Err(WireError::UnknownResponse(other)),
@@ -233,6 +237,12 @@ pub fn decode_response(header: Header, body: Bytes) -> Result<Response, WireErro
             Response::Databases(databases)
         }
         kind::STATUS => Response::Status { json: r.text()? },
+        kind::POSITION => {
+            let index = r.u64("a position")?;
+            let history = History::from_word(r.u64("a history")?);
+            let position = Position::after(index);
+            Response::Position((index != 0).then_some(FullPosition { position, history }))
+        }
         kind::CHANGES => Response::Changes {
             more: r.u64("a flag")? != 0,
             changes: r.blob()?,
@@ -290,6 +300,7 @@ impl Response {
             Self::Databases(_) => kind::DATABASES,
             Self::Status { .. } => kind::STATUS,
             Self::Changes { .. } => kind::CHANGES,
+            Self::Position(_) => kind::POSITION,
         }
     }
 
@@ -311,6 +322,7 @@ impl Response {
             Self::Databases(_) => "DATABASES",
             Self::Status { .. } => "STATUS",
             Self::Changes { .. } => "CHANGES",
+            Self::Position(_) => "POSITION",
         }
     }
 
@@ -390,6 +402,10 @@ impl Response {
                 }
             }
             Self::Status { json } => put_text(out, json)?,
+            Self::Position(full) => {
+                put_u64(out, full.map_or(0, |full| full.position.whole()));
+                put_u64(out, History::to_word(full.and_then(|full| full.history)));
+            }
             Self::Changes { more, changes } => {
                 put_u64(out, u64::from(*more));
                 put_blob(out, changes);

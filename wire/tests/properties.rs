@@ -113,6 +113,13 @@ fn request() -> impl Strategy<Value = Request> {
             .prop_map(|(lossy, without)| Request::PrepareImport { lossy, without }),
         text().prop_map(|name| Request::EndChanges { name }),
         feed(),
+        Just(Request::ExportPosition),
+        prop::option::of((1..=u32::MAX, any::<u32>())).prop_map(|history| Request::History {
+            from: history.map(|(cluster, fingerprint)| ferrolite_wire::changes::History {
+                cluster,
+                fingerprint,
+            }),
+        }),
         (text(), text()).prop_map(|(name, secret)| Request::Login {
             name,
             secret: Secret(secret)

@@ -1,5 +1,6 @@
 //! `ferrolite changes`: what changes in a database, line by line, until Ctrl-C.
 
+mod script;
 mod sql;
 mod text;
 
@@ -7,8 +8,10 @@ use std::io::{self, IsTerminal, Write};
 
 use anstream::println;
 use clap::{Args, ValueEnum};
-use ferrolite_client::{ChangeEvent, ChangesFrom, ChangesOptions, Client};
+use ferrolite_client::changes::{Change, FullPosition, History, InvalidPosition};
+use ferrolite_client::{ChangesFrom, ChangesOptions, Client};
 
+use self::script::Script;
 pub use self::sql::statement;
 use crate::cluster;
 use crate::error::{Error, Result};
@@ -21,16 +24,16 @@ use crate::servers::Servers;
 #[command(after_help = "\
 Examples:
   ferrolite changes shop
-  ferrolite changes shop --from 1234 --format json --tables customer,invoice
+  ferrolite changes shop --from 1234@3fa2c81b.9d04e7aa --format json --tables customer,invoice
   ferrolite changes shop --from first --until-now --format sql > changes.sql
 
-The nodes keep the changes of a database from when somebody first asks for them. Each comes with its position; whoever goes on
-from the last one that was dealt with misses nothing, whichever node answers.")]
+The nodes keep the changes of a database from the first request on. Each change has a position. To resume without a gap, on any
+node, pass the position of the last processed change to --from. A position of another cluster or history is refused.")]
 pub struct ChangesArgs {
     /// The database's name
     #[arg(value_name = "NAME")]
     pub database: String,
-    /// Begin after this position, as changes are told with, or with the `first` that is kept. By default with the next one
+    /// Begin after this position of a change or an export, or with the `first` retained change [default: now]
     #[arg(long, value_name = "POSITION", value_parser = parse_from)]
     pub from: Option<ChangesFrom>,
     /// How changes are written
@@ -69,17 +72,30 @@ fn parse_from(text: &str) -> Result<ChangesFrom, String> {
     match text {
         "first" => Ok(ChangesFrom::First),
         "now" => Ok(ChangesFrom::Now),
-        position => position.parse().map(ChangesFrom::After).map_err(|_| {
-            "a position is a number, or two with a hyphen between; or `first`".to_owned()
-        }),
+        position => {
+            let full: Result<FullPosition, InvalidPosition> = position.parse();
+            let full = full.map_err(|error| format!("{error}, or `first`"))?;
+            Ok(ChangesFrom::After(full.position))
+        }
     }
 }
 
-/// Runs `ferrolite changes`.
+/// The history of the position in `--from`, which [`ChangesArgs::from`] cannot hold.
+pub(crate) fn history_in(matches: &clap::ArgMatches) -> Option<History> {
+    let from = matches.try_get_raw("from").ok()??.next()?.to_str()?;
+    from.parse::<FullPosition>().ok()?.history
+}
+
+/// Runs `ferrolite changes` from a bare position. [`Invocation`](crate::Invocation) also checks the position's history.
 ///
 /// # Errors
 /// When the cluster cannot be reached or refuses, or does not have all changes since the position any more.
 pub async fn run(args: ChangesArgs) -> Result<()> {
+    run_in(args, None).await
+}
+
+/// Runs `ferrolite changes` from a position in this history.
+pub(crate) async fn run_in(args: ChangesArgs, history: Option<History>) -> Result<()> {
     let mut interrupts = Interrupts::listen();
     let working = async {
         let client = cluster::connect(&args.servers).await?;
@@ -87,7 +103,7 @@ pub async fn run(args: ChangesArgs) -> Result<()> {
         if args.off {
             return end(&client).await;
         }
-        follow(&client, &args).await
+        follow(&client, &args, history).await
     };
     match interrupts.or_interrupt(working).await {
         // That is how it ends.
@@ -106,49 +122,56 @@ async fn end(client: &Client) -> Result<()> {
     Ok(())
 }
 
-async fn follow(client: &Client, args: &ChangesArgs) -> Result<()> {
+async fn follow(client: &Client, args: &ChangesArgs, history: Option<History>) -> Result<()> {
     let mut options = ChangesOptions::default();
     options.from = args.from.unwrap_or(ChangesFrom::Now);
+    options.history = history;
     options.until_now = args.until_now;
     options.tables.clone_from(&args.tables);
     options.columns.clone_from(&args.columns);
-    let doing = || format!("cannot tell the changes of {}", args.database);
+    let doing = || format!("cannot read the changes of {}", args.database);
     let changes = client.changes(options).await;
     let mut changes = changes.map_err(Error::client(doing()))?;
-    let is_terminal = io::stdout().is_terminal();
-    let mut is_within = false;
+    let mut script = Script::default();
     loop {
         let event = match changes.next().await {
             Ok(Some(event)) => event,
-            Ok(None) => return Ok(()),
+            Ok(None) => return script.end().map_or(Ok(()), print),
             Err(error) if error.is_retryable() && !args.until_now => {
                 eprintln!("waiting for the cluster: {error}");
                 continue;
             }
             Err(error) => return Err(Error::client(doing())(error)),
         };
-        let mut line = match args.format {
+        let line = match args.format {
             ChangesFormat::Text => text::line(&event),
-            ChangesFormat::Json => {
-                serde_json::to_string(&event.line()).map_err(|error| Error::output(error.into()))?
+            ChangesFormat::Json => serde_json::to_string(&event.full_line())
+                .map_err(|error| Error::output(error.into()))?,
+            ChangesFormat::Sql if event.change == Change::Replaced => {
+                return Err(Error::Input {
+                    message: format!(
+                        "the transaction at {} changed too much of {} to be listed row by row",
+                        event.full_position(),
+                        args.database
+                    ),
+                    advice: Some(
+                        "export the database again, and resume from the position of that export"
+                            .to_owned(),
+                    ),
+                });
             }
-            ChangesFormat::Sql => statements(&event, &mut is_within),
+            ChangesFormat::Sql => script.add(event.full_position(), &event.change),
         };
-        if is_terminal {
-            line = cell::escape_controls(line.into(), true).into_owned();
-        }
-        line.push('\n');
-        let mut out = io::stdout().lock();
-        let written = out.write_all(line.as_bytes()).and_then(|()| out.flush());
-        written.map_err(Error::output)?;
+        print(line)?;
     }
 }
 
-/// A change as SQL, within the transaction that it was part of.
-fn statements(event: &ChangeEvent, is_within: &mut bool) -> String {
-    let ends = event.position.change == ferrolite_client::changes::Position::ALL;
-    let begin = if *is_within { "" } else { "BEGIN;\n" };
-    let end = if ends { "\nCOMMIT;" } else { "" };
-    *is_within = !ends;
-    format!("{begin}{};{end}", statement(&event.change))
+fn print(mut line: String) -> Result<()> {
+    let mut out = io::stdout().lock();
+    if out.is_terminal() {
+        line = cell::escape_controls(line.into(), true).into_owned();
+    }
+    line.push('\n');
+    let written = out.write_all(line.as_bytes()).and_then(|()| out.flush());
+    written.map_err(Error::output)
 }

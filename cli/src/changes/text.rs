@@ -16,7 +16,7 @@ pub(super) fn line(event: &ChangeEvent) -> String {
     };
     format!(
         "{}  {time}  {}",
-        event.position,
+        event.full_position(),
         told(event.user.as_deref(), &what)
     )
 }

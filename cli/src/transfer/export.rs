@@ -25,7 +25,8 @@ Examples:
   ferrolite export shop /backup/shop.sqlite --force && sqlite3 /backup/shop.sqlite .tables
 
 Writers are not stopped, and the file is one consistent state. It is written under another name, checked, and renamed
-when it is complete: a file of that name is whole and sound.")]
+when it is complete: a file of that name is whole and sound. To keep the file up to date, pass the reported position
+to `ferrolite changes --from`.")]
 pub struct ExportArgs {
     /// The database's name in the cluster
     #[arg(value_name = "NAME")]
@@ -82,8 +83,11 @@ async fn export(args: ExportArgs, from_follower: bool) -> Result<()> {
     refuse_unknown(&client, &args.database).await?;
     let started = Instant::now();
     let pages = begin(&client, &args.database, from_follower).await;
-    let pages = pages.map_err(Error::client(format!("cannot export {}", args.database)))?;
-    let written_bytes = write_pages(pages, &args.database, &target).await?;
+    let failed = || Error::client(format!("cannot export {}", args.database));
+    let mut pages = pages.map_err(failed())?;
+    let written_bytes = write_pages(&mut pages, &args.database, &target).await?;
+    let position = pages.position().await.map_err(failed())?;
+    drop(pages);
     let path = target.path.clone();
     let checked = tokio::task::spawn_blocking(move || ferrolite_pager::validate::file(&path));
     let checked = checked
@@ -94,11 +98,13 @@ async fn export(args: ExportArgs, from_follower: bool) -> Result<()> {
         advice: Some("keep older backups; PRAGMA integrity_check lists what is wrong".to_owned()),
     })?;
     target.finish(args.force)?;
+    let position = position.map(|position| format!(", position {position}"));
     println!(
-        "{} exported to {}: {}",
+        "{} exported to {}: {}{}",
         args.database,
         args.file.display(),
-        rate(written_bytes, started.elapsed())
+        rate(written_bytes, started.elapsed()),
+        position.unwrap_or_default()
     );
     Ok(())
 }
@@ -131,7 +137,7 @@ async fn begin(
     client.stale(Duration::ZERO).export().await
 }
 
-async fn write_pages(mut export: Export, database: &str, target: &Unfinished) -> Result<u64> {
+async fn write_pages(export: &mut Export, database: &str, target: &Unfinished) -> Result<u64> {
     let failed = || Error::client(format!("cannot export {database}"));
     let bar = progress::bytes_bar(0, "exporting");
     let mut written_bytes = 0;

@@ -1,12 +1,14 @@
 //! Whole databases, out and in.
 
 use std::io::Write;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
+use ferrolite_wire::changes::FullPosition;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
 
 use super::answer::Answer;
@@ -25,6 +27,8 @@ const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 /// Where its header says whether the journal is rolled back or a log written ahead.
 const JOURNAL: std::ops::Range<usize> = 18..20;
 const ROLLED_BACK: u8 = 1;
+/// The change feed position of a backup.
+const POSITION: HeaderName = HeaderName::from_static("x-ferrolite-position");
 
 /// Parts of a file on their way out, changed as the client wants them.
 struct Parts {
@@ -32,6 +36,7 @@ struct Parts {
     compressed: Option<GzEncoder<Vec<u8>>>,
     /// The header is to say that there is no log.
     without_log: bool,
+    position: Arc<OnceLock<FullPosition>>,
 }
 
 impl Parts {
@@ -49,6 +54,10 @@ fn broken(error: &std::io::Error) -> Failure {
 }
 
 impl Chunks for Parts {
+    fn set_position(&mut self, position: FullPosition) {
+        self.position.get_or_init(|| position);
+    }
+
     async fn take(&mut self, mut chunk: Bytes) -> Result<(), Failure> {
         if std::mem::take(&mut self.without_log) {
             let mut first = BytesMut::from(&*chunk);
@@ -99,20 +108,24 @@ pub(super) async fn backup<N: Node>(
         return Ok(reply(StatusCode::OK, "application/sql", body.await?));
     }
     let compress = parameters.has("compress");
+    let position = Arc::new(OnceLock::new());
+    let reported = Arc::clone(&position);
     let body = body::written(move |out| async move {
         let mut parts = Parts {
             out,
             compressed: compress.then(|| GzEncoder::new(Vec::new(), Compression::fast())),
             without_log: format == "delete",
+            position,
         };
         node.export(&database, reads, &mut parts).await?;
         Ok(parts.end().await?)
     });
-    Ok(reply(
-        StatusCode::OK,
-        "application/octet-stream",
-        body.await?,
-    ))
+    let mut response = reply(StatusCode::OK, "application/octet-stream", body.await?);
+    let position = reported.get().map(FullPosition::to_string);
+    if let Some(position) = position.and_then(|text| HeaderValue::try_from(text).ok()) {
+        response.headers_mut().insert(POSITION, position);
+    }
+    Ok(response)
 }
 
 /// Takes an SQLite file, which replaces the database, or SQL, which is run.

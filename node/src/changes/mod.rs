@@ -4,10 +4,13 @@
 //! a change is told some milliseconds after its commit, and where nobody reads nothing is done before the next checkpoint.
 //!
 //! Whose changes are kept stands in a [replicated database](SWITCH): whoever asks for the changes of another one writes it down there.
-//! Positions are log indexes. So whoever loses a node goes on with any other, which may say that it does not have all since then.
+//! Positions are log indexes with a [history](crate::journal::history). A reader can [resume] on any node that has all changes since.
 
+mod currency;
 mod filter;
 pub(crate) mod posts;
+pub(crate) mod remote;
+pub(crate) mod resume;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +18,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use ferrolite_consensus::Index;
 use ferrolite_users::Level;
-use ferrolite_wire::changes::{Changes, Position};
+use ferrolite_wire::changes::{Changes, FullPosition, History, Position};
 use ferrolite_wire::{ChangesFrom, ErrorCode, Value};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use self::currency::Currency;
 pub(crate) use self::filter::Filter;
-use crate::journal::{Cursor, FOLLOWED, SWITCH, Unread};
+use crate::journal::{Cursor, FOLLOWED, SWITCH, Stored, Unread};
 use crate::replica::handle::Handle;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::copies::off;
@@ -29,8 +33,6 @@ use crate::sessions::failure::Failure;
 
 /// How often a reader hears from a feed that has nothing to tell.
 const QUIET: Duration = Duration::from_secs(1);
-/// A node that knows of no leader for so long may miss what others commit: its readers had better go on elsewhere.
-const LEADERLESS: Duration = Duration::from_secs(5);
 /// How long the journal may take to hear that changes are to be kept, and a node to come as far as another.
 const PATIENCE: Duration = Duration::from_secs(5);
 
@@ -40,6 +42,8 @@ pub(crate) struct Wish {
     /// The database.
     pub(crate) name: String,
     pub(crate) from: ChangesFrom,
+    /// The history of the position in `from`, if the reader knows it.
+    pub(crate) history: Option<History>,
     /// The feed ends with what has been committed by now.
     pub(crate) until_now: bool,
     pub(crate) filter: Filter,
@@ -58,16 +62,26 @@ pub(crate) struct Feed {
     progress: watch::Receiver<Index>,
     /// The reader does not know yet where the feed begins.
     is_new: bool,
-    /// When it has last heard something, and when this node has last known of a leader.
+    /// When the reader last received something.
     told: Instant,
-    led: Instant,
+    currency: Currency,
+    /// The last message without changes, and its index.
+    heartbeat: Option<(Index, Batch)>,
+}
+
+/// Some changes of one transaction. A batch without any reports how far the feed is.
+#[derive(Debug, Clone)]
+pub(crate) struct Batch {
+    /// The encoded [`Changes`].
+    pub(crate) changes: Bytes,
+    /// None from a node of an earlier release.
+    pub(crate) history: Option<History>,
 }
 
 /// The next that there is to tell.
 #[derive(Debug)]
 pub(crate) struct Told {
-    /// Some [`Changes`] each, encoded. One without any says how far the feed is.
-    pub(crate) changes: Vec<Bytes>,
+    pub(crate) changes: Vec<Batch>,
     /// There will be no more.
     pub(crate) is_last: bool,
 }
@@ -78,7 +92,8 @@ impl Feed {
         let progress = handle.journal.progress();
         // Whoever has told it knew that changes are kept. A node that has come as far knows, too.
         if let ChangesFrom::After(position) = from {
-            come_to(handle, position).await?;
+            let history = wish.history;
+            resume::check(handle, FullPosition { position, history }).await?;
         }
         if first(handle, &name).await?.is_none() {
             match from {
@@ -99,7 +114,6 @@ impl Feed {
         if wish.until_now && leads {
             handle.confirm().await?;
         }
-        let now = Instant::now();
         Ok(Self {
             until: wish.until_now.then(|| handle.committed()),
             handle: handle.clone(),
@@ -108,8 +122,9 @@ impl Feed {
             filter: wish.filter,
             progress,
             is_new: true,
-            told: now,
-            led: now,
+            told: Instant::now(),
+            currency: Currency::new(),
+            heartbeat: None,
         })
     }
 
@@ -130,13 +145,15 @@ impl Feed {
             let has_read = !read.is_empty();
             let mut changes = Vec::with_capacity(read.len());
             for some in read {
-                changes.extend(self.filter.apply(some)?);
+                let history = Some(self.handle.journal.history(some.fingerprint));
+                let wanted = self.filter.apply(some.changes)?;
+                changes.extend(wanted.map(|changes| Batch { changes, history }));
             }
             let position = self.cursor.position;
             let is_last = self.until.is_some_and(|until| position.whole() >= until);
             let is_quiet = self.is_new || self.told.elapsed() >= QUIET;
             if is_last || (is_quiet && changes.is_empty()) {
-                changes.push(reached(position)?);
+                changes.push(self.heartbeat(position.whole()).await?);
             }
             if !changes.is_empty() {
                 self.is_new = false;
@@ -147,12 +164,12 @@ impl Feed {
                 // Either way it is looked what there is.
                 let rest = QUIET.saturating_sub(self.told.elapsed());
                 let _ = tokio::time::timeout(rest, self.progress.changed()).await;
-                self.see_leader()?;
+                self.currency.check(&self.handle)?;
             }
         }
     }
 
-    async fn read(&mut self) -> Result<Vec<Bytes>, Failure> {
+    async fn read(&mut self) -> Result<Vec<Stored>, Failure> {
         let (handle, name, mut cursor) = (self.handle.clone(), self.name.clone(), self.cursor);
         let read = move || {
             handle.journal.catch_up(&handle.store);
@@ -164,53 +181,28 @@ impl Feed {
         read.map_err(|reason| unread(&self.name, &reason))
     }
 
-    /// Ends the feed if others may have committed for long what this node does not hear of.
-    fn see_leader(&mut self) -> Result<(), Failure> {
-        if self.handle.status.borrow().leader.is_some() {
-            self.led = Instant::now();
+    /// The message that reports that the feed has reached the end of an entry.
+    async fn heartbeat(&mut self, index: Index) -> Result<Batch, Failure> {
+        if let Some((_, batch)) = self.heartbeat.as_ref().filter(|(at, _)| *at == index) {
+            return Ok(batch.clone());
         }
-        if self.led.elapsed() < LEADERLESS {
-            return Ok(());
-        }
-        Err(leaderless())
-    }
-}
-
-/// Waits for a node that lags behind a position, and refuses one of the future: its reader would miss all changes up to there.
-async fn come_to(handle: &Handle, position: Position) -> Result<(), Failure> {
-    if !handle.status.borrow().leads {
-        let mut progress = handle.journal.progress();
-        let reached = progress.wait_for(|applied| *applied >= position.whole());
-        if tokio::time::timeout(PATIENCE, reached).await.is_ok() {
-            return Ok(());
-        }
-    }
-    let status = handle.status.borrow();
-    match (position.index <= status.last, &status.leader) {
-        (true, _) => Ok(()),
-        (false, None) => Err(leaderless()),
-        (false, Some(_)) => Err(Failure::new(
-            ErrorCode::RANGE_CHANGES,
-            format!(
-                "this cluster has not come to position {position} yet: it is one of another cluster, or of data that was lost"
-            ),
-        )),
+        let nothing = Changes {
+            index,
+            is_last: true,
+            ..Changes::default()
+        };
+        let batch = Batch {
+            changes: nothing.encode()?,
+            history: resume::position_after(&self.handle, index).await?.history,
+        };
+        self.heartbeat = Some((index, batch.clone()));
+        Ok(batch)
     }
 }
 
 fn leaderless() -> Failure {
-    let message = "this node knows of no leader, and may miss changes: go on with another";
+    let message = "this node has no leader and may miss changes; use another node";
     Failure::new(ErrorCode::BUSY, message)
-}
-
-/// Says how far a feed is.
-fn reached(position: Position) -> Result<Bytes, Failure> {
-    let nothing = Changes {
-        index: position.whole(),
-        is_last: true,
-        ..Changes::default()
-    };
-    Ok(nothing.encode()?)
 }
 
 fn unread(name: &str, reason: &Unread) -> Failure {
@@ -219,7 +211,7 @@ fn unread(name: &str, reason: &Unread) -> Failure {
             "the changes of {name:?} are not kept here: they are from now on if you begin without a position"
         ),
         Unread::Gone(first) => format!(
-            "not all changes of {name:?} since that position are kept here any more: the oldest one to go on from is {first}"
+            "this node no longer keeps all changes of {name:?} since that position; export the database again, or resume from the oldest available position, {first}"
         ),
         Unread::Failed(error) => {
             log::error!(database = name, error:%; "the journal of changes cannot be read");

@@ -79,6 +79,12 @@ impl FollowedDatabase {
         *self.applied.borrow()
     }
 
+    /// Calls `read` with that index, and applies no transaction meanwhile. Blocks.
+    pub(crate) fn paused<T>(&self, read: impl FnOnce(Index) -> T) -> T {
+        let _feed = self.feed.lock().unwrap_or_else(PoisonError::into_inner);
+        read(self.applied())
+    }
+
     /// Sees how that moves on.
     pub(crate) fn progress(&self) -> watch::Receiver<Index> {
         self.applied.subscribe()
@@ -107,6 +113,11 @@ impl Attached {
     fn to(database: &Arc<FollowedDatabase>) -> Self {
         database.usage().sessions += 1;
         Self(Arc::clone(database))
+    }
+
+    /// The database, for another thread.
+    pub(crate) fn shared(&self) -> Arc<FollowedDatabase> {
+        Arc::clone(&self.0)
     }
 
     /// The session does something.

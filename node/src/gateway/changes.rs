@@ -1,6 +1,7 @@
 //! Clients that are told what changes in a database, for as long as they like.
 
 use ferrolite_users::Level;
+use ferrolite_wire::changes::{FullPosition, History};
 use ferrolite_wire::{Request, Response};
 
 use super::Connection;
@@ -8,6 +9,25 @@ use super::admin::left;
 use super::output::gone;
 use crate::changes::{self, Feed, Filter, Wish};
 use crate::sessions::failure::Failure;
+
+/// What a connection remembers of positions between requests.
+#[derive(Debug, Default)]
+pub(super) struct Positions {
+    /// The position of the last export.
+    pub(super) exported: Option<FullPosition>,
+    /// The messages of the next feed begin with their history.
+    with_history: bool,
+    /// The history of the position at which that feed begins.
+    from: Option<History>,
+}
+
+impl Positions {
+    /// Answers HISTORY.
+    pub(super) fn use_history(&mut self, from: Option<History>) -> Response {
+        (self.with_history, self.from) = (true, from);
+        Response::Position(None)
+    }
+}
 
 impl Connection {
     /// Answers CHANGES, until the client has gone or sends an INTERRUPT.
@@ -24,7 +44,9 @@ impl Connection {
             return Err(Failure::engine_failed());
         };
         let filter = Filter::new(tables, columns);
+        let with_history = std::mem::take(&mut self.positions.with_history);
         let wish = Wish {
+            history: self.positions.from.take(),
             may_switch: self.access.rights(&name).await.database >= Level::Write,
             name: name.clone(),
             from,
@@ -46,7 +68,11 @@ impl Connection {
                 return Err(Self::revocation(&name, Level::Read));
             }
             let count = told.changes.len();
-            for (nth, changes) in (1..).zip(told.changes) {
+            for (nth, batch) in (1..).zip(told.changes) {
+                let changes = match with_history {
+                    true => History::prepend(batch.history, &batch.changes),
+                    false => batch.changes,
+                };
                 let more = nth < count || !told.is_last;
                 self.out.push(&Response::Changes { more, changes })?;
             }

@@ -145,6 +145,7 @@ struct Connection {
     revoked: Option<Failure>,
     /// The present request was cancelled and gets no answer.
     hangs_up: bool,
+    positions: changes::Positions,
 }
 
 impl Connection {
@@ -171,6 +172,7 @@ impl Connection {
             login_deadline: None,
             revoked: None,
             hangs_up: false,
+            positions: changes::Positions::default(),
         };
         (connection, inbox)
     }
@@ -284,6 +286,8 @@ impl Connection {
             Request::ImportCommit => self.commit_import().await?,
             Request::Export { name } => return self.export(name).await,
             request @ Request::Changes { .. } => return self.tell_changes(request).await,
+            Request::History { from } => self.positions.use_history(from),
+            Request::ExportPosition => Response::Position(self.positions.exported),
             Request::EndChanges { name } => self.end_changes(&name).await?,
             Request::Databases => self.list_allowed().await?,
             Request::Login { name, secret } => self.log_in(name, secret).await?,

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use ferrolite_wire::{DatabaseFile, DatabaseInfo, Response};
 
 use super::Connection;
+use crate::changes::resume::position_after;
 pub(super) use crate::sessions::copies::off;
 use crate::sessions::copies::{Copied, Pages, TakesPages};
 use crate::sessions::failure::Failure;
@@ -59,8 +60,12 @@ impl Connection {
 
     pub(super) async fn export(&mut self, name: String) -> Result<(), Failure> {
         let (name, staleness) = self.read_name(&name).await?;
+        self.positions.exported = None;
         let copied = self.copy(name, staleness).await?;
-        copied.send(&mut Export { connection: self }).await
+        let position = position_after(&self.context.handle, copied.index).await?;
+        copied.send(&mut Export { connection: self }).await?;
+        self.positions.exported = Some(position);
+        Ok(())
     }
 
     pub(super) async fn dump(&mut self, name: String) -> Result<Response, Failure> {

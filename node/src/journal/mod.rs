@@ -19,6 +19,7 @@
 //!   told that there is a gap; another node may have what this one lacks. It begins anew as well where its files say less than
 //!   the checkpoint mark: after a snapshot, or another release that did not know of it.
 
+pub(crate) mod history;
 mod pages;
 mod segment;
 mod shelf;
@@ -26,18 +27,19 @@ pub(crate) mod webhook;
 mod work;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::SystemTime;
 
-use bytes::Bytes;
-use ferrolite_consensus::Index;
+use ferrolite_consensus::{ClusterId, Index};
+use ferrolite_wal::frames::TransactionId;
 use tokio::sync::watch;
 
 use self::shelf::Shelf;
-pub(crate) use self::shelf::{Cursor, Limits, Unread};
+pub(crate) use self::shelf::{Cursor, Limits, Stored, Unread};
 use self::webhook::Webhook;
 use self::work::Work;
 use crate::error::Error;
+use crate::storage::pages::TransactionIds;
 use crate::storage::store::{Store, Witness};
 use crate::storage::times::CommitTimes;
 
@@ -58,7 +60,9 @@ pub(crate) struct Journal {
     applied: watch::Sender<Index>,
     /// The node stops.
     is_ending: AtomicBool,
-    /// When entries were applied here.
+    /// The id of the cluster, which positions contain.
+    pub(crate) cluster: OnceLock<watch::Receiver<ClusterId>>,
+    /// When entries were applied here, for transactions of earlier releases, which carry no time.
     times: CommitTimes,
     writer: Mutex<Writer>,
     /// The state of webhook delivery.
@@ -94,6 +98,7 @@ impl Journal {
             times: CommitTimes::default(),
             writer: Mutex::default(),
             webhook: Webhook::default(),
+            cluster: OnceLock::new(),
         }))
     }
 
@@ -114,9 +119,10 @@ impl Journal {
         self.applied.send_replace(index);
     }
 
-    /// When an entry was committed, as far as this node knows, in microseconds since 1970.
-    fn time_of(&self, index: Index) -> u64 {
-        self.times.of(index).unwrap_or_else(now)
+    /// When the transaction that ends with the entry `index` was committed, in microseconds since 1970.
+    fn time_of(&self, store: &Store, id: TransactionId, index: Index) -> u64 {
+        let time = TransactionIds::time_of(id).or_else(|| store.committed_at(index));
+        time.or_else(|| self.times.of(index)).unwrap_or_else(now)
     }
 
     /// How far this node has applied the log.
@@ -153,9 +159,8 @@ impl Journal {
         }
     }
 
-    /// The next changes of a database for somebody who has read as far as the cursor is; none if there are no more now. Each is some
-    /// [`Changes`](ferrolite_wire::changes::Changes), encoded. Blocks on the disk.
-    pub(crate) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Bytes>, Unread> {
+    /// The changes of a database that follow the cursor; none if there are no more now. Blocks on the disk.
+    pub(crate) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Stored>, Unread> {
         self.shelf.read(name, cursor)
     }
 
@@ -223,7 +228,7 @@ impl Writer {
     ) -> Result<(), Error> {
         let mut work = match self.work.take() {
             Some(work) => work,
-            None => Work::begin(&journal.shelf, store)?,
+            None => Work::begin(journal, store)?,
         };
         work.take(journal, store, to)?;
         let is_idle = work.is_idle();

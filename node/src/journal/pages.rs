@@ -41,6 +41,8 @@ pub(super) struct Tracked {
     places: BTreeMap<u32, (FramePlace, Index)>,
     /// The mark when it was last looked at.
     done: Index,
+    /// The entry that committed its last transaction since the mark; 0 if there is none.
+    last: Index,
     images: RefCell<Images>,
     pub(super) reader: Reader,
 }
@@ -149,16 +151,46 @@ impl Tracked {
         }
     }
 
-    fn try_load(store: &Store, name: &str, to: Index) -> Result<Self, Error> {
-        let done = store.mark.done();
-        let mut tracked = Self {
+    /// A database that has had no transaction since the checkpoint mark.
+    pub(super) fn of_file(store: &Store, name: &str) -> Result<Self, Error> {
+        let mut tracked = Self::without_size(store, name);
+        tracked.read_size(store)?;
+        Ok(tracked)
+    }
+
+    /// The same, where the next step is to [`take`](Self::take) a transaction, which has the size.
+    pub(super) fn without_size(store: &Store, name: &str) -> Self {
+        Self {
             name: name.to_owned(),
             size: UNKNOWN,
             places: BTreeMap::new(),
-            done,
+            done: store.mark.done(),
+            last: 0,
             images: RefCell::default(),
             reader: Reader::new(),
-        };
+        }
+    }
+
+    fn read_size(&mut self, store: &Store) -> Result<(), Error> {
+        let file = store.files.known(&self.name)?;
+        self.size = file.map_or(Ok(0), |file| size_of(&file))?;
+        Ok(())
+    }
+
+    /// Whether the database file has all its transactions, so that [`of_file`](Self::of_file) would return the same state.
+    pub(super) fn is_in_file(&self) -> bool {
+        self.last <= self.done
+    }
+
+    /// Frees the cached pages and schema.
+    pub(super) fn drop_caches(&mut self) {
+        self.images = RefCell::default();
+        self.reader = Reader::new();
+    }
+
+    fn try_load(store: &Store, name: &str, to: Index) -> Result<Self, Error> {
+        let mut tracked = Self::without_size(store, name);
+        let done = tracked.done;
         let mut open = Assembler::default();
         // After a crash the log may lack what the journal has seen. It comes again.
         let last = to.min(store.log.last_index());
@@ -182,8 +214,7 @@ impl Tracked {
             Ok(())
         })?;
         if tracked.size == UNKNOWN {
-            let file = store.files.known(name)?;
-            tracked.size = file.map_or(Ok(0), |file| size_of(&file))?;
+            tracked.read_size(store)?;
         }
         Ok(tracked)
     }
@@ -219,6 +250,7 @@ impl Tracked {
             images.bytes = images.known.values().map(|image| image.len()).sum();
         }
         self.size = changed.size;
+        self.last = changed.index;
     }
 
     /// The same, with the images that were read of that state.

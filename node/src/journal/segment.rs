@@ -9,9 +9,9 @@ use ferrolite_consensus::Index;
 use ferrolite_wal::backend::{Backend, BackendFile, read_exact_at};
 
 const MAGIC: &[u8; 8] = b"FERRCHNG";
-const VERSION: u32 = 2;
-/// The version in which nobody's name stands with the changes. Its records are read, and no others are added to them.
-const WITHOUT_USERS: u32 = 1;
+const VERSION: u32 = 3;
+/// Version 1 has no user names, and version 2 no fingerprints. Their records are read, and none are added to them.
+const OLDEST_VERSION: u32 = 1;
 /// Magic, version, checksum of what follows, base, time.
 const HEADER_BYTES: usize = 32;
 /// Length and checksum of what follows.
@@ -34,13 +34,22 @@ pub(super) enum Kind {
     On = 4,
     /// From this entry on they are not.
     Off = 5,
+    /// The [fingerprints](super::history) of consecutive entries, the last of which is this one.
+    Fingerprints = 6,
 }
 
 impl Kind {
     fn of(byte: u8) -> Option<Self> {
-        [Self::Changes, Self::Part, Self::Seen, Self::On, Self::Off]
-            .into_iter()
-            .find(|kind| *kind as u8 == byte)
+        [
+            Self::Changes,
+            Self::Part,
+            Self::Seen,
+            Self::On,
+            Self::Off,
+            Self::Fingerprints,
+        ]
+        .into_iter()
+        .find(|kind| *kind as u8 == byte)
     }
 }
 
@@ -53,6 +62,16 @@ pub(super) struct Record {
     /// The database.
     pub(super) name: Bytes,
     pub(super) content: Bytes,
+}
+
+impl Record {
+    /// The fingerprint of an entry, if this record has it.
+    pub(super) fn fingerprint(&self, index: Index) -> Option<u32> {
+        let later = usize::try_from(self.index.checked_sub(index)?).ok()?;
+        let bytes = self.content.rchunks_exact(4).nth(later);
+        let mut bytes = bytes.filter(|_| self.kind == Kind::Fingerprints)?;
+        Some(bytes.get_u32_le())
+    }
 }
 
 /// Appends a record.
@@ -79,7 +98,7 @@ pub(super) fn put(out: &mut Vec<u8>, kind: Kind, index: Index, name: &str, conte
     after.copy_from_slice(&crc.to_le_bytes());
 }
 
-fn damaged(what: &'static str) -> io::Error {
+pub(super) fn damaged(what: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
@@ -164,7 +183,7 @@ impl Segment {
         let is_known = header.starts_with(MAGIC);
         header.advance(MAGIC.len());
         let version = header.get_u32_le();
-        if !is_known || !matches!(version, WITHOUT_USERS | VERSION) {
+        if !is_known || !matches!(version, OLDEST_VERSION..=VERSION) {
             return Err(damaged("it is of another version"));
         }
         let crc = header.get_u32_le();

@@ -13,7 +13,8 @@ use ferrolite_consensus::Index;
 use ferrolite_wal::backend::Backend;
 use ferrolite_wire::changes::{Changes, Position};
 
-use super::segment::{Kind, Record, Segment, put};
+use super::history::UNKNOWN;
+use super::segment::{Kind, Record, Segment, damaged, put};
 
 /// A file is as large as this part of what all of them may take, and written for as long as this part of the time that changes are kept.
 const PARTS: u32 = 16;
@@ -47,6 +48,8 @@ struct State {
     through: Index,
     /// The last transaction was written in part.
     is_within: bool,
+    /// An entry, usually `through`, and its fingerprint.
+    fingerprint: (Index, u32),
 }
 
 /// Why somebody cannot read on.
@@ -73,6 +76,17 @@ pub(crate) struct Cursor {
     pub(crate) position: Position,
     /// The file, and the place in it.
     place: Option<(u64, u64)>,
+    /// The last fingerprint that it has passed, with its entry.
+    fingerprint: (Index, u32),
+}
+
+/// Some changes of one transaction.
+#[derive(Debug)]
+pub(crate) struct Stored {
+    /// The encoded [`Changes`].
+    pub(crate) changes: Bytes,
+    /// The fingerprint of the transaction.
+    pub(crate) fingerprint: u32,
 }
 
 impl Cursor {
@@ -80,6 +94,7 @@ impl Cursor {
         Self {
             position,
             place: None,
+            fingerprint: (0, UNKNOWN),
         }
     }
 }
@@ -131,7 +146,7 @@ impl Shelf {
             };
             at = *next;
             for (record, next) in records {
-                if record.kind != Kind::Part {
+                if !matches!(record.kind, Kind::Part | Kind::Fingerprints) {
                     state.note(&record);
                     whole = next;
                 }
@@ -155,6 +170,34 @@ impl Shelf {
     /// From after which entry on changes of the database are here, if they are kept.
     pub(crate) fn first(&self, name: &str) -> Option<Index> {
         self.state().first(name)
+    }
+
+    /// Records the fingerprint of the last entry that was appended.
+    pub(super) fn note_fingerprint(&self, index: Index, fingerprint: u32) {
+        self.state().fingerprint = (index, fingerprint);
+    }
+
+    /// The fingerprint that was noted last, if it is that of this entry.
+    pub(super) fn last_fingerprint(&self, index: Index) -> Option<u32> {
+        let (noted, fingerprint) = self.state().fingerprint;
+        (noted == index && fingerprint != UNKNOWN).then_some(fingerprint)
+    }
+
+    /// Searches the files for the fingerprint of an entry. Damage is reported when the changes after it are read.
+    pub(super) fn stored_fingerprint(&self, index: Index) -> Option<u32> {
+        let segment = {
+            let state = self.state();
+            Arc::clone(state.segments.values().rfind(|it| it.base <= index)?)
+        };
+        let mut at = Segment::begin();
+        loop {
+            let records = segment.read(at).ok()?;
+            at = records.last()?.1;
+            let found = records.iter().find_map(|(it, _)| it.fingerprint(index));
+            if found.is_some() {
+                return found;
+            }
+        }
     }
 
     /// Removes everything, and begins anew after this entry.
@@ -224,6 +267,17 @@ impl Shelf {
         let number = state.next;
         let made = Segment::create(&*self.directory, name_of(number), state.through, now)?;
         let mut records = Vec::new();
+        // The position at the base stays verifiable when the older files are gone.
+        let (index, fingerprint) = state.fingerprint;
+        if index == state.through {
+            put(
+                &mut records,
+                Kind::Fingerprints,
+                index,
+                "",
+                &fingerprint.to_le_bytes(),
+            );
+        }
         for (name, since) in &state.databases {
             put(&mut records, Kind::On, *since, name, b"");
         }
@@ -269,9 +323,9 @@ impl Shelf {
     }
 
     /// The next changes of a database for somebody who has read that far; none if there are no more now.
-    pub(super) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Bytes>, Unread> {
+    pub(super) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Stored>, Unread> {
         loop {
-            let (number, segment, at, through, is_last) = {
+            let (number, segment, at, through, following) = {
                 let state = self.state();
                 let first = state.first(name).ok_or(Unread::Off)?;
                 let whole = cursor.position.whole();
@@ -296,38 +350,61 @@ impl Shelf {
                 let Some(segment) = state.segments.get(&number) else {
                     return Ok(Vec::new());
                 };
-                let is_last = state.segments.keys().next_back() == Some(&number);
+                let following = state.segments.range(number + 1..).next();
+                let following = following.map(|(number, segment)| (*number, segment.base));
                 // Of a transaction that is being written nothing is passed over.
                 let through = if state.is_within {
                     None
                 } else {
                     Some(state.through)
                 };
-                (number, Arc::clone(segment), at, through, is_last)
+                (number, Arc::clone(segment), at, through, following)
             };
+            let len = segment.len();
             let records = segment.read(at)?;
             let Some((_, next)) = records.last() else {
-                if is_last {
+                if at < len {
+                    return Err(damaged("a record of the journal is incomplete").into());
+                }
+                let Some((following, base)) = following else {
                     cursor.place = Some((number, at));
                     if let Some(through) = through {
                         cursor.position = cursor.position.max(Position::after(through));
                     }
                     return Ok(Vec::new());
+                };
+                // Files of this version have a fingerprint for each entry.
+                let is_short = segment.takes_more() && (1..base).contains(&cursor.fingerprint.0);
+                if following != number + 1 || is_short {
+                    return Err(damaged("a file of the journal is missing or truncated").into());
                 }
-                cursor.place = Some((number + 1, Segment::begin()));
+                cursor.place = Some((following, Segment::begin()));
                 continue;
             };
             cursor.place = Some((number, *next));
             let mut found = Vec::new();
             for (record, _) in records {
-                // Those of other databases say how far this one is, too.
-                let before = Position::after(record.index.saturating_sub(1));
-                cursor.position = cursor.position.max(before);
+                // Those of other databases say how far this one is, too. A file begins with databases that were switched on after its base.
+                if record.kind != Kind::On {
+                    let before = Position::after(record.index.saturating_sub(1));
+                    cursor.position = cursor.position.max(before);
+                }
+                if let Some(fingerprint) = record.fingerprint(record.index) {
+                    cursor.fingerprint = (record.index, fingerprint);
+                }
                 let is_change = matches!(record.kind, Kind::Changes | Kind::Part);
                 if !is_change || record.name != name.as_bytes() {
                     continue;
                 }
-                found.extend(unread(cursor, record)?);
+                let fingerprint = match cursor.fingerprint {
+                    (index, fingerprint) if index == record.index => fingerprint,
+                    _ => UNKNOWN,
+                };
+                let changes = unread(cursor, record)?;
+                found.extend(changes.map(|changes| Stored {
+                    changes,
+                    fingerprint,
+                }));
             }
             if !found.is_empty() {
                 return Ok(found);
@@ -380,11 +457,13 @@ impl State {
         match record.kind {
             Kind::On => {
                 self.databases.insert(name(), record.index);
+                // At the beginning of a file it can precede the changes of earlier entries.
+                return;
             }
             Kind::Off => {
                 self.databases.remove(&name());
             }
-            Kind::Changes | Kind::Part | Kind::Seen => {}
+            Kind::Changes | Kind::Part | Kind::Seen | Kind::Fingerprints => {}
         }
         self.through = self.through.max(record.index);
     }

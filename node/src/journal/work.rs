@@ -1,6 +1,6 @@
 //! The entries of the log, made into records of the journal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use ferrolite_wire::changes::{
 use super::pages::{ATTEMPTS, Changed, Nothing, Tracked};
 use super::segment::{Kind, put};
 use super::shelf::Shelf;
-use super::{Journal, SWITCH, unwritten};
+use super::{Journal, SWITCH, history, unwritten};
 use crate::error::Error;
 use crate::storage::disk_space::Look;
 use crate::storage::store::Store;
@@ -26,18 +26,28 @@ use crate::storage::store::Store;
 const RECORD_BYTES: usize = 128 << 10;
 /// Records are written out when so many bytes of them have gathered.
 const WRITE_BYTES: usize = 1 << 20;
+/// The number of databases whose pages and schema stay cached.
+const CACHED_DATABASES: usize = 8;
 
 /// What is known while the journal is written.
 pub(super) struct Work {
     /// Entries up to here were looked at.
     seen: Index,
-    /// Entries up to here were in the log when the databases were loaded, and so are in their state.
+    /// Entries up to here were in the log when [`SWITCH`] was loaded, and so are in its state.
     loaded: Index,
     /// Of entries up to here the journal has the changes.
     through: Index,
     open: Assembler,
-    /// [`SWITCH`], and the databases whose changes are kept.
+    /// The databases whose changes are kept.
+    followed: BTreeSet<String>,
+    /// [`SWITCH`], and those of them that are cached or were written since the last checkpoint.
     tracked: BTreeMap<String, Tracked>,
+    /// The databases with caches, the most recently written last.
+    cached: VecDeque<String>,
+    /// The fingerprint at the last entry that was taken in.
+    fingerprint: u32,
+    /// Fingerprints that are in no record yet.
+    fingerprints: Vec<u8>,
     /// Records that are not written yet.
     records: Vec<u8>,
     /// There is less room on the disk than there should be.
@@ -56,7 +66,8 @@ impl fmt::Debug for Work {
 
 impl Work {
     /// Goes on where the journal ends, or anew if that lacks something.
-    pub(super) fn begin(shelf: &Shelf, store: &Store) -> Result<Self, Error> {
+    pub(super) fn begin(journal: &Journal, store: &Store) -> Result<Self, Error> {
+        let shelf = &journal.shelf;
         let target = store.mark.target();
         let kept = shelf.kept().filter(|(_, through)| *through >= target);
         let mut work = Self {
@@ -64,24 +75,26 @@ impl Work {
             loaded: 0,
             through: kept.as_ref().map_or(target, |(_, through)| *through),
             open: Assembler::default(),
+            followed: BTreeSet::new(),
             tracked: BTreeMap::new(),
+            cached: VecDeque::new(),
+            fingerprint: history::UNKNOWN,
+            fingerprints: Vec::new(),
             records: Vec::new(),
             is_short: false,
         };
         let switch = Tracked::load(store, SWITCH, work.through)?;
+        work.fingerprint = journal.fingerprint(store, work.through);
+        // The first scan of the log loads those of the databases that it has transactions of.
         match kept {
-            Some((names, _)) => {
-                for name in names {
-                    let tracked = Tracked::load(store, &name, work.through)?;
-                    work.tracked.insert(name, tracked);
-                }
-            }
+            Some((names, _)) => work.followed.extend(names),
             None => {
                 shelf.clear(target).map_err(unwritten)?;
                 let followed = followed(&switch.before(store))?;
-                work.follow(shelf, store, &followed, target)?;
+                work.follow(shelf, followed, target);
             }
         }
+        shelf.note_fingerprint(work.through, work.fingerprint);
         work.tracked.insert(SWITCH.to_owned(), switch);
         work.loaded = work.through.min(store.log.last_index());
         Ok(work)
@@ -89,7 +102,7 @@ impl Work {
 
     /// Whether nobody wants any changes.
     pub(super) fn is_idle(&self) -> bool {
-        self.tracked.keys().all(|name| name == SWITCH)
+        self.followed.is_empty()
     }
 
     /// Takes in the entries up to `to`.
@@ -100,9 +113,10 @@ impl Work {
         to: Index,
     ) -> Result<(), Error> {
         let done = store.mark.done();
-        for tracked in self.tracked.values_mut() {
+        self.tracked.retain(|name, tracked| {
             tracked.see_mark(done);
-        }
+            name == SWITCH || !tracked.is_in_file() || self.cached.contains(name)
+        });
         self.is_short = store.space.look() == Some(Look::Short);
         let mut attempts = 0;
         loop {
@@ -110,10 +124,16 @@ impl Work {
             let from = self.seen.max(store.mark.done()).saturating_add(1);
             let scanned = store.scan(from, to.saturating_add(1), |entry| {
                 let index = entry.index;
+                if index > self.through {
+                    if entry.kind == EntryKind::Normal {
+                        self.fingerprint = history::of_payload(&entry.payload);
+                    }
+                    self.fingerprints.extend(self.fingerprint.to_le_bytes());
+                }
                 self.entry(journal, store, entry)?;
                 self.seen = index;
                 self.through = self.through.max(index);
-                if self.records.len() >= WRITE_BYTES {
+                if self.records.len() + self.fingerprints.len() >= WRITE_BYTES {
                     self.write(&journal.shelf, self.through, false)?;
                 }
                 Ok(())
@@ -141,9 +161,41 @@ impl Work {
     }
 
     fn write(&mut self, shelf: &Shelf, through: Index, is_within: bool) -> Result<(), Error> {
-        shelf
-            .append(&mut self.records, through, is_within, self.is_short)
-            .map_err(unwritten)
+        if !is_within {
+            self.put_fingerprints(through);
+        }
+        let appended = shelf.append(&mut self.records, through, is_within, self.is_short);
+        appended.map_err(unwritten)?;
+        if !is_within {
+            shelf.note_fingerprint(through, self.fingerprint);
+        }
+        Ok(())
+    }
+
+    /// Makes a record of the fingerprints that have gathered, the last of which is that of the entry `index`.
+    fn put_fingerprints(&mut self, index: Index) {
+        if !self.fingerprints.is_empty() {
+            put(
+                &mut self.records,
+                Kind::Fingerprints,
+                index,
+                "",
+                &self.fingerprints,
+            );
+            self.fingerprints.clear();
+        }
+    }
+
+    /// Keeps the caches of this database, and frees those of the one that was written least recently.
+    fn keep_cached(&mut self, name: &str) {
+        self.cached.retain(|cached| cached != name);
+        self.cached.push_back(name.to_owned());
+        if self.cached.len() > CACHED_DATABASES
+            && let Some(oldest) = self.cached.pop_front()
+            && let Some(tracked) = self.tracked.get_mut(&oldest)
+        {
+            tracked.drop_caches();
+        }
     }
 
     fn entry(&mut self, journal: &Journal, store: &Store, entry: Entry) -> Result<(), Error> {
@@ -158,8 +210,8 @@ impl Work {
         // One that began before the mark was complete then.
         let committed = committed.filter(|committed| committed.whole);
         match committed {
-            Some(committed) if entry.index > self.loaded => {
-                self.transaction(journal, store, &header.database, &committed, entry)
+            Some(committed) if entry.index > self.loaded || header.database != SWITCH => {
+                self.transaction(journal, store, &header, &committed, entry)
             }
             _ => Ok(()),
         }
@@ -169,24 +221,33 @@ impl Work {
         &mut self,
         journal: &Journal,
         store: &Store,
-        name: &str,
+        header: &PartHeader,
         committed: &Committed,
         entry: Entry,
     ) -> Result<(), Error> {
         // Taken out, so that records can be written meanwhile.
-        let Some(mut tracked) = self.tracked.remove(name) else {
-            return Ok(());
+        let name = header.database.as_str();
+        let mut tracked = match self.tracked.remove(name) {
+            Some(tracked) => tracked,
+            None if !self.followed.contains(name) => return Ok(()),
+            None if entry.index <= self.through => Tracked::without_size(store, name),
+            None => Tracked::of_file(store, name)?,
         };
         let last = Part::decode(entry.payload)?;
         let changed = Changed::new(store, committed, entry.index, &last)?;
         if entry.index <= self.through {
-            // The journal has had it since before a crash that the end of the log did not survive.
+            // The journal has had it since before a restart.
             tracked.take(&changed);
         } else if name == SWITCH {
             let followed = followed(&tracked.after(store, &changed))?;
             tracked.take(&changed);
-            self.follow(&journal.shelf, store, &followed, entry.index)?;
+            for added in self.follow(&journal.shelf, followed, entry.index) {
+                let loaded = Tracked::load(store, &added, entry.index)?;
+                self.tracked.insert(added, loaded);
+            }
         } else {
+            self.keep_cached(name);
+            self.put_fingerprints(entry.index);
             let mut reader = std::mem::replace(&mut tracked.reader, Reader::new());
             let (before, after) = (tracked.before(store), tracked.after(store, &changed));
             let mut writer = Writing {
@@ -195,7 +256,7 @@ impl Work {
                 name,
                 changes: Changes {
                     index: entry.index,
-                    time: journal.time_of(entry.index),
+                    time: journal.time_of(store, header.id, entry.index),
                     user: last.user().map(Arc::from),
                     ..Changes::default()
                 },
@@ -218,32 +279,23 @@ impl Work {
         Ok(())
     }
 
-    /// Keeps the changes of these databases, and of no others, from after the entry `since` on.
-    fn follow(
-        &mut self,
-        shelf: &Shelf,
-        store: &Store,
-        names: &BTreeSet<String>,
-        since: Index,
-    ) -> Result<(), Error> {
-        let is_over = |name: &String, _: &mut Tracked| name != SWITCH && !names.contains(name);
-        let over: Vec<_> = self.tracked.extract_if(.., is_over).collect();
-        for (name, _) in over {
-            log::info!(database = name; "its changes are not kept any more");
-            put(&mut self.records, Kind::Off, since, &name, b"");
-            shelf.switch(&name, None);
+    /// Keeps the changes of these databases, and of no others, from after the entry `since` on. Returns those that are new.
+    fn follow(&mut self, shelf: &Shelf, names: BTreeSet<String>, since: Index) -> Vec<String> {
+        self.put_fingerprints(since);
+        for name in self.followed.difference(&names) {
+            log::info!(database = name; "stopped keeping the changes of a database");
+            self.tracked.remove(name);
+            put(&mut self.records, Kind::Off, since, name, b"");
+            shelf.switch(name, None);
         }
-        for name in names {
-            if self.tracked.contains_key(name) {
-                continue;
-            }
-            log::info!(database = name, index = since; "its changes are kept from now on");
-            let tracked = Tracked::load(store, name, since)?;
-            self.tracked.insert(name.clone(), tracked);
+        let added: Vec<String> = names.difference(&self.followed).cloned().collect();
+        for name in &added {
+            log::info!(database = name, index = since; "keeping the changes of a database");
             put(&mut self.records, Kind::On, since, name, b"");
             shelf.switch(name, Some(since));
         }
-        Ok(())
+        self.followed = names;
+        added
     }
 }
 

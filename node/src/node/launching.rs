@@ -17,7 +17,7 @@ use super::{Network, Node, promises, spawn};
 use crate::backup::progress::Progress;
 use crate::backup::shipper::Shipper;
 use crate::certificates::{Certificates, ways_to_others};
-use crate::changes::posts;
+use crate::changes::{posts, remote};
 use crate::databases::checkpoint::Checkpointer;
 use crate::databases::follower_reads;
 use crate::environment::Environment;
@@ -65,6 +65,7 @@ impl NodeBuilder {
             writes,
             jobs,
         })?;
+        handle.journal.cluster.get_or_init(|| cluster.clone());
         let store = Arc::clone(&handle.store);
         let driver = Arc::clone(&handle.driver);
         let following = Arc::clone(&handle.following);
@@ -159,7 +160,9 @@ impl NodeBuilder {
         if let Some(posts) = self.posts.clone() {
             let (begun, posting) = watch::channel(false);
             node.posting = Some(posting);
-            runtime.spawn(posts::run(handle.clone(), posts, begun));
+            let (calls, addresses) = (Arc::clone(&node.calls), Arc::clone(&addresses));
+            let members = remote::Members { calls, addresses };
+            runtime.spawn(posts::run(handle.clone(), members, posts, begun));
         }
         let command = self.command(&address);
         let door = Door {

@@ -1,6 +1,7 @@
 //! A connection that has announced itself as a peer: served for as long as its certificate identifies a node.
 
 use super::listener::Door;
+use crate::changes::remote;
 use crate::peers::{self, Visitor};
 use crate::users::Caller;
 
@@ -12,8 +13,14 @@ pub(super) async fn serve(door: Door, caller: &Caller, mut visitor: Visitor) {
     }
     let is_admitted = visitor.refusal.is_none();
     let handle = door.context.handle.clone();
+    let serving = async {
+        match remote::is_reader(&visitor) {
+            true => remote::serve(handle, visitor).await,
+            false => peers::accept(door.identity, handle, door.addresses, visitor).await,
+        }
+    };
     tokio::select! {
-        () = peers::accept(door.identity, handle, door.addresses, visitor) => {}
+        () = serving => {}
         reason = users.peer_disqualified(caller, id), if is_admitted => {
             log::warn!(peer = id, reason:%; "disconnected a peer");
         }

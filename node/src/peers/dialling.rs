@@ -24,7 +24,9 @@ use super::greeting::{Hello, Identity};
 use super::outgoing::Outgoing;
 use crate::buffers::Buffers;
 use crate::liveness::Redial;
-use crate::messages::{KNOWS_NAMES, KNOWS_USERS, LEAVES_ROLE, RESPONDS, SPEAKS_OF_FRESHNESS};
+use crate::messages::{
+    KNOWS_HISTORY, KNOWS_NAMES, KNOWS_USERS, LEAVES_ROLE, RESPONDS, SPEAKS_OF_FRESHNESS,
+};
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 
@@ -182,7 +184,12 @@ impl Line {
         };
         let response = if responds { RESPONDS } else { 0 };
         let hello = Hello {
-            abilities: SPEAKS_OF_FRESHNESS | KNOWS_NAMES | KNOWS_USERS | role | response,
+            abilities: SPEAKS_OF_FRESHNESS
+                | KNOWS_NAMES
+                | KNOWS_USERS
+                | KNOWS_HISTORY
+                | role
+                | response,
             cluster: *self.identity.cluster.borrow(),
             from: self.identity.id,
             to: self.to,

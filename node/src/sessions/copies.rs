@@ -5,21 +5,26 @@
 //!
 //! No copy needs an engine that understands the database: one that cannot be used can still be saved.
 
+mod position;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use ferrolite_consensus::Index;
 use ferrolite_sql::Copy;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 use tokio::sync::mpsc;
 
+use self::position::exact_copy;
 use super::client_database::ClientDatabase;
 use super::failure::Failure;
 use super::interrupts::Interrupts;
 use super::snapshots;
 use super::staleness::Staleness;
+use crate::databases::follower_reads::Attached;
 use crate::databases::live::LiveDatabase;
 use crate::environment::Workers;
 use crate::replica::handle::Handle;
@@ -33,6 +38,8 @@ const READY_PARTS: usize = 4;
 /// A copy of a database, and what keeps that open as long as the copy is read.
 pub(crate) struct Copied {
     copy: Copy,
+    /// The copy has the transactions up to this log index, and no later one.
+    pub(crate) index: Index,
     page_size: u32,
     /// It keeps the database open.
     snapshot: snapshots::Held,
@@ -65,10 +72,11 @@ impl Copied {
         }
         let database = open_any(handle, name.to_owned()).await?;
         let snapshot = snapshots::Held::of_copy(&database);
-        let copy = copy_of(&database).await?;
+        let (copy, index) = exact_copy(handle, &database).await?;
         handle.confirm().await?;
         Ok(Self {
             copy,
+            index,
             page_size: handle.store.page_size,
             snapshot,
             store: Arc::clone(&handle.store),
@@ -95,17 +103,22 @@ impl Copied {
         let attempt = client_database.attempt();
         client_database.get_ready(&attempt).await?;
         let session = client_database.session()?;
-        let (database, follows) = (Arc::clone(&session.database), session.attached.is_some());
+        let database = Arc::clone(&session.database);
+        let followed = session.attached.as_ref().map(Attached::shared);
         let snapshot = snapshots::Held::of_copy(&database);
-        let copy = if follows {
+        let (copy, index) = match followed {
             // All that it has is committed.
-            let copied = Arc::clone(&database);
-            off(move || copy_of_follower(&copied)).await??
-        } else {
-            copy_of(&database).await?
+            Some(followed) => {
+                let copy = move || {
+                    followed.paused(|index| Ok::<_, Failure>((copy_of_follower(&database)?, index)))
+                };
+                off(copy).await??
+            }
+            None => exact_copy(handle, &database).await?,
         };
         Ok(Self {
             copy,
+            index,
             page_size: handle.store.page_size,
             snapshot,
             store: Arc::clone(&handle.store),
@@ -121,6 +134,7 @@ impl Copied {
             snapshot,
             store,
             _database,
+            index: _,
         } = self;
         let (parts, mut ready) = mpsc::channel(READY_PARTS);
         let reading = off(move || read_all(&copy, page_size, &parts));
@@ -170,14 +184,6 @@ impl Copied {
 pub(crate) async fn open_any(handle: &Handle, name: String) -> Result<Arc<LiveDatabase>, Failure> {
     let handle = handle.clone();
     Ok(off(move || handle.open_database(&name)).await??)
-}
-
-/// A copy of a database on the leader. It may hold what no quorum holds yet, so that is waited for.
-async fn copy_of(database: &Arc<LiveDatabase>) -> Result<Copy, Failure> {
-    let copied = Arc::clone(database);
-    let copy = off(move || copied.sql.copy()).await??;
-    database.commits.wait(database.observable()).await?;
-    Ok(copy)
 }
 
 fn copy_of_follower(database: &LiveDatabase) -> Result<Copy, Failure> {

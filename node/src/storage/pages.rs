@@ -59,7 +59,11 @@ impl PageSource for LogPages {
     }
 }
 
-/// Gives every transaction that this process makes an id that no other has.
+/// Earlier releases put a counter into the second half of an id. No counter reaches this, and no working clock is below it.
+const EARLIEST_MICROS: u64 = 1 << 44;
+
+/// Gives every transaction that this process makes an id that no other has. The first half counts up from a random number. The second
+/// half is the time, which thereby is as durable as the transaction and equal on all nodes.
 #[derive(Debug)]
 pub(crate) struct TransactionIds {
     process: u64,
@@ -75,8 +79,16 @@ impl TransactionIds {
         }
     }
 
-    pub(crate) fn next(&self) -> TransactionId {
-        TransactionId(self.process, self.next.fetch_add(1, Ordering::Relaxed))
+    /// The id of a transaction that is committed at `now`, since 1970.
+    pub(crate) fn next(&self, now: std::time::Duration) -> TransactionId {
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let micros = u64::try_from(now.as_micros()).unwrap_or(u64::MAX);
+        TransactionId(self.process.wrapping_add(number), micros)
+    }
+
+    /// The time in an id, in microseconds since 1970; none if a leader of an earlier release made it.
+    pub(crate) fn time_of(id: TransactionId) -> Option<u64> {
+        Some(id.1).filter(|micros| *micros >= EARLIEST_MICROS)
     }
 }
 

@@ -329,7 +329,7 @@ impl Store {
     }
 
     pub(crate) fn next_transaction(&self) -> TransactionId {
-        self.ids.next()
+        self.ids.next(self.wall_clock())
     }
 
     /// The data directory.

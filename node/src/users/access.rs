@@ -57,6 +57,8 @@ impl<'r> Need<'r> {
             | Request::Cluster { .. }
             | Request::Status
             | Request::Login { .. }
+            | Request::History { .. }
+            | Request::ExportPosition
             | Request::Interrupt { .. }
             | Request::Finalize { .. } => Self::Nothing,
             Request::Describe { .. } | Request::Databases => Self::Status,

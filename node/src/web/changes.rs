@@ -5,6 +5,7 @@ use ferrolite_wire::changes::Changes;
 
 use super::session::told;
 use crate::changes::{Feed, Filter, Wish};
+use crate::messages::KNOWS_HISTORY;
 use crate::replica::handle::Handle;
 use crate::sessions::failure;
 
@@ -18,6 +19,7 @@ pub(super) async fn tell(
     let wish = Wish {
         name: name.to_owned(),
         from: following.from,
+        history: follower.history(),
         until_now: following.until_now,
         filter: Filter::new(following.tables, following.columns),
         may_switch: following.may_begin,
@@ -25,13 +27,27 @@ pub(super) async fn tell(
     let mut feed = Feed::begin(handle, wish).await.map_err(told)?;
     loop {
         let next = feed.next().await.map_err(told)?;
+        let is_upgrading = is_upgrading(handle);
         for some in next.changes {
-            let changes = Changes::decode(&some);
+            let changes = Changes::decode(&some.changes);
             let changes = changes.map_err(|error| told(failure::Failure::from(error)))?;
+            follower.set_history(some.history.filter(|_| !is_upgrading));
             follower.take(&changes).await?;
         }
         if next.is_last {
             return Ok(());
         }
     }
+}
+
+/// Whether a member is known to run an earlier release. It would reject a full position from a client that reconnects there, so event
+/// ids stay bare. A follower has current knowledge only of the leader.
+fn is_upgrading(handle: &Handle) -> bool {
+    let (status, peers) = (handle.status.borrow(), &handle.freshness);
+    let is_old = |id| peers.can_ask(id) && !peers.has_ability(id, KNOWS_HISTORY);
+    if !status.leads {
+        return status.leader.as_ref().is_some_and(|(id, _)| is_old(*id));
+    }
+    let mut members = status.configuration.iter().flat_map(|it| it.members());
+    members.any(|member| is_old(member.id))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ferrolite_http::{Chunks, Failure, Reads, Refusal, Upload};
 
 use super::session::{staleness, told};
+use crate::changes::resume::position_after;
 use crate::gateway::Context;
 use crate::sessions::copies::{Copied, Pages, TakesPages};
 use crate::sessions::failure;
@@ -33,6 +34,7 @@ pub(super) async fn export(
         }
     };
     let copied = copied.map_err(told)?;
+    file.set_position(position_after(handle, copied.index).await.map_err(told)?);
     copied.send(&mut File(file)).await.map_err(told)
 }
 

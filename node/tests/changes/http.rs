@@ -13,18 +13,20 @@ use crate::support::{client, eventually, start};
 use crate::{ChangesFrom, all, builder, from, until_now};
 
 /// What a node answers: its status, and events as they come.
-struct Events {
+pub(crate) struct Events {
     status: u16,
+    /// The header `X-Ferrolite-Position`.
+    pub(crate) position: Option<String>,
     lines: Lines<BufReader<TcpStream>>,
 }
 
 impl Events {
     /// Asks for the changes of `app`.
-    async fn ask(node: &Node, query: &str, header: &str) -> Self {
+    pub(crate) async fn ask(node: &Node, query: &str, header: &str) -> Self {
         Self::get(node, &format!("/app/db/changes{query}"), header).await
     }
 
-    async fn get(node: &Node, path: &str, header: &str) -> Self {
+    pub(crate) async fn get(node: &Node, path: &str, header: &str) -> Self {
         let address = node.address();
         let mut stream = TcpStream::connect(address).await.unwrap();
         // By the older version answers are not cut into chunks.
@@ -32,8 +34,17 @@ impl Events {
         stream.write_all(request.as_bytes()).await.unwrap();
         let mut lines = BufReader::new(stream).lines();
         let status = lines.next_line().await.unwrap().unwrap();
-        while !lines.next_line().await.unwrap().unwrap().is_empty() {}
+        let mut position = None;
+        loop {
+            let header = lines.next_line().await.unwrap().unwrap().to_lowercase();
+            match header.strip_prefix("x-ferrolite-position: ") {
+                Some(value) => position = Some(value.to_owned()),
+                None if header.is_empty() => break,
+                None => {}
+            }
+        }
         Self {
+            position,
             status: status.split(' ').nth(1).unwrap().parse().unwrap(),
             lines,
         }
@@ -41,6 +52,14 @@ impl Events {
 
     /// The id of the next event, and the first column of the row that it is about; none at the end.
     async fn next(&mut self) -> Option<(String, i64)> {
+        let data = self.next_change().await?;
+        let value = data["after"]["a"].as_i64();
+        let id = data["position"].as_str().unwrap().to_owned();
+        Some((id, value.unwrap_or_else(|| panic!("{data}"))))
+    }
+
+    /// The data of the next event; none at the end.
+    pub(crate) async fn next_change(&mut self) -> Option<Value> {
         assert_eq!(self.status, 200);
         let mut id = String::new();
         while let Some(line) = self.lines.next_line().await.unwrap() {
@@ -50,8 +69,7 @@ impl Events {
             if let Some(data) = line.strip_prefix("data: ") {
                 let data: Value = serde_json::from_str(data).unwrap();
                 assert_eq!(data["position"], id);
-                let value = data["after"]["a"].as_i64();
-                return Some((id, value.unwrap_or_else(|| panic!("{data}"))));
+                return Some(data);
             }
         }
         None
@@ -67,7 +85,7 @@ impl Events {
     }
 
     /// Why there are none.
-    async fn refusal(mut self) -> (u16, String) {
+    pub(crate) async fn refusal(mut self) -> (u16, String) {
         let said = self.lines.next_line().await.unwrap();
         (self.status, said.unwrap_or_default())
     }
@@ -123,6 +141,8 @@ async fn as_asked() {
         assert_eq!(told, expected, "{query} {header}");
     }
     let wrong = Events::ask(&node, "?from=x", "").await;
+    assert_eq!(wrong.refusal().await.0, 400);
+    let wrong = Events::ask(&node, "", "Last-Event-ID: é\r\n").await;
     assert_eq!(wrong.refusal().await.0, 400);
     for gone in ["1", "99999999"] {
         let gone = Events::ask(&node, &format!("?from={gone}"), "").await;

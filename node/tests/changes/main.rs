@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 mod http;
+mod positions;
 mod posts;
 #[allow(dead_code, reason = "each file of tests uses some of it")]
 #[path = "../support/mod.rs"]

@@ -15,7 +15,7 @@ use std::fmt::Write;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
-use super::{Change, ChangedRow, ChangedTable, Position};
+use super::{Change, ChangedRow, ChangedTable, FullPosition, History, Position};
 use crate::{Value, ValueRef};
 
 /// A change with what is told beside it.
@@ -31,10 +31,37 @@ pub struct Line<'a> {
     pub change: &'a Change,
 }
 
+/// A [`Line`] whose position includes its history.
+#[derive(Debug, Clone, Copy)]
+pub struct FullLine<'a>(Line<'a>, Option<History>);
+
+impl Serialize for FullLine<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.write(self.1, serializer)
+    }
+}
+
 impl Serialize for Line<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.write(None, serializer)
+    }
+}
+
+impl<'a> Line<'a> {
+    /// The same line with a [`FullPosition`].
+    #[must_use]
+    pub fn with_history(self, history: Option<History>) -> FullLine<'a> {
+        FullLine(self, history)
+    }
+
+    fn write<S: Serializer>(
+        &self,
+        history: Option<History>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         let mut line = serializer.serialize_map(None)?;
-        line.serialize_entry("position", &Shown(self.position))?;
+        let position = self.position;
+        line.serialize_entry("position", &Shown(FullPosition { position, history }))?;
         line.serialize_entry("time", &time(self.time))?;
         if let Some(user) = self.user {
             line.serialize_entry("user", user)?;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 /// How far somebody has read a feed of changes: up to a transaction, or into one.
 ///
 /// It is the same on all nodes, for they have the same log. As a text it is the log index, and, within a transaction, the number of
-/// the last change that was read.
+/// the last change that was read. It does not identify the cluster: store a [`FullPosition`](super::FullPosition) to resume from.
 ///
 /// ```
 /// use ferrolite_wire::changes::Position;
@@ -28,7 +28,7 @@ pub struct Position {
 /// A text that is no [`Position`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is no position: it is a number, or two with a hyphen between, as each change is told with"
+    "{0:?} is not a bare position, which is a number or two with a hyphen between; parse a position with an @ as a FullPosition"
 )]
 pub struct NoPosition(String);
 

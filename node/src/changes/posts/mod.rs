@@ -1,35 +1,39 @@
-//! Changes that are posted to a URL, as rqlite does it: its CDC.
+//! Webhook delivery in the format of rqlite's CDC.
 //!
-//! The leader posts, and only it. Each transaction is one message, and messages go in their order: what the receiver does not take is sent
-//! again, with growing pauses. Nobody waits for that; what the receiver lacks is kept as long as [any changes](crate::journal) are. How far it
-//! is stands in a replicated database, so the next leader goes on there, and may repeat the last of them.
+//! Only the leader delivers. Each transaction is one message, and messages are sent in order and retried with growing pauses. Writes do
+//! not wait for delivery. The delivered position is [replicated](progress), so the next leader resumes there and may repeat the last
+//! messages. Changes that the leader lacks come from [another node](source). Those that are skipped are reported as a [gap].
 
 mod config;
+mod gap;
 mod payload;
+mod progress;
+mod source;
 
 use std::time::Duration;
 
-use ferrolite_wire::changes::{Changes, Position};
-use ferrolite_wire::{ChangesFrom, ErrorCode, Value};
+use ferrolite_consensus::NodeId;
+use ferrolite_wire::ErrorCode;
+use ferrolite_wire::changes::{Changes, FullPosition, Position};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 pub use self::config::Posts;
-use self::payload::Message;
-use super::{Feed, Filter, Wish, first, follow};
+use self::gap::{Gap, Reason};
+use self::payload::{Message, Sender};
+use self::source::{Source, Sources};
+use super::remote::Members;
+use super::resume::position_after;
+use super::{Batch, first, follow};
+use crate::journal::history::UNKNOWN;
 use crate::replica::handle::Handle;
-use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::failure::Failure;
-use crate::sessions::queries::query;
 
-/// How far each receiver is.
-const TABLE: &str =
-    "CREATE TABLE IF NOT EXISTS posted (service TEXT NOT NULL PRIMARY KEY, position TEXT NOT NULL)";
-/// Before it is looked again whether there is a database, and a leader.
+/// The pause before delivery restarts after a failure, and between requests that only report gaps.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How often the position is noted where nothing is posted: each note is a write itself.
+/// How often the position is stored while nothing is delivered: storing it is a write itself.
 const QUIET: Duration = Duration::from_secs(600);
-/// How long the position may take to be written.
+/// How long a starting node waits for delivery to begin.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// A transaction with more than about so many changes is posted in several messages.
 const MOST_CHANGES: usize = 500_000;
@@ -45,130 +49,239 @@ pub(crate) async fn until_begun(handle: &Handle, begun: Option<watch::Receiver<b
     }
 }
 
-/// Posts for as long as the node runs, whenever it leads. Says when it has `begun`.
-pub(crate) async fn run(handle: Handle, posts: Posts, begun: watch::Sender<bool>) {
+/// Delivers for as long as the node runs, whenever it leads. Sets `begun` once delivery has a starting position.
+pub(crate) async fn run(
+    handle: Handle,
+    members: Members,
+    posts: Posts,
+    begun: watch::Sender<bool>,
+) {
     let webhook = &handle.journal.webhook;
     webhook.update(|state| state.database.clone_from(&posts.database));
-    webhook.set_behind(None);
-    let sender = match payload::Sender::new(&posts) {
-        Ok(sender) => sender,
-        Err(error) => {
-            log::error!(error:%; "changes cannot be posted");
-            return;
-        }
-    };
-    let mut said = String::new();
     loop {
+        if !handle.status.borrow().serves {
+            webhook.set_behind(None);
+            webhook.update(|state| {
+                (state.delivers, state.source) = (false, None);
+                (state.consecutive_failures, state.error) = (0, None);
+            });
+        }
         let mut status = handle.status.clone();
         if status.wait_for(|status| status.serves).await.is_err() || handle.journal.is_ending() {
             return;
         }
-        let mut posting = Posting {
-            handle: &handle,
-            posts: &posts,
-            sender: &sender,
-            begun: &begun,
-            position: None,
-            noted: None,
-            noted_at: Instant::now(),
-            has_posted: false,
-        };
-        if let Err(failure) = posting.run().await
+        webhook.update(|state| state.delivers = true);
+        if let Err(failure) = deliver(&handle, &members, &posts, &begun).await
             && !failure.is_of_leadership()
             && !handle.journal.is_ending()
-            && said != failure.message
         {
-            log::warn!(reason = failure.message; "changes cannot be posted now");
-            said = failure.message;
+            failed(&handle, failure.message);
         }
-        tokio::time::sleep(PAUSE).await;
+        pause_while_leading(&handle, PAUSE).await;
     }
 }
 
-/// The posts of a node while it leads.
+/// Delivers until this node no longer leads, or something fails.
+async fn deliver(
+    handle: &Handle,
+    members: &Members,
+    posts: &Posts,
+    begun: &watch::Sender<bool>,
+) -> Result<(), Failure> {
+    let position = begin(handle, posts).await?;
+    begun.send_replace(true);
+    let sender = Sender::new(posts).map_err(|reason| Failure::new(ErrorCode::ERROR, reason))?;
+    let mut posting = Posting {
+        handle,
+        posts,
+        sender,
+        position,
+        stored: position,
+        stored_at: Instant::now(),
+        has_posted: false,
+        gaps: Vec::new(),
+        gaps_due: Instant::now(),
+    };
+    posting.advance(position);
+    let sources = Sources {
+        handle,
+        members,
+        database: &posts.database,
+    };
+    posting.run(&sources).await
+}
+
+/// The position at which the receiver resumes. A new receiver begins now, which is stored first so that the next leader begins there too.
+async fn begin(handle: &Handle, posts: &Posts) -> Result<FullPosition, Failure> {
+    if let Some(position) = progress::load(handle, &posts.service).await? {
+        return Ok(position);
+    }
+    let mut position = position_after(handle, handle.committed()).await?;
+    progress::store(handle, &posts.service, position).await?;
+    if first(handle, &posts.database).await?.is_none() {
+        // The database need not exist yet, so its first changes are delivered too.
+        follow(handle, &posts.database).await?;
+    }
+    let since = first(handle, &posts.database).await?;
+    if let Some(since) = since.filter(|since| *since > position.position.index) {
+        position = position_after(handle, since).await?;
+        progress::store(handle, &posts.service, position).await?;
+    }
+    Ok(position)
+}
+
+/// Records a failed attempt. A reason is logged when it differs from the last one.
+fn failed(handle: &Handle, reason: String) {
+    let webhook = &handle.journal.webhook;
+    webhook.set_behind(Some(Duration::ZERO));
+    webhook.update(|state| {
+        if state.error.as_ref() != Some(&reason) {
+            log::warn!(reason; "webhook delivery failed and is retried");
+        }
+        state.failures += 1;
+        state.consecutive_failures += 1;
+        state.error = Some(reason);
+    });
+}
+
+/// Records that the receiver has everything that was due.
+fn succeeded(handle: &Handle) {
+    let webhook = &handle.journal.webhook;
+    webhook.set_behind(None);
+    webhook.update(|state| {
+        if state.error.take().is_some() {
+            log::info!(failures = state.consecutive_failures; "webhook delivery has resumed");
+        }
+        state.consecutive_failures = 0;
+    });
+}
+
+/// Pauses, and returns whether this node still leads.
+async fn pause_while_leading(handle: &Handle, pause: Duration) -> bool {
+    let mut status = handle.status.clone();
+    let deposed = status.wait_for(|status| !status.serves);
+    tokio::time::timeout(pause, deposed).await.is_err() && !handle.journal.is_ending()
+}
+
+/// Delivery during one leadership.
 struct Posting<'p> {
     handle: &'p Handle,
     posts: &'p Posts,
-    sender: &'p payload::Sender,
-    begun: &'p watch::Sender<bool>,
-    /// Up to where the receiver has everything.
-    position: Option<Position>,
-    /// The same, as the next leader will know it.
-    noted: Option<Position>,
-    noted_at: Instant,
-    /// Something was posted since.
+    sender: Sender,
+    /// Everything up to here was delivered, or is in a gap.
+    position: FullPosition,
+    /// The position at which the next leader resumes.
+    stored: FullPosition,
+    stored_at: Instant,
+    /// Something was delivered since.
     has_posted: bool,
+    /// Gaps that the receiver has not been notified of.
+    gaps: Vec<Gap>,
+    /// When they are sent on their own, unless changes carry them first.
+    gaps_due: Instant,
 }
 
 impl Posting<'_> {
-    async fn run(&mut self) -> Result<(), Failure> {
-        let from = self.begin().await?;
-        self.begun.send_replace(true);
-        let mut feed = match self.feed(from).await {
-            Err(failure) if failure.code == ErrorCode::RANGE_CHANGES => {
-                log::error!(reason = failure.message; "changes were not posted in time, and are gone; the oldest that are kept come next");
-                self.feed(ChangesFrom::First).await?
+    async fn run(&mut self, sources: &Sources<'_>) -> Result<(), Failure> {
+        // Nodes whose journal has failed at the present position.
+        let mut damaged: Vec<NodeId> = Vec::new();
+        loop {
+            let (mut source, gap) = sources.find(self.position, &damaged).await?;
+            if let Some(gap) = gap {
+                self.report(gap);
+                self.advance(gap.through);
+                damaged.clear();
             }
-            feed => feed?,
-        };
+            let before = self.position;
+            let failure = self.drain(sources, &mut source).await?;
+            log::debug!(node = source.node, reason = failure.message; "the source of webhook changes ended");
+            if self.position != before {
+                damaged.clear();
+            }
+            if failure.code == ErrorCode::RANGE_CHANGES {
+                damaged.push(source.node);
+            } else if source.node == self.handle.id {
+                return Err(failure);
+            }
+        }
+    }
+
+    /// Delivers what a source has, and returns why the source ended.
+    async fn drain(
+        &mut self,
+        sources: &Sources<'_>,
+        source: &mut Source,
+    ) -> Result<Failure, Failure> {
+        let (handle, own) = (self.handle, self.handle.id);
         let mut messages: Vec<Message> = Vec::new();
         loop {
-            let told = feed.next().await?;
-            for some in told.changes {
-                self.gather(&mut messages, Changes::decode(&some)?).await?;
+            let remote = Some(source.node).filter(|node| *node != own);
+            handle.journal.webhook.update(|state| state.source = remote);
+            let batches = match source.next().await {
+                Ok(batches) => batches,
+                Err(failure) => return Ok(failure),
+            };
+            for batch in batches {
+                self.gather(&mut messages, &batch).await?;
             }
-            // One of which more is to come waits for that.
-            let ends = messages.last().is_none_or(|last| last.is_whole);
-            let open = if ends { None } else { messages.pop() };
+            // A message waits for the rest of its transaction.
+            let open = messages.pop_if(|last| !last.is_whole);
             self.post(&messages).await?;
             messages = open.into_iter().collect();
-            let pause = match self.has_posted {
-                true => self.posts.note_every,
-                false => self.posts.note_every.max(QUIET),
-            };
-            if self.noted_at.elapsed() >= pause {
-                self.note().await?;
+            self.post_gaps().await;
+            self.store_if_due().await?;
+            if !handle.status.borrow().serves || handle.journal.is_ending() {
+                return Err(Failure::not_leader());
             }
-            if !self.handle.status.borrow().serves {
-                return Ok(());
+            if remote.is_some()
+                && messages.is_empty()
+                && let Some(first) = first(handle, &self.posts.database).await?
+                && first <= self.position.position.whole()
+                && let Ok(local) = sources.open_after(own, self.position).await
+            {
+                *source = local;
             }
         }
     }
 
-    /// Where the receiver goes on. A new one begins now, and that is noted before anything else: the next leader is to begin there, too.
-    async fn begin(&mut self) -> Result<ChangesFrom, Failure> {
-        self.noted = self.known().await?;
-        self.position = self.noted;
-        if let Some(position) = self.position {
-            return Ok(ChangesFrom::After(position));
-        }
-        let now = Position::after(self.handle.committed());
-        self.position = Some(now);
-        self.note().await?;
-        if first(self.handle, &self.posts.database).await?.is_some() {
-            return Ok(ChangesFrom::After(now));
-        }
-        // Before there is a database, so that its first changes come as well.
-        follow(self.handle, &self.posts.database).await?;
-        Ok(ChangesFrom::First)
+    fn advance(&mut self, position: FullPosition) {
+        self.position = position;
+        self.handle.journal.webhook.update(|state| {
+            state.position = Some(position.to_string());
+            state.through = position.position.whole();
+        });
     }
 
-    async fn feed(&self, from: ChangesFrom) -> Result<Feed, Failure> {
-        let wish = Wish {
-            name: self.posts.database.clone(),
-            from,
-            until_now: false,
-            filter: Filter::default(),
-            may_switch: true,
-        };
-        Feed::begin(self.handle, wish).await
+    /// Logs and counts a gap, and queues it for the receiver.
+    fn report(&mut self, gap: Gap) {
+        log::error!(database = self.posts.database; "webhook delivery {gap}; resynchronize the receiver from an export");
+        self.handle.journal.webhook.update(|state| {
+            state.gaps += 1;
+            state.last_gap = Some(gap.to_string());
+        });
+        // Gaps gather only while the receiver accepts nothing, so they are adjacent.
+        match self
+            .gaps
+            .iter_mut()
+            .find(|queued| queued.reason == gap.reason)
+        {
+            Some(queued) => queued.through = gap.through,
+            None => self.gaps.push(gap),
+        }
     }
 
     /// Adds changes to the messages, and posts those that are whole once there are enough.
-    async fn gather(&mut self, messages: &mut Vec<Message>, some: Changes) -> Result<(), Failure> {
+    async fn gather(&mut self, messages: &mut Vec<Message>, batch: &Batch) -> Result<(), Failure> {
+        let some = Changes::decode(&batch.changes)?;
+        // A node of an earlier release reports no history, but is a member of this cluster.
+        let history = batch.history.or(Some(self.handle.journal.history(UNKNOWN)));
         if some.changes.is_empty() {
-            if messages.is_empty() {
-                self.position = self.position.max(Some(some.position()));
+            let position = some.position();
+            if messages.is_empty() && position > self.position.position {
+                self.advance(FullPosition { position, history });
+            }
+            if messages.is_empty() && self.gaps.is_empty() {
+                succeeded(self.handle);
             }
             return Ok(());
         }
@@ -180,87 +293,104 @@ impl Posting<'_> {
                     self.post(messages).await?;
                     messages.clear();
                 }
-                messages.push(Message::new(some));
+                messages.push(Message::new(some, history));
             }
         }
         Ok(())
     }
 
-    /// Posts messages, as many at once as the receiver wants.
+    /// Posts messages in batches of the configured size.
     async fn post(&mut self, messages: &[Message]) -> Result<(), Failure> {
         for batch in messages.chunks(self.posts.batch.max(1)) {
-            let Some(last) = batch.last() else {
+            let (Some(oldest), Some(last)) = (batch.first(), batch.last()) else {
                 continue;
             };
-            if let Some(body) = payload::envelope(self.posts, self.handle.id, batch) {
-                self.send(&body).await?;
-                self.has_posted = true;
+            for replaced in batch.iter().filter(|message| message.is_replaced) {
+                self.report(Gap {
+                    reason: Reason::Replaced,
+                    after: Position::after(replaced.index.saturating_sub(1)).into(),
+                    through: replaced.position,
+                });
             }
-            if last.is_whole {
-                self.position = Some(Position::after(last.index));
+            if let Some(body) = payload::envelope(self.posts, self.handle.id, batch, &self.gaps) {
+                let committed = Duration::from_micros(oldest.time);
+                let age = self.handle.store.wall_clock().saturating_sub(committed);
+                self.handle.journal.webhook.set_behind(Some(age));
+                if !self.send(&body).await? {
+                    self.report(Gap {
+                        reason: Reason::Abandoned,
+                        after: self.position,
+                        through: last.position,
+                    });
+                    self.gaps_due = Instant::now() + PAUSE;
+                }
+            }
+            if let Some(whole) = batch.iter().rfind(|message| message.is_whole) {
+                self.advance(whole.position);
             }
         }
         Ok(())
     }
 
-    /// Sends until the receiver has it, or this node leads no more.
-    async fn send(&self, body: &str) -> Result<(), Failure> {
+    /// Makes one attempt to report the queued gaps. A receiver that rejects a request without changes gets them with the next changes.
+    async fn post_gaps(&mut self) {
+        if Instant::now() >= self.gaps_due
+            && let Some(body) = payload::envelope(self.posts, self.handle.id, &[], &self.gaps)
+        {
+            self.attempt(&body).await;
+            self.gaps_due = Instant::now() + PAUSE;
+        }
+    }
+
+    /// Sends a request until the receiver accepts it. Returns false if the retries are used up.
+    async fn send(&mut self, body: &str) -> Result<bool, Failure> {
         let mut pause = self.posts.least_pause;
         let mut attempts: u64 = 0;
-        while let Err(reason) = self.sender.send(body).await {
+        while !self.attempt(body).await {
             attempts += 1;
             if self.posts.attempts.is_some_and(|most| attempts > most) {
-                log::error!(reason, attempts; "changes are given up that the receiver does not take");
-                return Ok(());
+                return Ok(false);
             }
-            if attempts == 1 {
-                log::warn!(reason; "changes could not be posted; they are sent again");
-            }
-            tokio::time::sleep(pause).await;
-            if !self.handle.status.borrow().serves || self.handle.journal.is_ending() {
+            if !pause_while_leading(self.handle, pause).await {
                 return Err(Failure::not_leader());
             }
             if self.posts.grows {
                 pause = (pause * 2).min(self.posts.most_pause);
             }
         }
-        if attempts > 0 {
-            log::info!(attempts; "the receiver takes changes again");
+        Ok(true)
+    }
+
+    /// Sends a request that includes the queued gaps. Returns whether the receiver accepted it.
+    async fn attempt(&mut self, body: &str) -> bool {
+        if let Err(reason) = self.sender.send(body).await {
+            failed(self.handle, reason);
+            return false;
         }
-        Ok(())
+        self.gaps.clear();
+        self.has_posted = true;
+        self.handle
+            .journal
+            .webhook
+            .update(|state| state.requests += 1);
+        succeeded(self.handle);
+        true
     }
 
-    fn switch(&self) -> ClientDatabase {
-        super::switch(self.handle)
-    }
-
-    /// Up to where the receiver has everything, as was noted last.
-    async fn known(&self) -> Result<Option<Position>, Failure> {
-        let mut switch = self.switch();
-        switch.exec_text(TABLE, Vec::new()).await?;
-        let read = "SELECT position FROM posted WHERE service = ?";
-        let service = Value::Text(self.posts.service.clone());
-        let rows = query(&mut switch, read, vec![service]).await?;
-        let position = rows.into_iter().flatten().next();
-        Ok(match position {
-            Some(Value::Text(position)) => position.parse().ok(),
-            _ => None,
-        })
-    }
-
-    async fn note(&mut self) -> Result<(), Failure> {
-        self.noted_at = Instant::now();
-        self.has_posted = false;
-        let Some(position) = self.position.filter(|_| self.position != self.noted) else {
-            return Ok(());
+    async fn store_if_due(&mut self) -> Result<(), Failure> {
+        let pause = match self.has_posted {
+            true => self.posts.note_every,
+            false => self.posts.note_every.max(QUIET),
         };
-        let write = "INSERT OR REPLACE INTO posted VALUES (?, ?)";
-        let service = Value::Text(self.posts.service.clone());
-        let position_text = Value::Text(position.to_string());
-        self.switch()
-            .exec_text(write, vec![service, position_text])
-            .await?;
-        self.noted = Some(position);
+        // The next leader has to find a gap again that the receiver does not know of.
+        if self.stored_at.elapsed() < pause || !self.gaps.is_empty() {
+            return Ok(());
+        }
+        (self.stored_at, self.has_posted) = (Instant::now(), false);
+        if self.position != self.stored {
+            progress::store(self.handle, &self.posts.service, self.position).await?;
+            self.stored = self.position;
+        }
         Ok(())
     }
 }

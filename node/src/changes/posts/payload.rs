@@ -1,18 +1,20 @@
 //! What is posted, as rqlite's receivers know it.
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_backup::http::{Body, Connections};
 use ferrolite_tls::{ClientCredentials, Files};
 use ferrolite_wire::changes::json::base64;
-use ferrolite_wire::changes::{Change, ChangedRow, Changes, RowChange};
+use ferrolite_wire::changes::{Change, ChangedRow, Changes, FullPosition, History, RowChange};
 use ferrolite_wire::{Value, ValueRef};
 use hyper::{Request, Uri};
 use serde::{Serialize, Serializer};
 
 use super::Posts;
+use super::gap::{Gap, as_text};
 
 /// More than this, in bytes, no receiver answers.
 const MOST_ANSWERED: usize = 1 << 20;
@@ -23,15 +25,22 @@ pub(super) struct Message {
     pub(super) index: u64,
     /// There are no more.
     pub(super) is_whole: bool,
-    time: u64,
+    /// The transaction changed too much to be listed row by row.
+    pub(super) is_replaced: bool,
+    /// The position after the last of these changes.
+    pub(super) position: FullPosition,
+    pub(super) time: u64,
     rows: Vec<RowChange>,
 }
 
 impl Message {
-    pub(super) fn new(some: Changes) -> Self {
+    pub(super) fn new(some: Changes, history: Option<History>) -> Self {
+        let position = some.position();
         let mut message = Self {
             index: some.index,
             is_whole: false,
+            is_replaced: false,
+            position: FullPosition { position, history },
             time: some.time,
             rows: Vec::new(),
         };
@@ -41,6 +50,8 @@ impl Message {
 
     pub(super) fn add(&mut self, some: Changes) {
         self.is_whole = some.is_last;
+        self.position.position = some.position();
+        self.is_replaced |= some.changes.iter().any(|(_, it)| *it == Change::Replaced);
         let rows = some
             .changes
             .into_iter()
@@ -61,12 +72,16 @@ struct Envelope<'a> {
     #[serde(skip_serializing_if = "str::is_empty")]
     service_id: &'a str,
     node_id: String,
+    #[serde(skip_serializing_if = "<[Gap]>::is_empty")]
+    gaps: &'a [Gap],
     payload: Vec<Group<'a>>,
 }
 
 #[derive(Serialize)]
 struct Group<'a> {
     index: u64,
+    #[serde(serialize_with = "as_text")]
+    position: FullPosition,
     commit_timestamp: u64,
     events: Vec<Event<'a>>,
 }
@@ -115,8 +130,13 @@ fn values<'a>(
     Some(fields.collect())
 }
 
-/// The body of a post; none if nothing of these transactions is to be told.
-pub(super) fn envelope(posts: &Posts, node: u64, messages: &[Message]) -> Option<String> {
+/// The body of a post; none if it would have neither changes nor gaps.
+pub(super) fn envelope(
+    posts: &Posts,
+    node: u64,
+    messages: &[Message],
+    gaps: &[Gap],
+) -> Option<String> {
     let groups = messages.iter().map(|message| {
         let rows = message
             .rows
@@ -137,17 +157,19 @@ pub(super) fn envelope(posts: &Posts, node: u64, messages: &[Message]) -> Option
         });
         Group {
             index: message.index,
+            position: message.position,
             commit_timestamp: message.time,
             events: events.collect(),
         }
     });
     let payload: Vec<_> = groups.filter(|group| !group.events.is_empty()).collect();
-    if payload.is_empty() {
+    if payload.is_empty() && gaps.is_empty() {
         return None;
     }
     let envelope = Envelope {
         service_id: &posts.service,
         node_id: node.to_string(),
+        gaps,
         payload,
     };
     // Texts, numbers and names: there is nothing that JSON would not take.
@@ -198,8 +220,8 @@ impl Sender {
     /// Sends a body once. An error says why the receiver does not have it, as far as is known.
     pub(super) async fn send(&self, body: &str) -> Result<(), String> {
         let Some((connections, uri)) = &self.to else {
-            println!("{body}");
-            return Ok(());
+            let written = writeln!(std::io::stdout(), "{body}");
+            return written.map_err(|error| format!("cannot write to standard output: {error}"));
         };
         let host = uri
             .authority()
@@ -213,10 +235,11 @@ impl Sender {
             .map_err(|error| error.to_string())?;
         let exchange = connections.exchange(&host, request, MOST_ANSWERED);
         let answered = tokio::time::timeout(self.patience, exchange).await;
-        let response = answered.map_err(|_| "it does not answer in time".to_owned())??;
+        let response =
+            answered.map_err(|_| "the receiver did not respond in time".to_owned())??;
         match response.status.as_u16() {
             200 | 202 => Ok(()),
-            status => Err(format!("it answers with {status}")),
+            status => Err(format!("the receiver responded with status {status}")),
         }
     }
 }
@@ -257,26 +280,32 @@ mod tests {
             };
             (number, Change::Row(row))
         };
-        let messages = [Message::new(Changes {
-            index: 3,
-            is_last: true,
-            time: 1_757_892_884_812_603,
-            user: Some("ada".into()),
-            changes: vec![
-                change(1, row(6, b"f"), None),
-                change(2, row(7, b""), row(8, b"foo")),
-            ],
-        })];
+        let messages = [Message::new(
+            Changes {
+                index: 3,
+                is_last: true,
+                time: 1_757_892_884_812_603,
+                user: Some("ada".into()),
+                changes: vec![
+                    change(1, row(6, b"f"), None),
+                    change(2, row(7, b""), row(8, b"foo")),
+                ],
+            },
+            Some(History {
+                cluster: 1,
+                fingerprint: 2,
+            }),
+        )];
         let mut posts = Posts::read("stdout").unwrap();
         posts.service = "s".to_owned();
         let body = |posts: &Posts| {
-            let body = envelope(posts, 1, &messages)?;
+            let body = envelope(posts, 1, &messages, &[])?;
             Some(serde_json::from_str::<serde_json::Value>(&body).unwrap())
         };
         let mut expected = json!({
             "service_id": "s",
             "node_id": "1",
-            "payload": [{ "index": 3, "commit_timestamp": 1_757_892_884_812_603_u64, "events": [
+            "payload": [{ "index": 3, "position": "3@00000001.00000002", "commit_timestamp": 1_757_892_884_812_603_u64, "events": [
                 { "op": "DELETE", "table": "users", "old_row_id": 6, "before": { "id": 6, "picture": "Zg==" } },
                 { "op": "UPDATE", "table": "users", "old_row_id": 7, "new_row_id": 8,
                   "before": { "id": 7, "picture": "" }, "after": { "id": 8, "picture": "Zm9v" } },

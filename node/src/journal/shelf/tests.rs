@@ -56,7 +56,7 @@ fn after(shelf: &Shelf, position: &str) -> Result<Vec<String>, Unread> {
             return Ok(found);
         }
         for some in read {
-            let some = Changes::decode(&some).unwrap();
+            let some = Changes::decode(&some.changes).unwrap();
             let numbers = some.changes.iter().map(|(number, _)| *number);
             found.extend(numbers.map(|number| some.position_of(number).to_string()));
         }
@@ -104,7 +104,7 @@ fn of_other_releases() {
     let all = ["11-1", "11-2", "11-3", "11", "12", "13"];
     assert_eq!(after(&again, "10").unwrap(), all);
 
-    open(3).unwrap_err();
+    open(4).unwrap_err();
     again.forget();
     assert!(directory.list().unwrap().is_empty());
     shelf(&directory).forget();
@@ -205,5 +205,78 @@ fn a_transaction_larger_than_a_file() {
     for (position, count) in [("12", 11), ("13-1", 10), ("13-9", 2), ("13", 1)] {
         let kept = after(&shelf, position).unwrap();
         assert_eq!(kept.len(), count, "after {position}");
+    }
+}
+
+/// A shelf with the transactions 11 to 20 in several files. The fingerprint of an entry is 100 more than its index.
+fn with_fingerprints(directory: &Arc<MemBackend>, padding: usize) -> Shelf {
+    let shelf = Shelf::new(Arc::clone(directory) as Arc<dyn Backend>, LIMITS, clock);
+    shelf.clear(10).unwrap();
+    shelf.note_fingerprint(10, 110);
+    shelf.switch("app", Some(10));
+    let mut records = Vec::new();
+    for (index, fingerprint) in (11..=20).zip(111_u32..) {
+        put(
+            &mut records,
+            Kind::Fingerprints,
+            index,
+            "",
+            &fingerprint.to_le_bytes(),
+        );
+        some(&mut records, index, 1..=1, Kind::Changes);
+        put(&mut records, Kind::Changes, index, "b", &vec![0; padding]);
+        shelf.append(&mut records, index, false, false).unwrap();
+        shelf.note_fingerprint(index, fingerprint);
+    }
+    shelf
+}
+
+/// Version 3 keeps its bytes, and each retained position has its fingerprint after a restart.
+#[test]
+fn golden_file() {
+    let directory = Arc::<MemBackend>::default();
+    drop(with_fingerprints(&directory, 0));
+    let file = directory.open(&name_of(0), false).unwrap();
+    let mut bytes = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
+    file.read_at(0, &mut bytes).unwrap();
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/golden/changes-3");
+    assert_eq!(bytes, std::fs::read(golden).unwrap());
+    let again = Shelf::new(directory, LIMITS, clock);
+    again.open().unwrap();
+    let found: Vec<_> = (9..=21)
+        .filter_map(|index| again.stored_fingerprint(index))
+        .collect();
+    assert_eq!(found, (110..=120).collect::<Vec<_>>());
+}
+
+/// A file that is missing, truncated or has a damaged length is an error. Its changes are not skipped.
+#[test]
+fn damage_is_not_skipped() {
+    let damages: [fn(&MemBackend); 4] = [
+        |directory| directory.remove(&name_of(1)).unwrap(),
+        |directory| {
+            let file = directory.open(&name_of(1), false).unwrap();
+            file.set_len(file.len().unwrap() - 1).unwrap();
+        },
+        |directory| {
+            let file = directory.open(&name_of(1), false).unwrap();
+            file.set_len(Segment::begin()).unwrap();
+        },
+        |directory| {
+            let file = directory.open(&name_of(1), false).unwrap();
+            file.write_at(Segment::begin() + 3, &[0x7f]).unwrap();
+        },
+    ];
+    for (nth, damage) in damages.into_iter().enumerate() {
+        let directory = Arc::<MemBackend>::default();
+        let shelf = with_fingerprints(&directory, 30 << 10);
+        assert_eq!(after(&shelf, "10").unwrap().len(), 10);
+        damage(&directory);
+        let again = Shelf::new(directory, LIMITS, clock);
+        again.open().unwrap();
+        assert!(
+            matches!(after(&again, "10"), Err(Unread::Failed(_))),
+            "{nth}"
+        );
     }
 }

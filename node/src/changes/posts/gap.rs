@@ -1,0 +1,53 @@
+//! Changes that the receiver will not get. It is notified of them in the `gaps` of a request.
+
+use std::fmt;
+
+use ferrolite_wire::changes::FullPosition;
+use serde::{Serialize, Serializer};
+
+/// Why changes are skipped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Reason {
+    /// No reachable node has them.
+    Unavailable,
+    /// The stored position belongs to another cluster or history.
+    OtherHistory,
+    /// The request was given up after `transmit_max_retries`.
+    Abandoned,
+    /// A transaction changed too much to be listed row by row.
+    Replaced,
+}
+
+/// The changes after one position, up to and including another.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct Gap {
+    pub(super) reason: Reason,
+    #[serde(serialize_with = "as_text")]
+    pub(super) after: FullPosition,
+    #[serde(serialize_with = "as_text")]
+    pub(super) through: FullPosition,
+}
+
+pub(super) fn as_text<S: Serializer>(
+    position: &FullPosition,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(position)
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let reason = match self.reason {
+            Reason::Unavailable => "no reachable node has them",
+            Reason::OtherHistory => "the stored position belongs to another cluster or history",
+            Reason::Abandoned => "the receiver did not accept them within transmit_max_retries",
+            Reason::Replaced => "the transaction changed too much to be listed row by row",
+        };
+        let Self { after, through, .. } = self;
+        write!(
+            f,
+            "skipped the changes after {after} through {through}: {reason}"
+        )
+    }
+}

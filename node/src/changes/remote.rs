@@ -1,0 +1,211 @@
+//! A feed that one node reads from another, for webhook delivery.
+//!
+//! Without certificates a node has no credentials as a client. So it connects as a peer, with a CONNECT whose address is [`MARKER`]
+//! and the cluster id, and then sends HISTORY and CHANGES of the client protocol. A node of an earlier release knows no such peer, and
+//! is asked as a client.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use ferrolite_consensus::NodeId;
+use ferrolite_socket::Socket;
+use ferrolite_wire::changes::History;
+use ferrolite_wire::{
+    ChangesFrom, ErrorCode, Header, Progress, Request, Response, Version, decode_request,
+    decode_response, take_message,
+};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+use super::{Batch, Feed, Filter, Wish};
+use crate::messages::KNOWS_HISTORY;
+use crate::peers::{Addresses, Calls, Visitor, Watched};
+use crate::replica::handle::Handle;
+use crate::sessions::failure::Failure;
+
+const MARKER: &str = "changes of ";
+/// An idle feed sends a message every second. A connection that carries nothing for this long is given up.
+const SILENCE: Duration = Duration::from_secs(10);
+const MAX_REQUEST_BYTES: u64 = 4 << 10;
+/// A message holds at least one row, before and after.
+const MAX_RESPONSE_BYTES: u64 = 4 << 30;
+
+/// Connects to the other members.
+#[derive(Debug, Clone)]
+pub(crate) struct Members {
+    pub(crate) calls: Arc<Calls>,
+    pub(crate) addresses: Arc<Addresses>,
+}
+
+/// The feed of another node.
+pub(super) struct Remote {
+    stream: Watched,
+    received: BytesMut,
+    has_history: bool,
+}
+
+/// The address by which a node of this cluster asks for a feed.
+fn marker(handle: &Handle) -> String {
+    format!("{MARKER}{:032x}", handle.journal.cluster())
+}
+
+fn broken(error: impl Display) -> Failure {
+    Failure::new(ErrorCode::IOERR, error.to_string())
+}
+
+async fn receive(
+    stream: &mut (impl AsyncRead + Unpin),
+    received: &mut BytesMut,
+    max_bytes: u64,
+) -> Result<(Header, bytes::Bytes), Failure> {
+    loop {
+        match take_message(received, max_bytes)? {
+            Progress::Message(header, body) => return Ok((header, body)),
+            Progress::Partial { reserve_bytes } => received.reserve(reserve_bytes.max(4 << 10)),
+        }
+        let read = timeout(SILENCE, stream.read_buf(received)).await;
+        if read.map_err(|_| broken("timed out"))?.map_err(broken)? == 0 {
+            return Err(broken("the connection was closed"));
+        }
+    }
+}
+
+impl Remote {
+    /// Requests the changes of a database from a member.
+    pub(super) async fn open(
+        handle: &Handle,
+        members: &Members,
+        member: NodeId,
+        wish: Wish,
+    ) -> Result<Self, Failure> {
+        let status = handle.status();
+        let known = status
+            .configuration
+            .as_ref()
+            .and_then(|it| it.member(member));
+        let address = members
+            .addresses
+            .find(member, known.map(|it| it.address.as_str()));
+        let address = address.ok_or_else(|| broken("its address is unknown"))?;
+        let opened = timeout(SILENCE, members.calls.open_watched(&address)).await;
+        let mut remote = Self {
+            stream: opened.map_err(|_| broken("timed out"))?.map_err(broken)?,
+            received: BytesMut::new(),
+            has_history: handle.freshness.has_ability(member, KNOWS_HISTORY),
+        };
+        let mut out = BytesMut::from(&Version::One.encode()[..]);
+        if remote.has_history {
+            let (id, address) = (handle.id, marker(handle));
+            Request::Connect { id, address }.encode(&mut out)?;
+            Request::History { from: wish.history }.encode(&mut out)?;
+        }
+        let changes = Request::Changes {
+            name: wish.name,
+            from: wish.from,
+            until_now: false,
+            with_users: true,
+            tables: Vec::new(),
+            columns: Vec::new(),
+        };
+        changes.encode(&mut out)?;
+        remote.stream.write_all(&out).await.map_err(broken)?;
+        remote.stream.flush().await.map_err(broken)?;
+        Ok(remote)
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Batch, Failure> {
+        let received = receive(&mut self.stream, &mut self.received, MAX_RESPONSE_BYTES);
+        let (header, body) = received.await?;
+        match decode_response(header, body)? {
+            Response::Changes { mut changes, .. } => {
+                let history = match self.has_history {
+                    true => History::take(&mut changes)?,
+                    false => None,
+                };
+                Ok(Batch { changes, history })
+            }
+            Response::Failure { code, message } => Err(Failure::new(code, message)),
+            other => Err(broken(format!("unexpected response {}", other.name()))),
+        }
+    }
+}
+
+/// Whether a peer has connected to read a feed.
+pub(crate) fn is_reader(visitor: &Visitor) -> bool {
+    visitor.announced.1.starts_with(MARKER)
+}
+
+/// Sends a feed to a peer until it disconnects.
+pub(crate) async fn serve(handle: Handle, mut visitor: Visitor) {
+    let Err(failure) = send_feed(&handle, &mut visitor).await;
+    log::debug!(peer = visitor.announced.0, reason = failure.message; "the change feed for a peer ended");
+    if send(&visitor.socket, &failure.response()).await.is_ok() {
+        drop(visitor.socket.part().await);
+    }
+}
+
+async fn send_feed(
+    handle: &Handle,
+    visitor: &mut Visitor,
+) -> Result<std::convert::Infallible, Failure> {
+    if let Some(reason) = visitor.refusal.take() {
+        return Err(Failure::new(ErrorCode::AUTH, reason));
+    }
+    let (peer, address) = &visitor.announced;
+    let is_leader = handle.status().leader.is_some_and(|(id, _)| id == *peer);
+    if *address != marker(handle) || !is_leader {
+        let message = "only the leader of this node's cluster can read its changes as a peer";
+        return Err(Failure::new(ErrorCode::BUSY, message));
+    }
+    let mut requests = Vec::new();
+    for _ in 0..2 {
+        let received = receive(
+            &mut visitor.socket,
+            &mut visitor.received,
+            MAX_REQUEST_BYTES,
+        );
+        let (header, body) = received.await?;
+        requests.push(decode_request(header, body)?);
+    }
+    let [
+        Request::History { from: history },
+        Request::Changes { name, from, .. },
+    ] = &*requests
+    else {
+        return Err(Failure::new(
+            ErrorCode::PROTO,
+            "expected HISTORY and CHANGES",
+        ));
+    };
+    let mut feed = Feed::begin(handle, wish(name, *from, *history)).await?;
+    loop {
+        for batch in feed.next().await?.changes {
+            let changes = History::prepend(batch.history, &batch.changes);
+            let response = Response::Changes {
+                more: true,
+                changes,
+            };
+            send(&visitor.socket, &response).await?;
+        }
+    }
+}
+
+async fn send(socket: &Socket, response: &Response) -> Result<(), Failure> {
+    let mut out = BytesMut::new();
+    response.encode(&mut out)?;
+    socket.write_all(&out).await.map_err(broken)
+}
+
+/// The request for all changes of a database that are kept already.
+pub(super) fn wish(name: &str, from: ChangesFrom, history: Option<History>) -> Wish {
+    Wish {
+        name: name.to_owned(),
+        from,
+        history,
+        until_now: false,
+        filter: Filter::default(),
+        may_switch: false,
+    }
+}
