@@ -1,6 +1,8 @@
 //! Backups that a node makes by itself, and any moment back out of them.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
+#[path = "backup/histories.rs"]
+mod histories;
 #[allow(dead_code, reason = "each file of tests uses some of it")]
 mod support;
 
@@ -8,7 +10,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use ferrolite_client::{Client, params};
-use ferrolite_node::backup::{Archive, Backup, Config, Place, Rebuilt, Target, Time};
+use ferrolite_node::backup::{Archive, Backup, Config, Event, Place, Rebuilt, Target, Time};
 use ferrolite_node::{Error, Node, NodeBuilder, Options};
 use support::{copy, eventually, start};
 
@@ -100,6 +102,12 @@ async fn any_moment_comes_back() {
         }
         node.shutdown().await.unwrap();
     }
+    let backup = Backup::open(&config(&bucket)).await.unwrap();
+    assert_eq!(
+        backup.catalogue().archives().len(),
+        1,
+        "a restart is no fork"
+    );
     for (moment, file) in &history {
         let (_aside, rebuilt) = restore(&bucket, Target::At(*moment)).await;
         assert_eq!(difference(&pages(&rebuilt, "app"), file), None, "{moment}");

@@ -85,3 +85,50 @@ async fn what_is_damaged_is_not_offered() {
     let name = pieces[2].file_name().unwrap().to_str().unwrap();
     assert!(said.contains(name), "{said}");
 }
+
+/// With two clusters in one location, `restore` requires a choice, and `verify` checks both.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_command_guesses_the_cluster() {
+    let mut cluster = Cluster::with_options(0, &[]).await;
+    let (bucket, file) = (
+        cluster.root().join("bucket"),
+        cluster.root().join("app.sqlite"),
+    );
+    let mut directories = Vec::new();
+    for id in [1, 2] {
+        let mut node = cluster.add(id);
+        node.start(&["--bootstrap", "--backup", bucket.to_str().unwrap()])
+            .await;
+        let client = Client::connect([&node.address]).await.unwrap();
+        let sql = format!("CREATE TABLE t AS SELECT {id} AS x");
+        client
+            .with_database("app")
+            .execute(&sql, params![])
+            .await
+            .unwrap();
+        assert!(node.terminate().await.success());
+        let mut found = fs::read_dir(&bucket).unwrap().map(|it| it.unwrap().path());
+        directories.push(found.find(|it| !directories.contains(it)).unwrap());
+    }
+    let refused = restore(&bucket, &file, &[]).await;
+    assert!(!refused.status.success() && !file.exists());
+    for (directory, id) in directories.iter().zip([1, 2]) {
+        let number = directory.file_name().unwrap().to_str().unwrap();
+        assert!(text(&refused.stderr).contains(number));
+        let restored = restore(&bucket, &file, &["--replace", "--cluster", number]).await;
+        assert!(restored.status.success(), "{}", text(&restored.stderr));
+        assert_eq!(
+            files::query(&file, "SELECT x FROM t"),
+            [[Value::Integer(id)]]
+        );
+    }
+    let verify = async || {
+        finished(program().arg("verify").arg(&bucket))
+            .await
+            .status
+            .code()
+    };
+    assert_eq!(verify().await, Some(0));
+    fs::write(last_in(&directories[0].join("log")), "something else").unwrap();
+    assert_eq!(verify().await, Some(1));
+}
