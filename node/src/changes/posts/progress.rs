@@ -57,6 +57,8 @@ pub(super) async fn store(
         .into_iter()
         .zip([full.position.to_string(), full.to_string()])
     {
+        // A restore can replace the database at any time.
+        database.exec_text(&create(table), Vec::new()).await?;
         let insert = format!("INSERT OR REPLACE INTO {table} VALUES (?, ?)");
         let values = vec![Value::Text(service.to_owned()), Value::Text(text)];
         database.exec_text(&insert, values).await?;

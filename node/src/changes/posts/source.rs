@@ -105,7 +105,7 @@ impl Sources<'_> {
         std::iter::once(own).chain(others.map(|it| it.id)).collect()
     }
 
-    /// A feed that continues after a position, from any node but the `damaged` ones. If there is none, the feed that skips least, and
+    /// A feed that continues after a position, from any node but the `damaged` ones, which have just failed there. If there is none, the feed that skips least, and
     /// the gap before it.
     pub(super) async fn find(
         &self,
@@ -116,7 +116,7 @@ impl Sources<'_> {
             true => Reason::OtherHistory,
             false => Reason::Unavailable,
         };
-        let (mut candidates, mut reachable) = (self.nodes(), Vec::new());
+        let (mut candidates, mut reachable) = (self.nodes(), damaged.to_vec());
         candidates.retain(|node| !damaged.contains(node));
         let deadline = Instant::now() + MEMBER_TIMEOUT;
         while reason == Reason::Unavailable && !candidates.is_empty() && Instant::now() < deadline {
