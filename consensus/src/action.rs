@@ -196,6 +196,12 @@ pub enum Action {
         /// Why, for the log.
         reason: RefusedReason,
     },
+    /// The leader has committed entries that contradict those committed here, so some node's storage has lost durable writes. This
+    /// node has halted with its log unchanged, and should not be started on it again.
+    Diverged {
+        /// The two logs differ at this entry, and possibly earlier.
+        index: Index,
+    },
 }
 
 /// Why a peer's message is not taken.

@@ -150,6 +150,7 @@ extern crate alloc;
 mod action;
 mod codec;
 mod configuration;
+mod divergence;
 mod election;
 mod entry;
 mod error;

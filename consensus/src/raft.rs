@@ -440,8 +440,8 @@ impl Raft {
         self.metrics.violations = self.metrics.violations.saturating_add(1);
     }
 
-    /// Storage failed: nothing this node says could be relied on.
-    fn halt(&mut self) {
+    /// Storage failed, or the history has diverged: nothing this node sends could be relied on.
+    pub(crate) fn halt(&mut self) {
         self.leave_leadership();
         self.state = State::Follower;
         self.leader = None;

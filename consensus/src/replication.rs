@@ -436,8 +436,11 @@ impl Raft {
         if !self.hear_leader(from) || !self.may_write_log() {
             return;
         }
+        if self.rejects_history(prev, &entries, commit) {
+            return;
+        }
         self.seen_seq = self.seen_seq.max(seq);
-        // It needs no comparing (it may be purged), and no writing.
+        // What is settled needs no writing, and may be purged.
         let settled = self.settled();
         let mut prev = prev;
         if prev.index < settled {

@@ -68,6 +68,9 @@ pub enum Error {
     /// The system gives no random numbers.
     #[error("the system gives no random numbers: {0}")]
     NoRandomNumbers(String),
+    /// The node was stopped because its data conflicts with its cluster's, and does not start on that data again.
+    #[error("{0}")]
+    Fenced(String),
     /// Joining a cluster failed.
     #[error("cannot join the cluster through {servers}: {reason}")]
     Join {

@@ -16,6 +16,8 @@
 //!   2 domain    u64 failure domain of the sender
 //! ```
 //!
+//! Messages that begin with `H` are described in [`history`].
+//!
 //! The question with the highest number is another one: a leader asks a follower for its failure domain. A node that does not
 //! know of it takes it for a question about freshness, which only leaders answer, and says nothing. One that does answers with
 //! its domain, and whoever has asked understands that.
@@ -23,9 +25,13 @@
 //! A kind of message that older nodes do not know is sent only to those that have said that they know it, with a bit of
 //! their abilities ([`SPEAKS_OF_FRESHNESS`]): others would take it for damage, and hang up.
 
+pub(crate) mod history;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::message::codec;
 use ferrolite_consensus::{Index, Message, NodeId};
+
+use self::history::{HISTORY, HistoryMessage};
 
 /// An ability: the node answers questions about how far the cluster is.
 pub(crate) const SPEAKS_OF_FRESHNESS: u16 = 1;
@@ -39,6 +45,8 @@ pub(crate) const KNOWS_USERS: u16 = 8;
 pub(crate) const KNOWS_HISTORY: u16 = 256;
 /// Not an ability: the node has dialled in response to a greeting, so the receiver keeps its own connection.
 pub(crate) const RESPONDS: u16 = 16;
+/// An ability: the node understands [`history`] messages.
+pub(crate) const CHECKS_HISTORY: u16 = 32;
 
 const PAGE: u8 = b'P';
 const PAGE_VERSION: u8 = 1;
@@ -63,6 +71,8 @@ pub(crate) enum PeerMessage {
     Page(PageMessage),
     /// About how far the cluster is.
     Freshness(FreshnessMessage),
+    /// About whether two nodes share a history.
+    History(HistoryMessage),
 }
 
 impl PeerMessage {
@@ -71,6 +81,7 @@ impl PeerMessage {
         match self {
             Self::Consensus(message) => codec::encode_in_two(message),
             Self::Page(message) => (message.encode(), Bytes::new()),
+            Self::History(message) => (message.encode(), Bytes::new()),
             Self::Freshness(message) => (message.encode(), Bytes::new()),
         }
     }
@@ -84,6 +95,9 @@ impl PeerMessage {
             Some(&FRESHNESS) => FreshnessMessage::decode(&frame)
                 .map(Self::Freshness)
                 .ok_or_else(|| "malformed freshness message".to_owned()),
+            Some(&HISTORY) => HistoryMessage::decode(&frame)
+                .map(Self::History)
+                .ok_or_else(|| "malformed history message".to_owned()),
             _ => match codec::decode_shared(frame) {
                 Ok(message) if message.from == from => Ok(Self::Consensus(message)),
                 Ok(message) => Err(format!("it spoke for node {}", message.from)),

@@ -65,6 +65,9 @@ impl Raft {
         self.metrics.snapshot_chunks_received =
             self.metrics.snapshot_chunks_received.saturating_add(1);
         let position = meta.position;
+        if !self.verify_committed(&[position]) {
+            return;
+        }
         let settled = self.settled();
         if position.index <= settled || self.log.term(position.index) == Some(position.term) {
             // The log holds what the snapshot would bring.

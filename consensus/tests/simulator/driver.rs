@@ -170,6 +170,12 @@ impl World {
                 RefusedReason::OtherIncarnation => "peers refused for their incarnation",
                 _ => "peers refused for their cluster",
             }),
+            Action::Diverged { index } => {
+                return Err(Violation {
+                    invariant: "state machine safety",
+                    details: format!("n{id} is contradicted at committed entry {index}"),
+                });
+            }
             _ => {}
         }
         Ok(())

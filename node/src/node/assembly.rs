@@ -21,7 +21,7 @@ use crate::replica::handle::Handle;
 use crate::replica::lease::Lease;
 use crate::replica::node_state::NodeState;
 use crate::replica::work_queue::WorkQueue;
-use crate::replica::{self, Driver, Replica};
+use crate::replica::{self, Bootstrap, Driver, Replica};
 use crate::scheduling::attention::Attention;
 use crate::scheduling::places::Places;
 use crate::storage;
@@ -35,6 +35,8 @@ pub(crate) struct Parts<'a> {
     pub(crate) environment: Environment,
     /// Founds a cluster if the data directory belongs to none.
     pub(crate) founds: bool,
+    /// Leaves that until the replica is asked to, because a cluster may exist elsewhere.
+    pub(crate) asks_first: bool,
     pub(crate) writes: WorkQueue<Work>,
     pub(crate) jobs: WorkQueue<Job>,
 }
@@ -57,12 +59,14 @@ impl Assembly {
             options,
             environment,
             founds,
+            asks_first,
             writes,
             jobs,
         } = parts;
         let (clock, workers) = (Arc::clone(&environment.clock), environment.workers);
         let (store, past) = storage::open(environment, id, options)?;
-        let past = if past.is_fresh() && founds {
+        let founds_now = past.is_fresh() && founds && !asks_first;
+        let past = if founds_now {
             store.found_cluster(id, address, bootstrap)?
         } else {
             past
@@ -98,6 +102,10 @@ impl Assembly {
             address: address.to_owned(),
             options,
             past,
+            bootstrap: Bootstrap {
+                is_allowed: founds,
+                done_at: founds_now.then(|| handle.lease.now_ms()),
+            },
             published,
             cluster,
             writes,

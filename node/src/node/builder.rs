@@ -61,6 +61,10 @@ impl NodeBuilder {
 
     /// Founds a new cluster of which this node is the only member so far. Has no effect on a directory that
     /// belongs to a cluster already, so it may stay in a program's start-up code.
+    ///
+    /// Together with [`join`](Self::join), the node asks those servers first, and joins if one of them has a cluster. It bootstraps
+    /// only after all of them have answered that they have none, and only if none with a lower id may bootstrap too. Give every node
+    /// both, with the addresses of all nodes: then a lost data directory never creates a second cluster.
     pub fn bootstrap(mut self) -> Self {
         self.bootstrap = true;
         self
@@ -172,7 +176,8 @@ impl NodeBuilder {
     }
 
     /// Starts the node and waits until it can be talked to: a node that founds a cluster, or is the only voter of one, until it
-    /// leads, a joining node until it is a member, any other until it listens.
+    /// leads, a joining node until it is a member, any other until it listens. A node that may either bootstrap or join waits for as
+    /// long as it cannot tell whether a cluster exists.
     ///
     /// # Errors
     /// When the data directory is another node's or another cluster's, damaged, in use or not writable;
@@ -224,11 +229,6 @@ impl NodeBuilder {
     pub(super) fn check(&self) -> Result<(), Error> {
         if self.id == 0 {
             return Err(Error::Options("a node's id cannot be 0".to_owned()));
-        }
-        if self.bootstrap && !self.join.is_empty() {
-            return Err(Error::Options(
-                "a node either founds a cluster (bootstrap) or joins one, not both".to_owned(),
-            ));
         }
         if self.tls_optional && self.certificates.is_none() {
             return Err(Error::Options(

@@ -8,6 +8,7 @@ use ferrolite_consensus::NodeId;
 use ferrolite_wire::Role;
 use serde_json::Value;
 
+use super::discovery::Discovery;
 use super::{Node, NodeBuilder};
 use crate::certificates::ways_to_others;
 use crate::error::Error;
@@ -33,6 +34,7 @@ pub(super) struct Joining {
     servers: Vec<String>,
     /// How to connect to them: the best way first.
     ways: Vec<Builder>,
+    discovery: Discovery,
 }
 
 impl Joining {
@@ -44,11 +46,46 @@ impl Joining {
             addresses: Arc::clone(&node.addresses),
             servers: builder.join.clone(),
             ways: ways_to_others(node.calls.certificates(), builder.login.as_ref()),
+            discovery: Discovery {
+                servers: builder.join.clone(),
+                // Its question needs no login, and a node without a cluster has no users.
+                ways: ways_to_others(node.calls.certificates(), None),
+            },
+        }
+    }
+
+    /// Bootstraps a cluster if this node may and [none exists](super::discovery). Returns whether it has, or has failed to.
+    pub(super) async fn bootstrap_if_first(&self) -> bool {
+        if !self.discovery.must_bootstrap(&self.handle).await {
+            return false;
+        }
+        log::info!("none of the servers in --join has a cluster; bootstrapping one");
+        let (answer, answered) = tokio::sync::oneshot::channel();
+        self.handle.send(Event::Bootstrap(answer));
+        answered.await.unwrap_or(true)
+    }
+
+    /// Joins now, or, while one of the servers is waiting to bootstrap the cluster, as soon as it has.
+    pub(super) async fn join_once_founded(&self) -> Result<(), Error> {
+        let mut was_expected = false;
+        loop {
+            let Err(error) = self.join().await else {
+                return Ok(());
+            };
+            // The cluster may have been created just after the attempt.
+            let is_expected = self.discovery.expects_cluster().await;
+            if !std::mem::replace(&mut was_expected, is_expected) && !is_expected {
+                return Err(error);
+            }
+            tokio::time::sleep(FIRST_PAUSE).await;
         }
     }
 
     /// Joins as soon as that is possible.
     pub(super) async fn persist(self) {
+        if self.bootstrap_if_first().await {
+            return;
+        }
         let mut pause = FIRST_PAUSE;
         let mut said = String::new();
         while self.handle.role().is_none() {
@@ -72,7 +109,7 @@ impl Joining {
     ///
     /// # Errors
     /// When nobody answers, or the cluster refuses.
-    pub(super) async fn join(&self) -> Result<(), Error> {
+    async fn join(&self) -> Result<(), Error> {
         let failed = |error: ferrolite_client::Error| self.refused(error.to_string());
         let client = self.connect().await.map_err(failed)?;
         let members = client.cluster().await.map_err(failed)?;

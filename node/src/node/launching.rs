@@ -62,6 +62,7 @@ impl NodeBuilder {
             options: &self.options,
             environment: open(&self.directory)?,
             founds: self.bootstrap && awaited.is_none(),
+            asks_first: joins,
             writes,
             jobs,
         })?;
@@ -169,6 +170,7 @@ impl NodeBuilder {
             context,
             identity,
             addresses: Arc::clone(&addresses),
+            calls: Arc::clone(&node.calls),
             room: Room::default(),
             web,
         };

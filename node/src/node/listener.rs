@@ -35,7 +35,7 @@ use super::alone;
 use super::binding::Entrance;
 use crate::environment::descriptors::{self, limit_reached_by};
 use crate::gateway::{self, Context};
-use crate::peers::{Addresses, Identity, Visitor};
+use crate::peers::{Addresses, Calls, Identity, Visitor};
 use crate::users::Subject;
 use crate::web::{Gate, PROBE_BYTES, Web};
 
@@ -62,6 +62,7 @@ pub(super) struct Door {
     pub(super) context: Arc<Context>,
     pub(super) identity: Arc<Identity>,
     pub(super) addresses: Arc<Addresses>,
+    pub(super) calls: Arc<Calls>,
     pub(super) room: Room,
     pub(super) web: Arc<Web>,
 }

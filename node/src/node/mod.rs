@@ -15,6 +15,7 @@ mod alone;
 pub(crate) mod assembly;
 mod binding;
 mod builder;
+mod discovery;
 mod joining;
 mod launching;
 mod listener;
@@ -177,13 +178,13 @@ impl Node {
         self.handle.role().is_some()
     }
 
-    /// Why the node has stopped taking part (its disk failed), if it has.
+    /// Why the node has stopped taking part (its disk failed, or its data conflicts with the cluster's), if it has.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.handle.status().halted
     }
 
-    /// Waits until the node has stopped taking part because its disk failed, and says why.
+    /// Waits until the node has stopped taking part, and returns the [reason](Self::failure).
     pub async fn failed(&self) -> String {
         let mut status = self.handle.status.clone();
         match status.wait_for(|status| status.halted.is_some()).await {
@@ -202,15 +203,23 @@ impl Node {
 
     async fn settle_in(&self, builder: &NodeBuilder) -> Result<(), Error> {
         alone::until_it_leads(&self.handle, alone::AT_THE_START).await;
-        if builder.bootstrap {
+        let mut joining =
+            (!builder.join.is_empty() && !self.is_member()).then(|| Joining::of(self, builder));
+        let mut has_bootstrapped = builder.bootstrap && builder.join.is_empty();
+        if let Some(asking) = &joining
+            && asking.bootstrap_if_first().await
+        {
+            (joining, has_bootstrapped) = (None, true);
+        }
+        if has_bootstrapped {
             self.until(|status| status.serves || status.leader.is_some())
                 .await?;
         }
         posts::until_begun(&self.handle, self.posting.clone()).await;
-        if !builder.join.is_empty() && !self.is_member() {
-            Joining::of(self, builder).join().await?;
+        match joining {
+            Some(joining) => joining.join_once_founded().await,
+            None => Ok(()),
         }
-        Ok(())
     }
 
     fn in_background(&self, work: impl Future<Output = ()> + Send + 'static) {

@@ -16,7 +16,9 @@ pub(super) async fn serve(door: Door, caller: &Caller, mut visitor: Visitor) {
     let serving = async {
         match remote::is_reader(&visitor) {
             true => remote::serve(handle, visitor).await,
-            false => peers::accept(door.identity, handle, door.addresses, visitor).await,
+            false => {
+                peers::accept(door.identity, handle, door.addresses, door.calls, visitor).await
+            }
         }
     };
     tokio::select! {

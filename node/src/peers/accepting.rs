@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::framing::{MAX_FRAME_BYTES, holds_frame, put_frame, read_frame_within};
 use super::greeting::{Hello, Identity};
-use super::{Addresses, GREETING_TIMEOUT};
+use super::{Addresses, Calls, GREETING_TIMEOUT, claims};
 use crate::buffers::Buffers;
 use crate::messages::{LEAVES_ROLE, PageMessage, PeerMessage, RESPONDS};
 use crate::replica::event::{Connection, Event};
@@ -48,6 +48,7 @@ pub(crate) async fn accept(
     identity: Arc<Identity>,
     handle: Handle,
     addresses: Arc<Addresses>,
+    calls: Arc<Calls>,
     visitor: Visitor,
 ) {
     let (from, address) = visitor.announced;
@@ -61,6 +62,9 @@ pub(crate) async fn accept(
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err("no greeting came in time".to_owned()),
     };
+    let admitted = hello.as_ref().ok().filter(|_| visitor.refusal.is_none());
+    let claimant = admitted.filter(|hello| hello.claims(&identity));
+    let claimant = claimant.map(|hello| hello.cluster);
     let checked = match visitor.refusal {
         Some(reason) => Err(reason),
         None => hello.and_then(|hello| hello.check(&identity, from).map(|()| hello)),
@@ -76,6 +80,10 @@ pub(crate) async fn accept(
     let (_, socket) = reader.get_ref().get_ref();
     let is_told = framed.is_ok() && socket.write_all(&answer).await.is_ok();
     let Some(hello) = checked.ok().filter(|_| is_told) else {
+        if let Some(cluster) = claimant {
+            drop(reader);
+            claims::investigate(&handle, &calls, cluster, &address).await;
+        }
         return;
     };
     let member = {

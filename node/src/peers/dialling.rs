@@ -25,7 +25,8 @@ use super::outgoing::Outgoing;
 use crate::buffers::Buffers;
 use crate::liveness::Redial;
 use crate::messages::{
-    KNOWS_HISTORY, KNOWS_NAMES, KNOWS_USERS, LEAVES_ROLE, RESPONDS, SPEAKS_OF_FRESHNESS,
+    CHECKS_HISTORY, KNOWS_HISTORY, KNOWS_NAMES, KNOWS_USERS, LEAVES_ROLE, RESPONDS,
+    SPEAKS_OF_FRESHNESS,
 };
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
@@ -188,6 +189,7 @@ impl Line {
                 | KNOWS_NAMES
                 | KNOWS_USERS
                 | KNOWS_HISTORY
+                | CHECKS_HISTORY
                 | role
                 | response,
             cluster: *self.identity.cluster.borrow(),

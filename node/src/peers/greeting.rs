@@ -82,6 +82,11 @@ impl Hello {
         })
     }
 
+    /// Whether the peer belongs to another cluster, and takes this node for one of its members.
+    pub(super) fn claims(&self, identity: &Identity) -> bool {
+        self.to == identity.id && ![0, *identity.cluster.borrow()].contains(&self.cluster)
+    }
+
     /// Whether this node is the one that is meant, and the peer the one that CONNECT has announced. Says why not.
     pub(super) fn check(&self, identity: &Identity, announced: NodeId) -> Result<(), String> {
         let cluster = *identity.cluster.borrow();

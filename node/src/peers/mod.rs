@@ -15,6 +15,7 @@
 
 mod accepting;
 mod calls;
+mod claims;
 mod dialling;
 pub(crate) mod framing;
 mod greeting;

@@ -3,6 +3,7 @@
 use ferrolite_consensus::{Action, Body, Event as Input, HardState, Index, TransferOutcome};
 
 use super::Replica;
+use super::fence::Fence;
 use crate::databases::checkpoint::Job;
 use crate::messages::PeerMessage;
 use crate::replica::outlet::Outlet;
@@ -32,6 +33,7 @@ impl Replica {
             }
             self.pursue_changes(now);
         }
+        self.record_terms();
         self.introduce(now);
         for (to, message) in std::mem::take(&mut self.messages) {
             self.connections.send(now, to, &message, peers);
@@ -126,6 +128,7 @@ impl Replica {
             Action::TransferEnded { target, outcome } => {
                 self.transfer_ended(target, outcome == TransferOutcome::Done);
             }
+            Action::Diverged { index } => self.fence(now, Fence::Diverged { index }),
             Action::PeerRefused { peer, reason } => {
                 log::warn!(peer, reason:?; "messages of a node are refused");
             }

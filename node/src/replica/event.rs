@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ferrolite_consensus::{Change, Configuration, Metrics, NodeId, PeerStatus};
+use ferrolite_consensus::{Change, ClusterId, Configuration, Metrics, NodeId, PeerStatus};
 use tokio::sync::oneshot;
 
 use crate::databases::checkpoint::Outcome;
@@ -46,6 +46,10 @@ pub(crate) enum Event {
     Unreachable(NodeId),
     /// Something else has happened to a connection with a peer.
     Connection(NodeId, Connection),
+    /// Create a cluster, unless this node has one by now. The answer is `false` if it had.
+    Bootstrap(oneshot::Sender<bool>),
+    /// A member of another cluster has called this node.
+    Claimed(Claim),
     /// A transaction of a session.
     Submit(Submission),
     /// A part of an import.
@@ -93,9 +97,23 @@ pub(crate) enum Connection {
     Receiving,
 }
 
+/// How another cluster lists the member that has this node's id.
+#[derive(Debug)]
+pub(crate) struct Claim {
+    pub(crate) cluster: ClusterId,
+    pub(crate) address: String,
+    pub(crate) is_voter: bool,
+}
+
 /// What the replica publishes about itself.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Status {
+    /// The cluster's id, or 0 if the node has none yet.
+    pub(crate) cluster: ClusterId,
+    /// Identifies this process while it waits to bootstrap a cluster.
+    pub(crate) bootstrap_token: Option<u32>,
+    /// Whether a [`Claim`] could stop this node.
+    pub(crate) is_new_cluster: bool,
     /// The current term.
     pub(crate) term: u64,
     /// The leader that this node knows, and its address.

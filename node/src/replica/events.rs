@@ -35,6 +35,10 @@ impl Replica {
             Event::Meet(id) => self.meet(id),
             Event::Unreachable(peer) => self.disconnected(now, peer),
             Event::Connection(peer, change) => self.connection_changed(now, peer, change),
+            Event::Bootstrap(answer) => {
+                let _ = answer.send(self.bootstrap(now));
+            }
+            Event::Claimed(claim) => self.claimed(now, &claim),
             Event::Submit(submission) => self.submit(now, submission),
             Event::Import(part) => self.import(now, part),
             Event::Delete { name, user, answer } => {
@@ -56,13 +60,16 @@ impl Replica {
     fn peer_message(&mut self, now: u64, from: NodeId, message: PeerMessage) {
         self.connections.received(now, from);
         match message {
+            PeerMessage::Consensus(message) if self.is_unchecked_snapshot(&message) => {}
             PeerMessage::Consensus(message) => {
                 self.node.store.counters.catch_up.note(&message.body);
                 if let Body::HeartbeatResponse { round, .. } = message.body {
                     self.node.store.counters.round_trips.answered(from, round);
                 }
                 self.step(now, Input::Message(message));
+                self.check_history(now, from);
             }
+            PeerMessage::History(message) => self.peer_history(now, from, message),
             PeerMessage::Page(PageMessage::Question(page)) => self.send_job(Job::ReadPage {
                 to: from,
                 page,

@@ -29,6 +29,7 @@
 
 mod actions;
 mod apply;
+mod bootstrap;
 mod changes;
 mod connections;
 mod deletion;
@@ -38,8 +39,10 @@ mod due;
 mod erasure;
 pub(crate) mod event;
 mod events;
+mod fence;
 mod files;
 pub(crate) mod handle;
+mod history;
 mod leadership;
 pub(crate) mod lease;
 pub(crate) mod node_state;
@@ -52,6 +55,7 @@ mod retention;
 mod roles;
 mod stale_reads;
 mod status;
+mod terms;
 mod transfers;
 pub(crate) mod work_queue;
 
@@ -63,10 +67,13 @@ use tokio::sync::{oneshot, watch};
 use self::connections::Connections;
 use self::disk::Health;
 use self::erasure::Erasure;
+use self::fence::Fence;
 use self::files::Files;
+use self::history::History;
 use self::leadership::{Leadership, Phase};
 use self::requests::Requests;
 use self::roles::Roles;
+use self::terms::Terms;
 use crate::databases::checkpoint::Job;
 use crate::error::Error;
 use crate::messages::PeerMessage;
@@ -78,6 +85,7 @@ use crate::storage::log_writer::Work;
 use crate::storage::past::Past;
 use crate::storage::store::Store;
 
+pub(crate) use bootstrap::Bootstrap;
 pub(crate) use driver::Driver;
 pub(crate) use roles::Targets;
 
@@ -96,6 +104,7 @@ pub(crate) struct Parts<'a> {
     pub(crate) address: String,
     pub(crate) options: &'a Options,
     pub(crate) past: Past,
+    pub(crate) bootstrap: Bootstrap,
     pub(crate) published: watch::Sender<Status>,
     pub(crate) cluster: watch::Sender<ClusterId>,
     pub(crate) writes: WorkQueue<Work>,
@@ -124,6 +133,8 @@ pub(crate) struct Replica {
     files: Files,
     roles: Roles,
     connections: Connections,
+    history: History,
+    bootstrap: Bootstrap,
     health: Health,
     erasure: Erasure,
 
@@ -143,12 +154,20 @@ impl Replica {
             address,
             options,
             past,
+            bootstrap,
             published,
             cluster,
             writes,
             jobs,
         } = parts;
-        let recovered = past.recovered;
+        Fence::check(&node.store, node.id)?;
+        let terms = Terms::load(node.store.directory(), past.cluster());
+        let mut recovered = past.recovered;
+        if recovered.damaged_from.is_none() && recovered.hard_state.claim.is_none() {
+            // The database files may hold pages of entries up to the mark's target, and only committed entries get there.
+            let written = node.store.mark.target().min(recovered.last_index);
+            recovered.hard_state.commit = recovered.hard_state.commit.max(written);
+        }
         let mut configurations: Vec<_> = recovered.configuration.iter().cloned().collect();
         configurations.extend(recovered.configurations.iter().cloned());
         let applied = recovered.applied;
@@ -177,6 +196,8 @@ impl Replica {
             files: Files::new(options, configurations),
             roles: Roles::new(options),
             connections: Connections::default(),
+            history: History::new(terms),
+            bootstrap,
             health: Health::new(options.weight),
             erasure: Erasure::new(past.deletion),
             messages: Vec::new(),

@@ -49,6 +49,9 @@ impl Replica {
         let halted = &self.halted;
         let roles = self.roles.targets;
         self.published.send_if_modified(|status| {
+            status.cluster = self.raft.cluster();
+            status.bootstrap_token = self.bootstrap_token();
+            status.is_new_cluster = self.is_new_cluster();
             status.committed = committed;
             status.applied = applied;
             status.last = last;

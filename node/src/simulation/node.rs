@@ -23,10 +23,10 @@ use crate::databases::checkpoint::{Checkpointer, Job};
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 use crate::liveness::Redial;
-use crate::messages::{KNOWS_USERS, PeerMessage, SPEAKS_OF_FRESHNESS};
+use crate::messages::{CHECKS_HISTORY, KNOWS_USERS, PeerMessage, SPEAKS_OF_FRESHNESS};
 use crate::node::assembly::{self, Assembly};
 use crate::options::Options;
-use crate::replica::event::{Connection, Event};
+use crate::replica::event::{Claim, Connection, Event};
 use crate::replica::handle::Handle;
 use crate::replica::outlet::Outlet;
 use crate::replica::work_queue::WorkQueue;
@@ -91,6 +91,8 @@ pub struct Greeting {
     files_done: u64,
     cluster: u128,
     leaves_role: bool,
+    /// A real node learns these by calling back.
+    members: Option<Configuration>,
 }
 
 /// What a node says about its state.
@@ -197,6 +199,7 @@ impl SimNode {
             options: &options,
             environment,
             founds,
+            asks_first: false,
             writes,
             jobs,
         })?;
@@ -359,6 +362,7 @@ impl SimNode {
             files_done: self.handle.store.mark.done(),
             cluster: *self.cluster.borrow(),
             leaves_role: self.leaves_role,
+            members: self.handle.status.borrow().configuration.clone(),
         }
     }
 
@@ -367,11 +371,18 @@ impl SimNode {
     pub fn greet(&self, peer: &Greeting) -> bool {
         let own = *self.cluster.borrow();
         if own != 0 && peer.cluster != 0 && own != peer.cluster {
+            if let Some(member) = peer.members.as_ref().and_then(|all| all.member(self.id)) {
+                self.handle.send(Event::Claimed(Claim {
+                    cluster: peer.cluster,
+                    address: member.address.clone(),
+                    is_voter: member.role == Role::Voter,
+                }));
+            }
             return false;
         }
         self.handle.store.note_peer(peer.id, peer.files_done);
         // Of the abilities, names would change what the engine writes.
-        let abilities = SPEAKS_OF_FRESHNESS | KNOWS_USERS;
+        let abilities = SPEAKS_OF_FRESHNESS | KNOWS_USERS | CHECKS_HISTORY;
         self.handle.freshness.note_peer(peer.id, abilities);
         self.handle.send(Event::PeerAt {
             id: peer.id,

@@ -25,6 +25,8 @@ pub(crate) enum Work {
     Append { seq: u64, entries: Vec<Entry> },
     /// The hard state.
     HardState { seq: u64, state: HardState },
+    /// The new content of a file in the data directory that may be lost. It is not synced.
+    Hint { file: &'static str, bytes: Vec<u8> },
     /// Entries before this one are not needed any more.
     Purge { first: Index },
     /// Nor is a byte of them to be left on the disk.
@@ -184,6 +186,15 @@ fn write(
                 });
                 if is_erased {
                     report(Stored::Erased { first });
+                }
+            }
+            Work::Hint { file, bytes } => {
+                let written = store.directory().open(file, true).and_then(|opened| {
+                    opened.write_at(0, &bytes)?;
+                    opened.set_len(bytes.len() as u64)
+                });
+                if let Err(error) = written {
+                    log::debug!(file, error:%; "cannot write an optional file");
                 }
             }
             Work::GiveBack => store.log.drop_spares()?,

@@ -21,9 +21,9 @@ pub(crate) struct Past {
 }
 
 impl Past {
-    /// Whether the node has never belonged to a cluster.
+    /// Whether the node has never belonged to a cluster. An interrupted bootstrap may have left its first entry.
     pub(crate) fn is_fresh(&self) -> bool {
-        self.recovered.hard_state.cluster == 0 && self.recovered.last_index == 0
+        self.recovered.hard_state.cluster == 0 && self.recovered.last_index <= 1
     }
 
     pub(crate) fn cluster(&self) -> u128 {

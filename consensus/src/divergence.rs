@@ -1,0 +1,83 @@
+//! Detects a leader whose committed entries contradict this node's.
+//!
+//! Raft rules this out as long as disks keep what they have synced. If a voter's disk is restored from an older image, that voter can
+//! help to elect a leader that lacks committed entries. A node that holds them must not follow: its state would mix two histories, and
+//! it may have the only copy of acknowledged writes. It halts, with [`Action::Diverged`].
+
+use alloc::vec::Vec;
+
+use crate::action::Action;
+use crate::entry::{Entry, Index, Position};
+use crate::raft::Raft;
+
+impl Raft {
+    /// If no log can hold both `theirs` and this node's committed entries, returns an index at which the two differ.
+    fn contradiction(&self, theirs: Position) -> Option<Index> {
+        let settled = self.log.position(self.settled())?;
+        // Where the term at that index is unknown, it is bounded: terms never descend along a log.
+        let differs = if theirs.index > settled.index {
+            theirs.term < settled.term
+        } else {
+            match self.log.term(theirs.index) {
+                Some(term) => theirs.term != term,
+                None => theirs.term > self.log.boundary().term,
+            }
+        };
+        differs.then_some(theirs.index.min(settled.index))
+    }
+
+    /// Whether an append contradicts committed entries. The node halts if the leader has committed its version too. Until then the
+    /// append is only ignored, because it may come from a deposed leader.
+    pub(crate) fn rejects_history(
+        &mut self,
+        prev: Position,
+        entries: &[Entry],
+        commit: Index,
+    ) -> bool {
+        let settled = self.settled();
+        let entries = entries.iter().take_while(|entry| entry.index <= settled);
+        let mut positions = core::iter::once(prev).chain(entries.map(Entry::position));
+        let conflict = positions.find_map(|position| self.contradiction(position));
+        if let Some(index) = conflict.filter(|index| *index <= commit) {
+            self.diverge(index);
+        }
+        conflict.is_some()
+    }
+
+    /// Compares positions that the leader has committed with this node's committed entries. Returns whether they are compatible. If they
+    /// are not, the node halts.
+    pub fn verify_committed(&mut self, positions: &[Position]) -> bool {
+        let conflict = positions
+            .iter()
+            .find_map(|position| self.contradiction(*position));
+        if let Some(index) = conflict.filter(|_| !self.halted) {
+            self.diverge(index);
+        }
+        conflict.is_none()
+    }
+
+    /// The log's boundary, and the first and last committed entry of each term in the log, in ascending order. A driver that keeps
+    /// these positions can have peers [verify](Self::verify_committed) entries that the log has dropped.
+    #[must_use]
+    pub fn committed_terms(&self) -> Vec<Position> {
+        let boundary = self.log.boundary();
+        let mut positions = Vec::new();
+        let mut end = self.log.position(self.settled().min(self.commit));
+        while let Some(last) = end.filter(|last| last.index > boundary.index) {
+            let earlier = Position::new(last.index, last.term.saturating_sub(1));
+            let before = self.log.last_agreeable(earlier);
+            let first = Position::new(before.index.saturating_add(1), last.term);
+            positions.extend([last, first]);
+            end = Some(before).filter(|before| before.index < last.index);
+        }
+        positions.push(boundary);
+        positions.dedup();
+        positions.reverse();
+        positions
+    }
+
+    fn diverge(&mut self, index: Index) {
+        self.actions.push(Action::Diverged { index });
+        self.halt();
+    }
+}

@@ -1,0 +1,191 @@
+//! Finds out whether a cluster exists, for a node that may either bootstrap or join one.
+//!
+//! The node asks every listed server, and joins as soon as one has a cluster. It bootstraps only if *all* of them answer that they
+//! have none: an unreachable server may hold the data. If several nodes may bootstrap, the one with the lowest id does, and the
+//! others join it. So the same options on every node create one cluster, in whatever order the nodes start.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ferrolite_client::Builder;
+use ferrolite_consensus::NodeId;
+use serde_json::Value;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::replica::handle::Handle;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// A node that may bootstrap: its id, and a token that tells apart two processes that were given the same id.
+type Candidate = (NodeId, u64);
+
+/// What is known of one server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Answer {
+    HasCluster,
+    NoCluster(Option<Candidate>),
+    /// With the reason.
+    Unknown(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Decision {
+    Join,
+    Bootstrap,
+    /// With the reason.
+    Wait(String),
+}
+
+/// See the [module](self).
+pub(super) struct Discovery {
+    pub(super) servers: Vec<String>,
+    /// How to connect to them: the best way first.
+    pub(super) ways: Vec<Builder>,
+}
+
+impl Discovery {
+    /// Waits until it is clear whether this node is to bootstrap a cluster.
+    pub(super) async fn must_bootstrap(&self, handle: &Handle) -> bool {
+        let mut logged = String::new();
+        loop {
+            let Some(token) = handle.status.borrow().bootstrap_token else {
+                return false;
+            };
+            match decide((handle.id, token.into()), &self.ask_all().await) {
+                Decision::Join => return false,
+                Decision::Bootstrap => return true,
+                Decision::Wait(reason) if reason != logged => {
+                    log::warn!(reason:%; "waiting to bootstrap or join: a cluster is created only after every server in --join has answered that it has none");
+                    logged = reason;
+                }
+                Decision::Wait(_) => {}
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Whether one of the servers is waiting to bootstrap a cluster.
+    pub(super) async fn expects_cluster(&self) -> bool {
+        let answers = self.ask_all().await;
+        answers
+            .iter()
+            .any(|answer| matches!(answer, Answer::NoCluster(Some(_))))
+    }
+
+    /// Asks all servers at once, until one has a cluster.
+    async fn ask_all(&self) -> Vec<Answer> {
+        let mut asking = JoinSet::new();
+        for server in self.servers.clone() {
+            let ways = self.ways.clone();
+            asking.spawn(async move {
+                let answer = timeout(ANSWER_TIMEOUT, ask(ways, &server)).await;
+                let answer = answer.unwrap_or_else(|_| Err("no answer in time".to_owned()));
+                answer.unwrap_or_else(|error| Answer::Unknown(format!("{server}: {error}")))
+            });
+        }
+        let mut answers = Vec::new();
+        while !answers.contains(&Answer::HasCluster)
+            && let Some(answer) = asking.join_next().await
+        {
+            answers.push(answer.unwrap_or_else(|error| Answer::Unknown(error.to_string())));
+        }
+        answers
+    }
+}
+
+async fn ask(ways: Vec<Builder>, server: &str) -> Result<Answer, String> {
+    let mut state = Err(String::new());
+    for way in ways {
+        if state.is_err() {
+            let asked = async { way.node(server).await?.status().await };
+            state = asked.await.map_err(|error| error.to_string());
+        }
+    }
+    let answer = read(&state?).ok_or("it did not answer as a Ferrolite node")?;
+    if answer != Answer::HasCluster && has_several_addresses(server).await {
+        return Err("the name has several addresses, and only one has answered; list each node by its own name".to_owned());
+    }
+    Ok(answer)
+}
+
+/// Reads a node's status. Older versions, and nodes that hide details from strangers, report a term and a role but no cluster id.
+fn read(state: &str) -> Option<Answer> {
+    let state: Value = serde_json::from_str(state).ok()?;
+    let number = |name| state.get(name)?.as_u64();
+    let has_cluster = state.get("cluster").is_some_and(Value::is_string)
+        || number("term")? > 0
+        || state.get("role")? != "none";
+    let id = number("id")?;
+    Some(if has_cluster {
+        Answer::HasCluster
+    } else {
+        Answer::NoCluster(number("bootstrap").map(|token| (id, token)))
+    })
+}
+
+/// Whether a name has more than one address of the same family.
+async fn has_several_addresses(server: &str) -> bool {
+    let found = tokio::net::lookup_host(server).await;
+    let found: BTreeSet<_> = found.into_iter().flatten().collect();
+    let families: BTreeSet<_> = found.iter().map(|address| address.is_ipv4()).collect();
+    found.len() > families.len()
+}
+
+fn decide(own: Candidate, answers: &[Answer]) -> Decision {
+    let (mut unknown, mut first) = (BTreeSet::new(), own);
+    for answer in answers {
+        match answer {
+            Answer::HasCluster => return Decision::Join,
+            Answer::NoCluster(candidate) => first = first.min(candidate.unwrap_or(own)),
+            Answer::Unknown(reason) => drop(unknown.insert(reason.as_str())),
+        }
+    }
+    if !unknown.is_empty() {
+        Decision::Wait(Vec::from_iter(unknown).join("; "))
+    } else if first == own {
+        Decision::Bootstrap
+    } else {
+        Decision::Wait(format!(
+            "node {} is expected to bootstrap the cluster",
+            first.0
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_candidate_bootstraps() {
+        let candidates = [(2, 5), (2, 9), (3, 1)];
+        let mut answers = candidates.map(|it| Answer::NoCluster(Some(it))).to_vec();
+        answers.push(Answer::NoCluster(None));
+        let bootstraps = candidates.map(|own| decide(own, &answers) == Decision::Bootstrap);
+        assert_eq!(bootstraps, [true, false, false]);
+
+        answers.push(Answer::Unknown("down".to_owned()));
+        assert_eq!(decide((2, 5), &answers), Decision::Wait("down".to_owned()));
+        answers.push(Answer::HasCluster);
+        assert_eq!(decide((2, 5), &answers), Decision::Join);
+    }
+
+    #[test]
+    fn a_cluster_is_recognised_without_its_id() {
+        assert_eq!(
+            read(r#"{"id":1,"term":0,"role":"voter"}"#),
+            Some(Answer::HasCluster)
+        );
+        assert_eq!(
+            read(r#"{"id":1,"term":3,"role":"none"}"#),
+            Some(Answer::HasCluster)
+        );
+        assert_eq!(
+            read(r#"{"id":1,"term":0,"role":"none"}"#),
+            Some(Answer::NoCluster(None))
+        );
+        assert_eq!(read("{}"), None);
+    }
+}
