@@ -176,6 +176,8 @@ impl Connection {
         let mut state = serde_json::json!({
             "version": env!("CARGO_PKG_VERSION"),
             "id": self.context.handle.id,
+            "cluster": (status.cluster != 0).then(|| format!("{:032x}", status.cluster)),
+            "bootstrap": status.bootstrap_token,
             "role": role,
             "leads": status.leads,
             "serves": status.serves,

@@ -15,7 +15,9 @@ use super::temporary::Temporary;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  # the first node of a new cluster
+  # any node of a cluster of three; the nodes may start in any order
+  ferrolite serve --id 1 --address db1:9001 --data-dir /var/lib/ferrolite --bootstrap --join db1:9001,db2:9001,db3:9001
+  # the first node of a cluster that grows one node at a time
   ferrolite serve --id 1 --address 10.0.0.1:9001 --data-dir /var/lib/ferrolite --bootstrap
   # another one
   ferrolite serve --id 2 --address 10.0.0.2:9001 --data-dir /var/lib/ferrolite --join 10.0.0.1:9001
@@ -86,8 +88,9 @@ pub(crate) struct ServeArgs {
     /// Where the node keeps its data; made if it is not there
     #[arg(long, value_name = "DIR", value_parser = super::directory())]
     data_dir: PathBuf,
-    /// Found a new cluster
-    #[arg(long, conflicts_with = "join")]
+    /// Create a new cluster if the data directory has none. With --join, only if all of those servers answer that they have none
+    /// either; of several such nodes, the one with the lowest id creates it
+    #[arg(long)]
     bootstrap: bool,
     /// Join the cluster that any of these servers belongs to. Where it has users and nodes have no certificates, FERROLITE_USER and
     /// FERROLITE_PASSWORD, or FERROLITE_TOKEN, name one who administers it

@@ -62,7 +62,8 @@ impl Cluster {
         self.root.path()
     }
 
-    fn make(&self, id: u64) -> ferrolite_processes::Node {
+    /// A node with this cluster's options that is not part of it yet.
+    pub fn make(&self, id: u64) -> ferrolite_processes::Node {
         let root = self.root.path();
         let mut node = ferrolite_processes::Node::on_loopback(id, root, ferrolite()).unwrap();
         node.arguments.clone_from(&self.options);
