@@ -15,6 +15,11 @@ use crate::error::Error;
 pub trait SimClock: fmt::Debug + Send + Sync {
     /// Milliseconds since the machine was switched on, by its own clock.
     fn now_ms(&self) -> u64;
+
+    /// Milliseconds by which the wall clock has been set forward, or back if negative.
+    fn wall_offset_ms(&self) -> i64 {
+        0
+    }
 }
 
 #[derive(Debug)]
@@ -75,7 +80,14 @@ impl Surroundings for EngineWorld {
     }
 
     fn wall_clock(&self) -> Duration {
-        BEGINNING + Duration::from_millis(self.clock.now_ms())
+        let shown = BEGINNING + Duration::from_millis(self.clock.now_ms());
+        let offset_ms = self.clock.wall_offset_ms();
+        let offset = Duration::from_millis(offset_ms.unsigned_abs());
+        if offset_ms < 0 {
+            shown.saturating_sub(offset)
+        } else {
+            shown + offset
+        }
     }
 
     fn random(&self) -> u64 {

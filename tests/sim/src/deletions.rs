@@ -18,7 +18,7 @@ use crate::world::{SCRATCH, World};
 
 const CREATE: &str =
     "CREATE TABLE IF NOT EXISTS lives(id INTEGER PRIMARY KEY, body BLOB, secret BLOB)";
-const DELETE: &str = "BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT";
+pub(crate) const DELETE: &str = "BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT";
 /// The numbers of these clients.
 const OWNER: u64 = 901;
 const GUEST: u64 = 902;

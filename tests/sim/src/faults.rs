@@ -47,6 +47,10 @@ pub(crate) async fn reign(world: Rc<World>, fault: Fault) {
             | Fault::Clients
             | Fault::Deletion
             | Fault::Roles => return,
+            // These come after the verdict.
+            Fault::OldDisks | Fault::LostVolume | Fault::Clone | Fault::DropDuringBackup => return,
+            Fault::Silence => silence(&world, &mut rng),
+            Fault::WallClock => set_wall_clock(&world, &mut rng),
             Fault::Partition => partition(&world, &mut rng).await,
             Fault::Crash => crash(&world, &mut rng).await,
             Fault::TornCrash => torn_crash(&world, &mut rng).await,
@@ -141,6 +145,30 @@ async fn partition(world: &World, rng: &mut Rng) {
     let time = a_while(world, rng);
     let after = "the network is whole again";
     cut_network(world, Whose::World, deaf, told, time, after).await;
+}
+
+/// All connections of one node go silent, as when it moves, or some of all.
+fn silence(world: &World, rng: &mut Rng) {
+    let moved = victim(world, rng).filter(|_| rng.bool());
+    let whose = moved.map_or(Whose::World, Whose::Node);
+    happens(world, Fault::Silence, whose, "connections go silent");
+    world.weather.connections.silence(|from, to| match moved {
+        Some(moved) => from == moved || to == moved,
+        None => rng.bool(),
+    });
+}
+
+/// A wall clock is set wrong, and stays so until it is set again.
+fn set_wall_clock(world: &World, rng: &mut Rng) {
+    let Some(id) = victim(world, rng) else {
+        return;
+    };
+    let minutes = if rng.bool() { 0 } else { rng.i64(-3000..3000) };
+    let what = format!("its wall clock is off by {minutes} minutes");
+    happens(world, Fault::WallClock, Whose::Node(id), what);
+    world.with(id, |machine| {
+        machine.clock.set_wall_offset(minutes * 60_000)
+    });
 }
 
 /// The place of the backup is not what it should be for a while, or somebody loses power while the backup is made.

@@ -33,7 +33,9 @@
 mod backups;
 mod bucket;
 mod clients;
+mod connections;
 mod deletions;
+mod disasters;
 mod faults;
 mod free;
 mod handover;

@@ -29,6 +29,7 @@ pub(crate) struct MachineClock {
     jumped_ms: AtomicU64,
     /// It never goes back.
     last_ms: AtomicU64,
+    wall_offset_ms: AtomicI64,
 }
 
 impl MachineClock {
@@ -38,7 +39,12 @@ impl MachineClock {
             drift_ppm,
             jumped_ms: AtomicU64::new(0),
             last_ms: AtomicU64::new(0),
+            wall_offset_ms: AtomicI64::new(0),
         }
+    }
+
+    pub(crate) fn set_wall_offset(&self, ms: i64) {
+        self.wall_offset_ms.store(ms, Ordering::Relaxed);
     }
 
     pub(crate) fn jump(&self, ms: u64) {
@@ -47,6 +53,10 @@ impl MachineClock {
 }
 
 impl SimClock for MachineClock {
+    fn wall_offset_ms(&self) -> i64 {
+        self.wall_offset_ms.load(Ordering::Relaxed)
+    }
+
     fn now_ms(&self) -> u64 {
         let passed = i64::try_from(self.start.elapsed().as_millis()).unwrap_or(i64::MAX);
         let off = passed.saturating_mul(self.drift_ppm) / 1_000_000;

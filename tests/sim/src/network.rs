@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use fastrand::Rng;
-use ferrolite_node::simulation::{Network, SimNode};
+use ferrolite_node::simulation::{Network, Redial, SimNode};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
+use crate::connections::{Connection, Connections};
 use crate::plan::{Fault, Plan};
 use crate::says::Speaker;
 use crate::world::World;
@@ -24,6 +25,9 @@ pub(crate) struct Frame {
     /// In which of its lives the sender sent it.
     pub(crate) life: u64,
     pub(crate) to: u64,
+    /// The number of the connection that carries it.
+    pub(crate) connection: u64,
+    /// Empty if the sender only dials.
     pub(crate) bytes: Bytes,
 }
 
@@ -32,6 +36,7 @@ pub(crate) struct Letterbox {
     pub(crate) from: u64,
     pub(crate) life: u64,
     pub(crate) queue: UnboundedSender<Frame>,
+    pub(crate) connections: Connections,
 }
 
 impl Network for Letterbox {
@@ -40,10 +45,17 @@ impl Network for Letterbox {
             from: self.from,
             life: self.life,
             to,
+            connection: self.connections.current(self.from, self.life, to).number,
             bytes,
         };
         // At the end of a simulation there is no postman any more.
         let _ = self.queue.send(frame);
+    }
+
+    fn redial(&mut self, to: u64, cause: Redial) {
+        self.connections
+            .replace(self.from, self.life, to, Some(cause));
+        self.send(to, Bytes::new());
     }
 }
 
@@ -53,8 +65,9 @@ pub(crate) struct Weather {
     rng: RefCell<Rng>,
     /// Who is not heard by whom.
     deaf: RefCell<BTreeSet<(u64, u64)>>,
-    /// Who, in which life, has introduced itself to whom, in which life.
-    known: RefCell<BTreeSet<(u64, u64, u64, u64)>>,
+    /// Who, in which life, has introduced itself to whom, in which life, on which connection.
+    known: RefCell<BTreeSet<[u64; 5]>>,
+    pub(crate) connections: Connections,
     /// When who was last told that whom cannot be reached.
     told: RefCell<BTreeMap<(u64, u64), Duration>>,
     loss_percent: u8,
@@ -84,6 +97,7 @@ impl Weather {
             rng: RefCell::new(rng),
             deaf: RefCell::default(),
             known: RefCell::default(),
+            connections: Connections::default(),
             told: RefCell::default(),
             latency_ms: plan.latency_ms,
             calm: std::cell::Cell::new(false),
@@ -175,19 +189,29 @@ async fn deliver(world: &World, frame: Frame) {
         from,
         life,
         to,
+        connection: number,
         bytes,
     } = frame;
+    let connection = world.weather.connections.current(from, life, to);
+    if connection.is_silent || connection.number != number {
+        world.counts.borrow_mut().lost += 1;
+        return;
+    }
     let sender = world.node(from).filter(|_| world.life(from) == life);
     let receiver = world.node(to).filter(|_| !world.weather.is_deaf(from, to));
     let Some(receiver) = receiver else {
         world.counts.borrow_mut().lost += 1;
         if let Some(sender) = sender.filter(|_| world.weather.notices(from, to, world.now())) {
+            if world.plan.has(Fault::Silence) {
+                world.weather.connections.replace(from, life, to, None);
+            }
             let suspension = world.suspension(from);
             suspension.holds_up(async { sender.unreachable(to) }).await;
         }
         return;
     };
-    if !introduce(world, (from, life), to, sender.as_deref(), &receiver) {
+    let is_known = introduce(world, (from, life), connection, sender, &receiver);
+    if !is_known || bytes.is_empty() {
         return;
     }
     let _in_its_name = Speaker {
@@ -206,11 +230,12 @@ async fn deliver(world: &World, frame: Frame) {
 fn introduce(
     world: &World,
     (from, life): (u64, u64),
-    to: u64,
-    sender: Option<&SimNode>,
+    connection: Connection,
+    sender: Option<Rc<SimNode>>,
     receiver: &SimNode,
 ) -> bool {
-    let pair = (from, life, to, world.life(to));
+    let to = receiver.id();
+    let pair = [from, life, to, world.life(to), connection.number];
     if world.weather.known.borrow().contains(&pair) {
         return true;
     }
@@ -221,6 +246,15 @@ fn introduce(
     let welcome = receiver.greet(&sender.greeting());
     if welcome {
         world.weather.known.borrow_mut().insert(pair);
+    }
+    // Nodes watch only the connections that are reported to them.
+    if welcome && world.plan.has(Fault::Silence) {
+        if connection.cause != Some(Redial::Greeted) {
+            receiver.reconnected_by(from);
+        }
+        let suspension = world.suspension(from);
+        let report = async move { suspension.holds_up(async { sender.connected(to) }).await };
+        tokio::task::spawn_local(report);
     }
     welcome
 }

@@ -63,12 +63,25 @@ pub enum Fault {
     Bucket,
     /// The SQL engine of one database fails on the leader, and is replaced.
     Engine,
+    /// Connections between nodes swallow frames without a reset, until they are dialled again.
+    Silence,
+    /// Wall clocks are set forward or back by hours.
+    WallClock,
+    /// Afterwards, a quorum is put back to older disk images.
+    OldDisks,
+    /// Afterwards, a node loses its volume and bootstraps again.
+    LostVolume,
+    /// Afterwards, a clone of the cluster backs up to the same bucket.
+    Clone,
+    /// Afterwards, a database is dropped before the backup has its last write.
+    DropDuringBackup,
 }
 
 impl Fault {
     /// All there are.
     pub fn all() -> impl Iterator<Item = Self> {
-        Self::FIRST.iter().chain(Self::LATER).copied()
+        let all = Self::FIRST.iter().chain(Self::LATER);
+        all.chain(Self::DISASTERS).copied()
     }
 
     /// Those that came later. They are drawn after everything else, so that a seed still says what it said before them.
@@ -81,6 +94,16 @@ impl Fault {
         Self::Roles,
         Self::Bucket,
         Self::Engine,
+        Self::Silence,
+    ];
+
+    /// Those that add a [cluster of their own](crate::disasters), and are therefore drawn less often.
+    const DISASTERS: &[Self] = &[
+        Self::WallClock,
+        Self::OldDisks,
+        Self::LostVolume,
+        Self::Clone,
+        Self::DropDuringBackup,
     ];
 
     const FIRST: &[Self] = &[
@@ -132,6 +155,12 @@ impl fmt::Display for Fault {
             Self::Roles => "roles",
             Self::Bucket => "bucket",
             Self::Engine => "engine",
+            Self::Silence => "silence",
+            Self::WallClock => "wall clock",
+            Self::OldDisks => "old disks",
+            Self::LostVolume => "lost volume",
+            Self::Clone => "clone",
+            Self::DropDuringBackup => "drop during backup",
         })
     }
 }
@@ -292,6 +321,8 @@ impl Plan {
         }
         let mut later = dice(seed, "plan", 1);
         let drawn = Fault::LATER.iter().filter(|_| later.u8(..100) < 35);
+        plan.faults.extend(drawn);
+        let drawn = Fault::DISASTERS.iter().filter(|_| later.u8(..100) < 10);
         plan.faults.extend(drawn);
         let mut backup = dice(seed, "backup", 0);
         plan.keep = (backup.u8(..3) == 0).then(|| Duration::from_millis(backup.u64(1_000..8_000)));

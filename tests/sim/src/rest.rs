@@ -35,7 +35,7 @@ pub fn wakes_in_a_minute_with_a_backup(seed: u64) -> Result<Vec<u64>, String> {
 
 fn wakes(seed: u64, more: Option<Fault>) -> Result<Vec<u64>, String> {
     let mut plan = Plan::draw(seed, None);
-    plan.faults = BTreeSet::from([Fault::Roles]);
+    plan.faults = BTreeSet::from([Fault::Roles, Fault::Silence]);
     plan.faults.extend(more);
     plan.keep = None;
     plan.latency_ms = (1, 10);

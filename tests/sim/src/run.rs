@@ -9,6 +9,7 @@ use tokio::sync::mpsc::unbounded_channel;
 
 use crate::backups;
 use crate::clients::Side;
+use crate::disasters;
 use crate::faults;
 use crate::free;
 use crate::network::postman;
@@ -266,6 +267,8 @@ async fn judge(world: &Rc<World>, loads: &[Running], with_sqlite: bool) {
     verdict::erased(world).await;
     backups::restored(world).await;
     if world.failure().is_none() {
+        let voters = world.leader().map(|leader| leader.status().voters);
         verdict::compare(world, with_sqlite);
+        disasters::strike(world, &voters.unwrap_or_default()).await;
     }
 }

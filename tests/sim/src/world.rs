@@ -10,6 +10,7 @@ use std::time::Duration;
 use ferrolite_backup::{Bucket, Faults, Time};
 use ferrolite_node::simulation::{Setup, SimClock, SimNode, backup_settings, database_file};
 use ferrolite_node::{Error, Options};
+use ferrolite_wal::backend::FaultBackend;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
@@ -103,6 +104,8 @@ pub(crate) struct World {
     pub(crate) restored: RefCell<Option<Vec<u8>>>,
     /// What was in a database that was deleted, and is to be nowhere at the end.
     pub(crate) secret: Cell<Option<[u8; 8]>>,
+    /// Nodes may stop with an error, and differ at one log index. The [disaster](crate::disasters) has its own checks.
+    has_disaster: bool,
 }
 
 impl World {
@@ -123,6 +126,19 @@ impl World {
             bucket: Arc::default(),
             restored: RefCell::default(),
             secret: Cell::default(),
+            has_disaster: false,
+        }
+    }
+
+    pub(crate) fn after_disaster(
+        plan: Plan,
+        queue: UnboundedSender<Frame>,
+        bucket: Arc<Storeroom>,
+    ) -> Self {
+        Self {
+            bucket,
+            has_disaster: true,
+            ..Self::new(plan, queue, false)
         }
     }
 
@@ -199,6 +215,17 @@ impl World {
         );
         self.machines.borrow_mut().insert(id, machine);
         id
+    }
+
+    /// A machine whose disk has been through `life` starts of a node.
+    pub(crate) fn add_used_machine(&self, id: u64, disk: FaultBackend, life: u64) {
+        let machine = Machine::new(id, 0, self.plan.sync_ms, self.plan.dice("suspension", id));
+        let machine = Machine {
+            disk,
+            life,
+            ..machine
+        };
+        self.machines.borrow_mut().insert(id, machine);
     }
 
     /// All machines that are to have a node.
@@ -309,6 +336,7 @@ impl World {
                     from: id,
                     life: machine.life,
                     queue: self.queue.clone(),
+                    connections: self.weather.connections.clone(),
                 }),
                 bucket: Some(self.way_to_bucket(id)),
                 bootstrap,
@@ -408,7 +436,10 @@ impl World {
     /// Holds a database file against those of other nodes at the same entry.
     fn compare_files(&self, node: &SimNode) {
         let id = node.id();
-        let Some(at) = node.files_at().filter(|_| !self.rots(id)) else {
+        let Some(at) = node
+            .files_at()
+            .filter(|_| !self.rots(id) && !self.has_disaster)
+        else {
             return;
         };
         let file = self.with(id, |machine| database_file(&machine.disk, DATABASE));
@@ -458,6 +489,10 @@ impl World {
             if let Some(reason) = &status.halted
                 && stopped == Some(false)
             {
+                if self.has_disaster {
+                    self.say(id, format!("stops: {reason}"));
+                    return;
+                }
                 let is_damage = DAMAGED.iter().any(|words| reason.contains(words));
                 if self.plan.has(Fault::LogRot) && node.id() == ROTTEN && is_damage {
                     // That is what it is to do. Once it is started again it knows what is lost, and fetches it.

@@ -139,6 +139,36 @@ fn two_hundred_moments_come_back() {
     assert!(restored >= MOMENTS, "only {restored} moments were compared");
 }
 
+/// Protects: operators from silent connections, wrong clocks, old disk images, lost volumes, clones and drops. Each must really happen.
+#[test]
+fn accidents_of_operation() {
+    const SEEDS: u64 = 8;
+    let faults = [
+        Fault::Silence,
+        Fault::WallClock,
+        Fault::OldDisks,
+        Fault::LostVolume,
+        Fault::Clone,
+        Fault::DropDuringBackup,
+    ];
+    let plan = |seed| Plan {
+        faults: faults.into(),
+        nodes: 3,
+        time: Duration::from_secs(3),
+        pause: Duration::from_millis(500),
+        ..Plan::draw(seed, None)
+    };
+    let complete = AtomicU64::new(0);
+    let failures = run_each(&(1..=SEEDS).map(plan).collect::<Vec<_>>(), |report| {
+        let has_all = faults
+            .iter()
+            .all(|it| report.counts.faults.contains_key(it));
+        complete.fetch_add(has_all.into(), Ordering::Relaxed);
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert_eq!(complete.into_inner(), SEEDS);
+}
+
 /// Protects: everything that the product promises, under whatever these seeds draw.
 #[test]
 fn seeds() {

@@ -1,0 +1,50 @@
+//! Connections between nodes, which can go silent: they swallow frames, and report no error until the sender dials again.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use ferrolite_node::simulation::Redial;
+
+/// The current connection from one node to another.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Connection {
+    /// How many there were before it.
+    pub(crate) number: u64,
+    pub(crate) is_silent: bool,
+    /// Why it was dialled, unless it is the first or its predecessor broke.
+    pub(crate) cause: Option<Redial>,
+}
+
+/// The sender, the sender's life, and the receiver.
+type Ends = (u64, u64, u64);
+
+/// The connections of all nodes.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Connections(Arc<Mutex<BTreeMap<Ends, Connection>>>);
+
+impl Connections {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<Ends, Connection>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn current(&self, from: u64, life: u64, to: u64) -> Connection {
+        *self.all().entry((from, life, to)).or_default()
+    }
+
+    pub(crate) fn replace(&self, from: u64, life: u64, to: u64, cause: Option<Redial>) {
+        let mut all = self.all();
+        let connection = all.entry((from, life, to)).or_default();
+        *connection = Connection {
+            number: connection.number + 1,
+            is_silent: false,
+            cause,
+        };
+    }
+
+    /// Silences the connections from one node to another that `is_hit` selects. Nothing heals them.
+    pub(crate) fn silence(&self, mut is_hit: impl FnMut(u64, u64) -> bool) {
+        for ((from, _, to), connection) in self.all().iter_mut() {
+            connection.is_silent |= is_hit(*from, *to);
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Accidents of operation that a cluster cannot mask, and must not hide.
+//!
+//! They break the assumptions of the workloads' checkers, so they come after the verdict. Each happens to a new cluster on copies of
+//! the disks that the simulation has left, and has checks of its own.
+
+mod backups;
+mod disks;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use fastrand::Rng;
+use ferrolite_wal::backend::FaultBackend;
+use ferrolite_workloads::Connection as _;
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::task::JoinHandle;
+
+use crate::bucket::Storeroom;
+use crate::network::postman;
+use crate::plan::{Fault, Plan};
+use crate::trace::Whose;
+use crate::verdict;
+use crate::world::World;
+
+/// The reason why a cluster has failed a check.
+type Outcome<T = ()> = Result<T, String>;
+type Disks = BTreeMap<u64, FaultBackend>;
+
+/// Lets the plan's disasters happen. `voters` are those of the stopped cluster.
+pub(crate) async fn strike(world: &World, voters: &[u64]) {
+    for &fault in &world.plan.faults {
+        let has_backup = match fault {
+            // The other voters have to be a quorum.
+            Fault::OldDisks | Fault::LostVolume if voters.len() >= 3 => false,
+            Fault::Clone | Fault::DropDuringBackup | Fault::WallClock => true,
+            _ => continue,
+        };
+        if world.failure().is_some() {
+            return;
+        }
+        world.count(fault);
+        world.say(Whose::World, format!("on copies of the disks: {fault}"));
+        let bucket = has_backup.then(Arc::default);
+        let site = Site::new(&world.plan, images(world, voters), bucket, 1);
+        let rng = &mut world.plan.dice("disaster", fault as u64);
+        let outcome = match fault {
+            Fault::OldDisks => disks::put_back(&site, rng).await,
+            Fault::LostVolume => disks::lose(&site, rng).await,
+            Fault::Clone => backups::clone(&site, rng).await,
+            Fault::DropDuringBackup => backups::drop_database(&site, rng).await,
+            _ => backups::step_clocks(&site, rng).await,
+        };
+        for line in site.trace.lines() {
+            world.say(Whose::World, format!("  {line}"));
+        }
+        if let Some(why) = site.failure().or(outcome.err()) {
+            world.fail(format!("{fault}: {why}"));
+        }
+    }
+}
+
+/// Copies of these machines' disks as they are now, as a hypervisor would take them.
+fn images(world: &World, ids: &[u64]) -> Disks {
+    let image = |id: &u64| {
+        let disk = world.with(*id, |machine| machine.disk.fork())?;
+        disk.crash(|_| true);
+        Some((*id, disk))
+    };
+    ids.iter().filter_map(image).collect()
+}
+
+/// A cluster without faults or clients of its own. Its nodes may stop with an error.
+struct Site {
+    world: Rc<World>,
+    carrier: JoinHandle<()>,
+}
+
+impl Deref for Site {
+    type Target = Rc<World>;
+
+    fn deref(&self) -> &Rc<World> {
+        &self.world
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        self.machines().into_iter().for_each(|id| self.cut(id));
+        self.carrier.abort();
+    }
+}
+
+impl Site {
+    /// Machines with these disks, all switched off. Sites with another `number` draw other random numbers.
+    fn new(plan: &Plan, disks: Disks, bucket: Option<Arc<Storeroom>>, number: u64) -> Self {
+        let plan = Plan {
+            seed: plan.dice("site", number).u64(..),
+            faults: BTreeSet::from_iter(bucket.is_some().then_some(Fault::Bucket)),
+            keep: None,
+            log_bytes: 8 << 20,
+            left_out: BTreeSet::new(),
+            ..plan.clone()
+        };
+        let (queue, frames) = unbounded_channel();
+        let world = World::after_disaster(plan, queue, bucket.unwrap_or_default());
+        for (id, disk) in disks {
+            world.add_used_machine(id, disk, number * 1000);
+        }
+        let world = Rc::new(world);
+        let carrier = tokio::task::spawn_local(postman(Rc::clone(&world), frames));
+        Self { world, carrier }
+    }
+
+    fn start(&self, ids: &[u64]) {
+        for &id in ids {
+            self.start_node(id, false);
+        }
+    }
+
+    /// Has a row acknowledged that no other history has.
+    async fn write(&self, rng: &mut Rng) -> Outcome {
+        // It may be sent twice.
+        let key = rng.i64(2..);
+        let sql = format!("INSERT OR REPLACE INTO alive(rowid, at) VALUES ({key}, 0)");
+        let write = verdict::insist(self, "a write", async |_, connection| {
+            connection.execute(&sql, &[]).await
+        });
+        let written = write.await;
+        written.map(drop).ok_or_else(|| "no write".to_owned())
+    }
+
+    /// Why a node has stopped, if it has.
+    fn halted(&self, id: u64) -> Option<String> {
+        self.node(id)?.status().halted
+    }
+}
