@@ -133,6 +133,21 @@ groups:
           summary: "The backup lacks the last {{ $value | humanizeDuration }}"
           description: "`ferrolite status` says why. Writes go on, and the backup catches up by itself once its bucket takes them."
 
+      - alert: FerroliteWebhookBehind
+        expr: ferrolite_webhook_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Webhook delivery is {{ $value | humanizeDuration }} behind"
+          description: "`ferrolite status` shows the error. Delivery resumes by itself once the receiver accepts requests."
+
+      - alert: FerroliteWebhookGap
+        expr: increase(ferrolite_webhook_gaps_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Webhook delivery has skipped changes"
+          description: "`ferrolite status` shows which. Resynchronize the receiver from an export."
+
       - alert: FerroliteFewDescriptors
         expr: process_open_fds{job="ferrolite"} / process_max_fds > 0.75
         for: 5m

@@ -5,6 +5,7 @@
 //! serves as a health check.
 
 mod split;
+mod webhook;
 
 use std::time::{Duration, Instant};
 
@@ -76,6 +77,9 @@ async fn status(args: StatusArgs) -> Result<()> {
             }
             if let Some(backup) = backup(&survey) {
                 println!("{backup}");
+            }
+            for line in webhook::lines(states(&survey)) {
+                println!("{line}");
             }
         }
         ReportFormat::Json => {
@@ -240,13 +244,15 @@ async fn sizes(servers: &Servers, patience: Duration) -> String {
     }
 }
 
+/// The states that the nodes have reported.
+fn states(survey: &Survey) -> impl Iterator<Item = &Json> + Clone {
+    let answers = survey.answers.iter();
+    answers.filter_map(|answer| answer.result.as_ref().ok()?.state.as_ref())
+}
+
 /// How the backup is doing, by the word of the node that sees to it.
 fn backup(survey: &Survey) -> Option<String> {
-    let heard = survey
-        .answers
-        .iter()
-        .filter_map(|answer| answer.result.as_ref().ok());
-    let backups = heard.filter_map(|heard| heard.state.as_ref()?.get("backup"));
+    let backups = states(survey).filter_map(|state| state.get("backup"));
     let ships = |backup: &&Json| backup.get("ships").and_then(Json::as_bool) == Some(true);
     let backup = backups.clone().find(ships);
     let Some(backup) = backup else {

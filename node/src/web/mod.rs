@@ -19,6 +19,7 @@ mod progress;
 mod readiness;
 mod session;
 mod view;
+mod webhook;
 
 use std::fmt;
 use std::pin::pin;

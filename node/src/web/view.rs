@@ -15,7 +15,7 @@ use super::gate::Visitor;
 use super::overview::History;
 use super::pool::Pool;
 use super::session::{WebSession, told};
-use super::{Parts, backup, changes, counted, files, metrics, permit, process, readiness};
+use super::{Parts, backup, changes, counted, files, metrics, permit, process, readiness, webhook};
 use crate::gateway::Context;
 use crate::peers::Watched;
 use crate::replica::event;
@@ -216,6 +216,7 @@ impl Node for View {
         let mut families = metrics::families(self.context(), self.started);
         families.extend(counted::families(self.handle(), &self.history));
         families.extend(process::families());
+        families.extend(webhook::families(self.handle()));
         let backup = self.context().backup.as_ref();
         families.extend(
             backup
