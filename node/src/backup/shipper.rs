@@ -312,8 +312,10 @@ impl Shipper {
     pub(super) async fn put(&self, leading: &Leading, piece: Piece) {
         let (name, bytes) = (leading.history.key(&piece.name), piece.bytes);
         let put = || self.bucket.put(&name, bytes.clone());
-        self.persist(PATIENCE, put).await;
         let len = bytes.len() as u64;
+        // The HTTP client detects silence itself, so this limit must allow for a slow link: 8 KiB/s.
+        let transfer = Duration::from_secs(len / (8 << 10));
+        self.persist(PATIENCE + transfer, put).await;
         self.progress.change(|doing| doing.bytes += len);
     }
 
