@@ -229,7 +229,7 @@ pub struct Node {
 
 impl Node {
     pub(crate) async fn connect(address: &str, config: &Config) -> Result<Self> {
-        let connection = Connection::open(address, config).await?;
+        let connection = Connection::open_monitored(address, config).await?;
         Ok(Self { connection })
     }
 

@@ -5,7 +5,7 @@
 //! | what happened | a read | a single write | a script | BEGIN |
 //! |---|---|---|---|---|
 //! | no leader yet, or the connection broke before the request was sent | again | again | again | again |
-//! | the server says that it does not lead | again | again | *unknown* | again |
+//! | the server says that it does not lead | again | again | *unknown*, again if no statement was run | again |
 //! | the connection or leadership was lost after sending | again | *unknown*, again if opted in | *unknown* | again |
 //! | any other failure | error | error | error | error |
 //!
@@ -14,7 +14,7 @@
 
 use std::sync::Arc;
 
-use ferrolite_wire::{ErrorCode, Response};
+use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Response};
 use tokio::time::Instant;
 
 use crate::config::{Builder, Config};
@@ -277,9 +277,12 @@ impl Client {
     /// The server does not lead: nothing happened, except that the first statements of a script may have.
     fn refused(&self, call: &Call, answer: Response) -> (Error, bool) {
         let error = as_error(answer);
-        match call.effect {
-            Effect::Script => (error.outcome_unknown(), false),
-            Effect::Read | Effect::Write | Effect::Transaction => (error, true),
+        let ran_none =
+            matches!(&error, Error::Server { message, .. } if message == NO_STATEMENT_RUN);
+        if call.effect == Effect::Script && call.runs_scripts() && !ran_none {
+            (error.outcome_unknown(), false)
+        } else {
+            (error, true)
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_tls::{ClientCredentials, Files};
-use ferrolite_wire::Secret;
+use ferrolite_wire::{Secret, heartbeat};
 
 use crate::access::{Access, Encryption, Login};
 use crate::stale::Staleness;
@@ -18,7 +18,8 @@ pub const DEFAULT_DATABASE: &str = "main";
 #[derive(Debug, Clone)]
 pub(crate) struct Config {
     pub(crate) connect_timeout: Duration,
-    pub(crate) answer_timeout: Duration,
+    pub(crate) answer_timeout: Option<Duration>,
+    pub(crate) silence_timeout: Duration,
     pub(crate) retry_deadline: Duration,
     pub(crate) retry_writes: bool,
     pub(crate) max_connections: usize,
@@ -46,7 +47,8 @@ impl Default for Builder {
             access: Access::default(),
             config: Config {
                 connect_timeout: Duration::from_secs(2),
-                answer_timeout: Duration::from_secs(60),
+                answer_timeout: None,
+                silence_timeout: Duration::from_secs(3),
                 retry_deadline: Duration::from_secs(10),
                 retry_writes: false,
                 max_connections: 16,
@@ -116,10 +118,17 @@ impl Builder {
         self
     }
 
-    /// How long a server may stay silent while an answer is due. A connection on which this passes is given up;
-    /// set it above the longest statement. Default: 60 s.
+    /// How long an answer, or its next part, may take. The connection is then closed, so set it above the longest statement.
+    /// Default: no limit with a server that sends [heartbeats](Self::silence_timeout), otherwise 60 s.
     pub fn answer_timeout(mut self, timeout: Duration) -> Self {
-        self.config.answer_timeout = timeout;
+        self.config.answer_timeout = Some(timeout);
+        self
+    }
+
+    /// How long a connection may deliver nothing before it counts as lost. This does not limit statements: a server sends two
+    /// heartbeats a second while it works. With dqlite and older releases it applies to TCP keepalive. At least 1 s. Default: 3 s.
+    pub fn silence_timeout(mut self, timeout: Duration) -> Self {
+        self.config.silence_timeout = timeout.max(2 * heartbeat::INTERVAL);
         self
     }
 

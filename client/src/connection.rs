@@ -16,22 +16,21 @@
 //! then rolls back and forgets the connection.
 
 use std::io;
-use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_socket::Socket;
 use ferrolite_tls::explain;
 use ferrolite_wire::{
-    ErrorCode, Header, Progress, Request, Response, Version, decode_response, take_message,
+    ErrorCode, Header, Progress, Request, Response, Version, decode_response, heartbeat,
+    take_message,
 };
-use tokio::net::{TcpStream, UnixStream};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-use crate::access::Login;
 use crate::config::Config;
+use crate::dial::{FILE, dial, is_local};
 use crate::error::CallError;
-use crate::patience::{OutOfPatience, Patience};
+use crate::liveness::Liveness;
 use crate::{Error, Result};
 
 /// How long answers that nobody wants may take before the connection is rather closed.
@@ -40,8 +39,8 @@ const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 const DISCARD_MESSAGES: usize = 4096;
 /// How long a server that takes no more of a request has to say why.
 const LAST_WORD: Duration = Duration::from_secs(1);
-/// How the address of a socket in the file system begins.
-const FILE: &str = "unix:";
+/// A connection that has been idle for longer is probed before it is used again.
+const TRUSTED_IDLE: Duration = Duration::from_secs(1);
 /// Memory of a request that is kept for the next one, at most.
 const MOST_KEPT_BYTES: usize = 64 << 10;
 
@@ -74,9 +73,10 @@ pub(crate) struct Connection {
     sending: BytesMut,
     received: BytesMut,
     state: State,
-    answer_timeout: Duration,
     max_answer_bytes: u64,
-    patience: Patience,
+    liveness: Liveness,
+    /// It was closed because of a timeout.
+    has_timed_out: bool,
     /// Others wait for what this connection does, so its answers are looked out for.
     is_awaited: bool,
 }
@@ -84,6 +84,22 @@ pub(crate) struct Connection {
 impl Connection {
     /// Connects, says which protocol is spoken, and logs in if that is to be.
     pub(crate) async fn open(address: &str, config: &Config) -> Result<Self> {
+        let mut connection = Self::connect(address, config).await?;
+        connection.log_in(config).await?;
+        Ok(connection)
+    }
+
+    /// The same for a caller without a timeout of its own. A login may take long, so heartbeats are requested before it.
+    pub(crate) async fn open_monitored(address: &str, config: &Config) -> Result<Self> {
+        let mut connection = Self::connect(address, config).await?;
+        if config.login.is_some() {
+            connection.named_leader().await?;
+        }
+        connection.log_in(config).await?;
+        Ok(connection)
+    }
+
+    async fn connect(address: &str, config: &Config) -> Result<Self> {
         let connect = async {
             let stream = dial(address).await?;
             // There the system says who may connect, and nodes speak clear text.
@@ -114,25 +130,24 @@ impl Connection {
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
             .map_err(failed)?;
-        let mut connection = Self {
+        Ok(Self {
             socket: Some(socket),
             address: address.to_owned(),
             own_name: None,
             sending: BytesMut::new(),
             received: BytesMut::new(),
             state: State::Ready,
-            answer_timeout: config.answer_timeout,
             max_answer_bytes: config.max_answer_bytes,
-            patience: Patience::default(),
+            liveness: Liveness::new(Some(config)),
+            has_timed_out: false,
             is_awaited: false,
-        };
-        if let Some(login) = &config.login {
-            connection.log_in(login).await?;
-        }
-        Ok(connection)
+        })
     }
 
-    async fn log_in(&mut self, login: &Login) -> Result<()> {
+    async fn log_in(&mut self, config: &Config) -> Result<()> {
+        let Some(login) = &config.login else {
+            return Ok(());
+        };
         let request = login.request();
         match self.call(&request).await.map_err(CallError::harmless)? {
             Response::Empty => Ok(()),
@@ -157,9 +172,9 @@ impl Connection {
             sending: BytesMut::new(),
             received: BytesMut::new(),
             state: State::Closed,
-            answer_timeout: Duration::ZERO,
             max_answer_bytes: 0,
-            patience: Patience::default(),
+            liveness: Liveness::new(None),
+            has_timed_out: false,
             is_awaited: false,
         }
     }
@@ -201,6 +216,17 @@ impl Connection {
         }
     }
 
+    /// Whether an idle connection still works. One that has gone silent is found here, before a write gets an unknown outcome.
+    pub(crate) async fn is_alive(&mut self, limit: Duration) -> bool {
+        self.liveness.idle_time() < TRUSTED_IDLE
+            || matches!(timeout(limit, self.call(&Request::Leader)).await, Ok(Ok(_)))
+    }
+
+    /// Whether the connection was closed because the server did not answer in time.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.has_timed_out
+    }
+
     /// Sends a request and returns the first message of the answer.
     pub(crate) async fn call(&mut self, request: &Request) -> Result<Response, CallError> {
         self.send(request).await?;
@@ -217,19 +243,25 @@ impl Connection {
     async fn send(&mut self, request: &Request) -> Result<(), CallError> {
         self.settle().await.map_err(CallError::NotSent)?;
         self.sending.clear();
-        request
-            .encode(&mut self.sending)
-            .map_err(|e| CallError::NotSent(e.into()))?;
+        if matches!(request, Request::Leader) && !self.liveness.has_heartbeats() {
+            self.sending.extend_from_slice(heartbeat::REQUEST);
+        } else {
+            request
+                .encode(&mut self.sending)
+                .map_err(|e| CallError::NotSent(e.into()))?;
+        }
         self.state = State::Sending;
         let Some(socket) = &self.socket else {
             return Err(CallError::NotSent(Error::Closed));
         };
-        let writing = socket.write_all(&self.sending);
-        let written = self.patience.wait(self.answer_timeout, writing).await;
+        let writing = self
+            .liveness
+            .write(socket, request, &self.sending, &mut self.received);
+        let written = writing.await;
         if self.sending.capacity() > MOST_KEPT_BYTES {
             self.sending = BytesMut::new();
         }
-        match written.unwrap_or_else(|OutOfPatience| Err(io::ErrorKind::TimedOut.into())) {
+        match written {
             Ok(()) => {
                 let interruptible = matches!(
                     request,
@@ -256,8 +288,8 @@ impl Connection {
         check(decode_response(header, body).ok()?).err()
     }
 
-    /// Whom the server takes for the leader. Its own address is the one at which it was reached.
-    pub(crate) async fn leader(&mut self) -> Result<String> {
+    /// The leader's address as the server reports it. The request also turns heartbeats on.
+    async fn named_leader(&mut self) -> Result<String> {
         let request = Request::Leader;
         let leader = match self.call(&request).await.map_err(CallError::harmless)? {
             Response::Leader { address, .. } => address,
@@ -273,6 +305,15 @@ impl Connection {
             }
             other => return Err(unexpected(&request, &other)),
         };
+        if let Some(socket) = &self.socket {
+            self.liveness.negotiated(socket);
+        }
+        Ok(leader)
+    }
+
+    /// Whom the server takes for the leader. Its own address is the one at which it was reached.
+    pub(crate) async fn leader(&mut self) -> Result<String> {
+        let leader = self.named_leader().await?;
         let is_certain = !is_local(&self.address) || leader.is_empty() || leader == self.address;
         if self.own_name.as_ref() == Some(&leader)
             || (!is_certain && self.leads_as(&leader).await?)
@@ -315,22 +356,30 @@ impl Connection {
     }
 
     async fn receive(&mut self) -> Result<(Header, Bytes)> {
+        let mut since = Instant::now();
         loop {
             let reserve_bytes = match take_message(&mut self.received, self.max_answer_bytes) {
+                Ok(Progress::Message(header, _)) if heartbeat::is_heartbeat(header) => {
+                    self.liveness.note_heartbeat();
+                    continue;
+                }
                 Ok(Progress::Message(header, body)) => return Ok((header, body)),
                 Ok(Progress::Partial { reserve_bytes }) => reserve_bytes,
                 Err(source) => return Err(self.broken(source)),
             };
+            // Heartbeats do not extend the answer timeout; parts of the answer do.
+            if !self.received.is_empty() {
+                since = Instant::now();
+            }
             self.received.reserve(reserve_bytes.max(4096));
             let Some(socket) = &self.socket else {
                 return Err(Error::Closed);
             };
             if self.is_awaited && socket.look_out(&mut self.received) {
+                self.liveness.note_activity();
                 continue;
             }
-            let reading = socket.read(&mut self.received);
-            let read = self.patience.wait(self.answer_timeout, reading).await;
-            match read.unwrap_or_else(|OutOfPatience| Err(io::ErrorKind::TimedOut.into())) {
+            match self.liveness.read(socket, &mut self.received, since).await {
                 Ok(0) => return Err(self.lost(io::ErrorKind::UnexpectedEof.into())),
                 Ok(_) => {}
                 Err(source) => return Err(self.lost(source)),
@@ -406,6 +455,7 @@ impl Connection {
         };
         if sent {
             self.state = State::Discarding(discard);
+            self.liveness.note_activity();
         } else {
             self.close();
         }
@@ -413,6 +463,7 @@ impl Connection {
 
     fn lost(&mut self, source: io::Error) -> Error {
         self.close();
+        self.has_timed_out = source.kind() == io::ErrorKind::TimedOut;
         let address = self.address.clone();
         match explain(&source) {
             Some(reason) => Error::Denied { address, reason },
@@ -427,27 +478,6 @@ impl Connection {
             source,
         }
     }
-}
-
-/// Whether an address is a Unix socket, which only this machine knows.
-fn is_local(address: &str) -> bool {
-    address.starts_with(FILE) || address.starts_with('@')
-}
-
-/// Connects to `HOST:PORT`, `unix:PATH` or `@NAME`, an abstract Unix socket.
-async fn dial(address: &str) -> io::Result<TcpStream> {
-    if !is_local(address) {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        return Ok(stream);
-    }
-    let path = match address.strip_prefix(FILE) {
-        Some(path) => path.to_owned(),
-        None => address.replacen('@', "\0", 1),
-    };
-    let stream = UnixStream::connect(path).await?.into_std()?;
-    // Both are read and written in the same way.
-    TcpStream::from_std(OwnedFd::from(stream).into())
 }
 
 /// Waits for the first message of an answer; dropped before that, it gives the answer up at once, so that a

@@ -78,9 +78,12 @@ impl Pool {
             }
         };
         while let Some(mut session) = self.pop_idle() {
-            if !tried.contains(session.address())
-                && !session.connection.looks_dead()
-                && session.connection.settle().await.is_ok()
+            if tried.contains(session.address()) || session.connection.looks_dead() {
+                continue;
+            }
+            let connection = &mut session.connection;
+            if connection.settle().await.is_ok()
+                && connection.is_alive(self.config.connect_timeout).await
             {
                 return Ok(PooledSession {
                     session,
@@ -88,6 +91,7 @@ impl Pool {
                     _permit: permit,
                 });
             }
+            self.close_idle(session.address());
         }
         let connection = if self.opening.staleness.is_none() {
             self.servers.find_leader(&self.config, deadline).await?
@@ -115,6 +119,11 @@ impl Pool {
     /// Forgets that a server leads, and every idle session with it.
     pub(crate) fn not_leader(&self, address: &str) {
         self.servers.not_leader(address);
+        self.close_idle(address);
+    }
+
+    /// Closes every idle session with a server. When one has gone silent, each of the others would cost another timeout.
+    fn close_idle(&self, address: &str) {
         self.idle().retain(|session| session.address() != address);
     }
 }
@@ -155,6 +164,8 @@ impl Drop for PooledSession {
         if self.session.connection.is_reusable() {
             let session = std::mem::replace(&mut self.session, Session::closed());
             self.pool.idle().push(session);
+        } else if self.session.connection.has_timed_out() {
+            self.pool.close_idle(self.session.address());
         }
     }
 }

@@ -95,6 +95,11 @@ impl Call {
         }
     }
 
+    /// Whether the server runs more than one statement of its text.
+    pub(crate) fn runs_scripts(&self) -> bool {
+        matches!(self.request, Request::ExecSql { .. })
+    }
+
     /// The error for a first answer that is of no use.
     pub(crate) fn unexpected(&self, response: &Response) -> Error {
         unexpected(&self.request, response)

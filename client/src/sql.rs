@@ -23,6 +23,7 @@ pub(crate) fn effect(sql: &str) -> Effect {
     }
     let keyword = first_keyword(sql).to_ascii_uppercase();
     match keyword.as_str() {
+        "SELECT" | "VALUES" | "WITH" if changes_sequence(sql) => Effect::Write,
         "SELECT" | "VALUES" | "EXPLAIN" => Effect::Read,
         "WITH" if !may_write(sql) => Effect::Read,
         "BEGIN" | "COMMIT" | "END" | "ROLLBACK" | "SAVEPOINT" | "RELEASE" => Effect::Transaction,
@@ -42,6 +43,12 @@ fn may_write(sql: &str) -> bool {
     ["insert", "update", "delete", "replace"]
         .iter()
         .any(|word| lower.contains(word))
+}
+
+/// Whether the text names a function by which a query writes.
+fn changes_sequence(sql: &str) -> bool {
+    let lower = sql.to_ascii_lowercase();
+    lower.contains("nextval") || lower.contains("setval")
 }
 
 /// The first word of a text, past spaces and comments.
@@ -83,6 +90,7 @@ mod tests {
                 Effect::Write,
             ),
             ("INSERT INTO t VALUES (1) RETURNING a", Effect::Write),
+            ("SELECT NextVal('ids')", Effect::Write),
             ("PRAGMA user_version = 3", Effect::Write),
             ("SELECT 1; DELETE FROM t", Effect::Script),
             ("INSERT INTO t VALUES (';x')", Effect::Script),

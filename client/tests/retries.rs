@@ -3,12 +3,14 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 mod scripted;
+#[path = "retries/silence.rs"]
+mod silence;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ferrolite_client::{Builder, Client, Error, ErrorCode};
-use ferrolite_wire::Request;
+use ferrolite_wire::{NO_STATEMENT_RUN, Request};
 use scripted::{Act, Leadership, Server, failure, not_leader, rows};
 
 fn builder(server: &Server) -> Builder {
@@ -249,6 +251,17 @@ async fn a_failed_statement_keeps_the_connection() {
         a.sql(),
         [(0, "INSERT".to_owned()), (0, "INSERT".to_owned())]
     );
+}
+
+/// A script is sent again only if the server reports that none of its statements was run.
+#[tokio::test]
+async fn a_script_that_was_not_begun_is_sent_again() {
+    let refusal = failure(ErrorCode::IOERR_NOT_LEADER, NO_STATEMENT_RUN);
+    let script = first_time("INSERT; INSERT", vec![Act::Answer(refusal)]);
+    let a = Server::start(&Leadership::default(), script).await;
+    let client = builder(&a).connect().await.unwrap();
+    client.execute("INSERT; INSERT", ()).await.unwrap();
+    assert_eq!(a.sql().len(), 2);
 }
 
 /// A server that says nothing is given up after the answer timeout.

@@ -1,11 +1,10 @@
 //! What only a leader can do, asked of a node that follows: it passes the request on, and the answer back, while both come.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use hyper::client::conn::http1::SendRequest;
 use hyper::header::{
     AUTHORIZATION, CONNECTION, EXPECT, HOST, HeaderName, LOCATION, TE, TRAILER, TRANSFER_ENCODING,
     UPGRADE,
@@ -15,12 +14,13 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri, Version};
 
 use crate::access::Rights;
 use crate::body::Body;
-use crate::changes;
 use crate::guard::BROWSER_HEADERS;
-use crate::members;
+use crate::heartbeat::SILENCE_TIMEOUT;
+use crate::links::{Link, Links};
 use crate::node::{Leader, Node};
 use crate::parameters::Parameters;
 use crate::refusal::{self, Refusal};
+use crate::{changes, hrana, members, rqlite};
 
 /// Says that a node has passed the request on, so that it is not passed on again, and what its sender may do.
 pub(crate) const FORWARDED: HeaderName = HeaderName::from_static("x-ferrolite-forwarded");
@@ -33,8 +33,6 @@ const OF_CONNECTIONS: [HeaderName; 6] =
     [CONNECTION, EXPECT, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 /// How long one that leads no more may take to answer what it was asked before.
 const LAST_WORDS: Duration = Duration::from_secs(1);
-/// Connections that are kept for the next request.
-const KEPT: usize = 64;
 
 /// Who has sent a request, as far as that matters to the leader.
 #[derive(Debug, Clone, Default)]
@@ -53,7 +51,7 @@ pub(crate) fn user(headers: &HeaderMap) -> Option<&str> {
 /// Connections with other nodes.
 #[derive(Default)]
 pub(crate) struct Forwarder {
-    idle: Mutex<Vec<(u64, SendRequest<Body>)>>,
+    links: Links,
 }
 
 /// Whether a request needs the leader.
@@ -78,12 +76,46 @@ pub(crate) fn is_streamed(route: &str) -> bool {
     matches!(route, "/db/load" | "/boot")
 }
 
+/// Whether a request cannot have changed anything, so that it may be sent again when its response was lost.
+pub(crate) fn only_reads(route: &str, body: &[u8]) -> bool {
+    match route {
+        // The leader refuses every write on these routes.
+        "/db/query" | "/db/backup" => true,
+        "/db/request" | "/db/execute" => rqlite::only_reads(body),
+        route => hrana::speaks(route) && hrana::only_reads(route, body),
+    }
+}
+
 impl Forwarder {
     /// Passes a request on to the member that leads.
     pub(crate) async fn pass_on<N: Node>(
         &self,
         node: &N,
         leader: u64,
+        sender: &Sender,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, Refusal> {
+        let link = self.connect(node, leader).await?;
+        self.send(node, link, sender, request).await
+    }
+
+    /// Returns a working connection to the leader. After a failure the request can be sent to the next leader.
+    pub(crate) async fn connect<N: Node>(&self, node: &N, leader: u64) -> Result<Link, Refusal> {
+        tokio::select! {
+            biased;
+            link = self.links.get(node, leader) => link.map_err(|error| {
+                let why = format!("leader not contactable: {}", describe(&error));
+                Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).coded(refusal::UNDONE)
+            }),
+            _ = node.leader(|now| now != Leader::At(leader)) => Err(Refusal::no_leader()),
+        }
+    }
+
+    /// Passes a request on over a connection to the leader.
+    pub(crate) async fn send<N: Node>(
+        &self,
+        node: &N,
+        link: Link,
         sender: &Sender,
         mut request: Request<Body>,
     ) -> Result<Response<Body>, Refusal> {
@@ -106,15 +138,15 @@ impl Forwarder {
         }
         *request.version_mut() = Version::HTTP_11;
         *request.uri_mut() = path_of(request.uri());
+        let leader = link.member;
         let is_lost = async {
             node.leader(|now| now != Leader::At(leader)).await;
             // Unless it has died, or is cut off, it says itself what has become of the request.
             tokio::time::sleep(LAST_WORDS).await;
         };
         tokio::select! {
-            answer = self.exchange(node, leader, request) => answer,
-            () = is_lost => Err(Refusal::new(
-                StatusCode::SERVICE_UNAVAILABLE,
+            answer = self.exchange(node, link, request) => answer,
+            () = is_lost => Err(Refusal::lost(
                 "leadership lost: whether the request took effect is unknown",
             )),
         }
@@ -123,52 +155,27 @@ impl Forwarder {
     async fn exchange<N: Node>(
         &self,
         node: &N,
-        leader: u64,
+        mut link: Link,
         mut request: Request<Body>,
     ) -> Result<Response<Body>, Refusal> {
-        while let Some(mut kept) = self.take(leader) {
-            match kept.try_send_request(request).await {
-                Ok(response) => return Ok(self.answered(leader, kept, response)),
-                Err(mut error) => match error.take_message() {
-                    // The other side had closed it meanwhile.
-                    Some(unsent) => request = unsent,
-                    None => return Err(lost(&error.into_error())),
-                },
-            }
-        }
-        let unreachable = |error: &dyn std::error::Error| {
-            let why = format!("leader not contactable: {error}");
-            Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).coded(refusal::UNDONE)
+        let response = loop {
+            let mut error = match link.sender.try_send_request(request).await {
+                Ok(response) => break response,
+                Err(error) => error,
+            };
+            // The request comes back if the connection was closed before it was sent.
+            let Some(unsent) = error.take_message() else {
+                return Err(lost(error.error()));
+            };
+            request = unsent;
+            link = self.connect(node, link.member).await?;
         };
-        let connected = members::connect(node, leader).await;
-        let mut sender = connected.map_err(|error| unreachable(&error))?;
-        let response = sender.send_request(request).await;
-        let response = response.map_err(|error| lost(&error))?;
-        Ok(self.answered(leader, sender, response))
-    }
-
-    fn take(&self, leader: u64) -> Option<SendRequest<Body>> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        idle.retain(|(member, kept)| *member == leader && !kept.is_closed());
-        let free = idle.iter().position(|(_, kept)| kept.is_ready())?;
-        Some(idle.swap_remove(free).1)
-    }
-
-    fn answered(
-        &self,
-        leader: u64,
-        sender: SendRequest<Body>,
-        response: Response<hyper::body::Incoming>,
-    ) -> Response<Body> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        if idle.len() < KEPT {
-            idle.push((leader, sender));
-        }
+        self.links.keep(link);
         let mut response = response.map(Body::Passed);
         for header in &OF_CONNECTIONS {
             response.headers_mut().remove(header);
         }
-        response
+        Ok(response)
     }
 
     /// Sends writes that this node has taken, and returns what is answered to them.
@@ -210,8 +217,18 @@ impl Forwarder {
 
 /// The leader has gone after it was sent something.
 fn lost(error: &dyn std::error::Error) -> Refusal {
-    let why = format!("leader lost: whether the request took effect is unknown ({error})");
-    Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why)
+    let cause = describe(error);
+    Refusal::lost(format!(
+        "leader lost: whether the request took effect is unknown ({cause})"
+    ))
+}
+
+/// An error with its cause, which hyper leaves out of its messages.
+fn describe(error: &dyn std::error::Error) -> String {
+    match error.source() {
+        Some(cause) => format!("{error}: {cause}"),
+        None => error.to_string(),
+    }
 }
 
 /// A request for a server names no host in its target.
@@ -221,14 +238,17 @@ fn path_of(uri: &Uri) -> Uri {
     Uri::from_parts(parts).unwrap_or_default()
 }
 
-/// Sends the client to the leader itself.
+/// Redirects the client to the leader. Fails if the leader does not report its URL, or is replaced meanwhile.
 pub(crate) async fn redirect<N: Node>(
     node: &Arc<N>,
     leader: u64,
     head: &request::Parts,
     patience: Duration,
 ) -> Result<Response<Body>, Refusal> {
-    let members = members::ask(node, |id| id == leader, patience).await;
+    let members = tokio::select! {
+        members = members::ask(node, |id| id == leader, patience.min(SILENCE_TIMEOUT)) => members,
+        _ = node.leader(|now| now != Leader::At(leader)) => Vec::new(),
+    };
     let url = members.into_iter().next().map(|leader| leader.url);
     let url = url.filter(|url| !url.is_empty());
     let location = url.map(|url| format!("{url}{}", path_of(&head.uri)));

@@ -10,6 +10,7 @@
 
 mod access;
 mod arguments;
+mod audited;
 mod body;
 mod browsers;
 mod changes;
@@ -17,9 +18,11 @@ mod connection;
 mod forward;
 mod guard;
 mod health;
+mod heartbeat;
 mod hrana;
 mod json;
 mod limits;
+mod links;
 mod members;
 mod metrics;
 mod node;
@@ -27,6 +30,7 @@ mod page;
 mod parameters;
 mod permit;
 mod pretty;
+mod read_only;
 mod refusal;
 mod reply;
 mod room;

@@ -12,6 +12,7 @@ use hyper::Request;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{HOST, HeaderValue};
 use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::body::Body;
 use crate::node::{Node, Role};
@@ -90,12 +91,8 @@ pub(crate) async fn ask<N: Node>(
 async fn introduce<N: Node>(node: &N, member: u64) -> io::Result<(String, String, Duration)> {
     let begun = Instant::now();
     let mut connection = connect(node, member).await?;
-    let mut request = Request::new(Body::Whole(Bytes::new()));
-    *request.uri_mut() = hyper::Uri::from_static("/version");
-    let host = HeaderValue::from_static("member");
-    request.headers_mut().insert(HOST, host);
     let response = connection
-        .send_request(request)
+        .send_request(version_request())
         .await
         .map_err(io::Error::other)?;
     if !response.status().is_success() {
@@ -111,9 +108,24 @@ async fn introduce<N: Node>(node: &N, member: u64) -> io::Result<(String, String
     Ok((url, version, begun.elapsed()))
 }
 
-/// Connects to the HTTP side of another member. The connection ends with its sender.
+/// `GET /version`, which needs no credentials.
+pub(crate) fn version_request() -> Request<Body> {
+    let mut request = Request::new(Body::Whole(Bytes::new()));
+    *request.uri_mut() = hyper::Uri::from_static("/version");
+    let host = HeaderValue::from_static("member");
+    request.headers_mut().insert(HOST, host);
+    request
+}
+
+/// Connects to the HTTP side of another member.
 pub(crate) async fn connect<N: Node>(node: &N, member: u64) -> io::Result<SendRequest<Body>> {
-    let stream = node.dial(member).await?;
+    handshake(node.dial(member).await?).await
+}
+
+/// Starts HTTP on a connection to another member. The connection ends with its sender.
+pub(crate) async fn handshake(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+) -> io::Result<SendRequest<Body>> {
     let connected = http1::handshake(TokioIo::new(stream)).await;
     let (sender, connection) = connected.map_err(io::Error::other)?;
     tokio::spawn(async move {

@@ -258,6 +258,15 @@ pub trait Session: Send + 'static {
         self.run_for(permit.user().cloned());
     }
 
+    /// Announces that the current request may write. A node that is about to hand over leadership holds the request here, before its
+    /// first statement. By default this returns at once.
+    fn prepare_to_write(&mut self) -> impl Future<Output = Result<(), Failure>> + Send {
+        async { Ok(()) }
+    }
+
+    /// The current request has ended, and the session is kept until it is [renewed](Session::renew). By default nothing happens.
+    fn suspend(&mut self) {}
+
     /// Whether a transaction is open.
     fn in_transaction(&self) -> bool;
 

@@ -7,6 +7,8 @@ use crate::node::Failure;
 
 /// The code of those after which another node may be asked.
 pub(crate) const UNDONE: &str = "NOT_LEADER";
+/// The code of a forwarded request whose response never arrived.
+const LOST: &str = "LEADER_LOST";
 
 /// Why a request gets no answer of its own, as its client is told.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +44,16 @@ impl Refusal {
     /// There is nobody who could do it, and nothing of it was done.
     pub(crate) fn no_leader() -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "leader not found").coded(UNDONE)
+    }
+
+    /// A forwarded request was sent, and its response never arrived.
+    pub(crate) fn lost(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message).coded(LOST)
+    }
+
+    /// Whether it is unknown if the request took effect.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.code == LOST
     }
 
     /// Whether certainly nothing was done, and another node may be asked.

@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use hyper::http::HeaderValue;
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 
 use crate::browsers::Browsers;
 use crate::connection::Connection;
+use crate::heartbeat;
 use crate::limits::Limits;
 use crate::node::Node;
 use crate::service::Service;
@@ -64,9 +66,17 @@ impl<N: Node> Server<N> {
         caller: N::Caller,
     ) {
         let limits = &self.service.options.limits;
-        let stream = TokioIo::new(Connection::new(received, stream, limits.patience));
+        let has_heartbeats = Arc::new(AtomicBool::new(false));
+        let stream = TokioIo::new(heartbeat::Sender::new(
+            Connection::new(received, stream, limits.patience),
+            Arc::clone(&has_heartbeats),
+            self.is_ending.subscribe(),
+        ));
         let foreign_keys = Arc::default();
         let service = service_fn(|request| {
+            if heartbeat::is_requested(&request) {
+                has_heartbeats.store(true, Ordering::Relaxed);
+            }
             Arc::clone(&self.service).answer(request, caller.clone(), Arc::clone(&foreign_keys))
         });
         let mut connection = pin!(

@@ -3,15 +3,17 @@
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
+use tokio::time::Instant;
 
 use crate::access::{Credentials, Forwarded, Rights};
+use crate::audited::RESENT;
 use crate::body::Body;
 use crate::browsers::Browsers;
 use crate::forward::{self, FORWARDED, Forwarder, Sender, UNDONE};
@@ -242,24 +244,10 @@ impl<N: Node> Service<N> {
         }
         let patience = asked.patience()?;
         if forward::is_streamed(route) {
-            return match self.leader(patience, &head).await? {
-                None => {
-                    self.answer_here(asked.call(head, Upload::new(body, pace)))
-                        .await
-                }
-                Some(leader) if asked.parameters.has("redirect") => {
-                    forward::redirect(&self.node, leader, &head, patience).await
-                }
-                Some(leader) => {
-                    let request = Request::from_parts(head, Body::Passed(body));
-                    self.forwarder
-                        .pass_on(&*self.node, leader, &asked.sender, request)
-                        .await
-                }
-            };
+            return self.stream_somewhere(&asked, head, body, patience).await;
         }
         let body = self.gather(Upload::new(body, pace)).await?;
-        self.answer_somewhere(&asked, head, body).await
+        self.answer_somewhere(&asked, head, body, patience).await
     }
 
     /// This answer to a request without a body; or the leader's, if what was wanted is gone here: another node may have it.
@@ -299,49 +287,105 @@ impl<N: Node> Service<N> {
         }
     }
 
-    /// Has the leader answer, whoever that is by then. While it changes, a request comes to nodes that lead no more, or are not there any
-    /// more. As long as nothing of it was done, it is tried again.
+    /// Has the current leader answer. The request is retried across a change of leader as long as it cannot have taken effect.
     async fn answer_somewhere(
         &self,
         asked: &Asked<'_>,
-        head: request::Parts,
+        mut head: request::Parts,
         body: Gathered,
+        patience: Duration,
     ) -> Result<Response<Body>, Refusal> {
-        let patience = asked.patience()?;
-        let deadline = Instant::now() + patience;
+        let mut deadline = Instant::now() + patience;
+        let mut is_first = true;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let leader = self.leader(left, &head).await?;
+            let sent = Instant::now();
             let answer = match leader {
                 None => {
                     let upload = Upload::whole(body.clone());
                     self.answer_here(asked.call(head.clone(), upload)).await
                 }
                 Some(leader) if asked.parameters.has("redirect") => {
-                    return forward::redirect(&self.node, leader, &head, patience).await;
+                    forward::redirect(&self.node, leader, &head, patience).await
                 }
                 Some(leader) => {
-                    let body = Body::Whole(body.bytes.clone());
-                    let request = Request::from_parts(head.clone(), body);
+                    let request = Body::Whole(body.bytes.clone());
+                    let request = Request::from_parts(head.clone(), request);
                     self.forwarder
                         .pass_on(&*self.node, leader, &asked.sender, request)
                         .await
                 }
             };
+            let answer = answer.map_err(|refusal| {
+                if refusal.is_lost() && forward::only_reads(asked.route, &body.bytes) {
+                    head.headers.insert(RESENT, HeaderValue::from_static("1"));
+                    Refusal::no_leader()
+                } else {
+                    refusal
+                }
+            });
             let is_undone = match &answer {
                 Ok(response) => response.headers().contains_key(UNDONE),
                 Err(refusal) => refusal.is_undone(),
             };
+            // A long query that loses its leader still gets the whole wait for the next one.
+            if std::mem::take(&mut is_first) {
+                deadline += sent.elapsed();
+            }
             // Whoever has passed it on tries again.
             let is_last = head.headers.contains_key(FORWARDED) || Instant::now() >= deadline;
             if !is_undone || is_last {
                 return answer;
             }
-            let asked_last = leader.map_or(Leader::Here, Leader::At);
-            let changed = self.node.leader(|leader| leader != asked_last);
-            // If nothing is heard of a change, it may be back.
-            let _ = tokio::time::timeout(PAUSE, changed).await;
+            self.pause_after(leader).await;
         }
+    }
+
+    /// The same for a body that can be sent only once: only the search for a reachable leader is retried.
+    async fn stream_somewhere(
+        &self,
+        asked: &Asked<'_>,
+        head: request::Parts,
+        body: Incoming,
+        patience: Duration,
+    ) -> Result<Response<Body>, Refusal> {
+        let deadline = Instant::now() + patience;
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let Some(leader) = self.leader(left, &head).await? else {
+                let upload = Upload::new(body, self.options.limits.patience);
+                return self.answer_here(asked.call(head, upload)).await;
+            };
+            let refusal = if asked.parameters.has("redirect") {
+                match forward::redirect(&self.node, leader, &head, patience).await {
+                    Ok(response) => return Ok(response),
+                    Err(refusal) => refusal,
+                }
+            } else {
+                match self.forwarder.connect(&*self.node, leader).await {
+                    Ok(link) => {
+                        let request = Request::from_parts(head, Body::Passed(body));
+                        let sent = self
+                            .forwarder
+                            .send(&*self.node, link, &asked.sender, request);
+                        return sent.await;
+                    }
+                    Err(refusal) => refusal,
+                }
+            };
+            if Instant::now() >= deadline {
+                return Err(refusal);
+            }
+            self.pause_after(Some(leader)).await;
+        }
+    }
+
+    /// Waits briefly for a leader other than the one that has just failed, which may also recover. `None` is this node.
+    async fn pause_after(&self, failed: Option<u64>) {
+        let failed = failed.map_or(Leader::Here, Leader::At);
+        let changed = self.node.leader(|leader| leader != failed);
+        let _ = tokio::time::timeout(PAUSE, changed).await;
     }
 
     async fn answer_here(&self, call: Call) -> Result<Response<Body>, Refusal> {

@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use bytes::{BufMut, BytesMut};
 use rustls::Connection;
 use rustls::pki_types::CertificateDer;
-use socket2::SockRef;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
@@ -124,6 +124,24 @@ impl Socket {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// Has TCP probe the connection while it is idle, and fail it when the other host acknowledges nothing for `timeout`.
+    ///
+    /// # Errors
+    /// The system's, for example on a Unix socket.
+    pub fn keep_alive(&self, timeout: Duration) -> io::Result<()> {
+        let stream = self.with_runtime()?;
+        let socket = SockRef::from(&*stream);
+        let interval = (timeout / 3).clamp(Duration::from_secs(1), Duration::from_secs(3600));
+        let probes = TcpKeepalive::new()
+            .with_time(interval)
+            .with_interval(interval)
+            .with_retries(2);
+        socket.set_tcp_keepalive(&probes)?;
+        #[cfg(target_os = "linux")]
+        socket.set_tcp_user_timeout(Some(timeout.min(3 * interval)))?;
+        Ok(())
     }
 
     /// What the other side has shown in the handshake: its own certificate first, or nothing.

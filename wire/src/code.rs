@@ -7,6 +7,9 @@
 
 use std::fmt;
 
+/// The message of [`ErrorCode::IOERR_NOT_LEADER`] for a text of several statements of which none has taken effect.
+pub const NO_STATEMENT_RUN: &str = "not leader: no statement was run";
+
 /// The code of a FAILURE: an SQLite (extended) result code, or one of the protocol's own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ErrorCode(pub u64);

@@ -42,6 +42,7 @@ mod code;
 mod error;
 mod field;
 mod frame;
+pub mod heartbeat;
 mod node;
 mod request;
 mod response;
@@ -49,7 +50,7 @@ mod rows;
 mod tuple;
 mod value;
 
-pub use code::ErrorCode;
+pub use code::{ErrorCode, NO_STATEMENT_RUN};
 pub use error::WireError;
 pub use frame::{DEFAULT_MAX_BODY_BYTES, Header, Progress, Version, WORD_BYTES, take_message};
 pub use node::{NodeInfo, NodesFormat, Role};

@@ -8,6 +8,8 @@
     reason = "every test file uses a part of it"
 )]
 
+pub mod proxy;
+
 use std::sync::{Arc, Mutex};
 
 use bytes::BytesMut;

@@ -8,6 +8,7 @@ mod baton;
 mod model;
 mod problem;
 mod result;
+mod retry;
 mod stream;
 mod streams;
 
@@ -17,6 +18,7 @@ use hyper::{Method, Response, StatusCode};
 use serde::de::DeserializeOwned;
 
 pub(crate) use self::problem::refused;
+pub(crate) use self::retry::only_reads;
 pub(crate) use self::streams::Streams;
 
 use self::baton::Loss;
@@ -24,6 +26,7 @@ use self::model::{Cursor, Pipeline, Request, Single, Stmt};
 use self::problem::{JSON, Trouble};
 use self::stream::Stream;
 use self::streams::Found;
+use crate::audited::{Audited, Resent};
 use crate::body::{self, Body, Output};
 use crate::json;
 use crate::node::{Node, Reads, Session};
@@ -75,12 +78,15 @@ async fn resume<N: Node>(
     first: Option<&Stmt>,
     database: String,
     permit: &Permit,
+    resent: Resent,
 ) -> Result<Stream<N::Session>, Refusal> {
     let found = baton.map(|baton| service.streams.take(baton, &database, permit));
     let lost = match found.transpose()? {
         Some(Found::Waiting(mut stream)) => {
             stream.extent = permit.rights().extent();
             stream.session.renew(permit);
+            stream.session.begin_request(resent);
+            stream.may_have_committed = false;
             return Ok(*stream);
         }
         Some(Found::Gone(loss)) => loss,
@@ -100,7 +106,7 @@ async fn resume<N: Node>(
     }
     service.streams.check_room()?;
     let opened = service.node.open_for(permit, &database, Reads::Newest);
-    let mut session = opened.await?;
+    let mut session = Audited::new(opened.await?, resent);
     if lost == Loss::Transaction {
         control(&mut session, "BEGIN").await?;
     }
@@ -112,6 +118,7 @@ async fn resume<N: Node>(
 
 async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
+    let resent = Resent::of(&call.headers);
     let (pipeline, held) = read::<_, Pipeline>(service, call).await?;
     let mut stream = resume(
         service,
@@ -119,6 +126,7 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
         pipeline.first(),
         database,
         &permit,
+        resent,
     )
     .await?;
     let streams = Arc::clone(&service.streams);
@@ -154,9 +162,18 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
 
 async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
+    let resent = Resent::of(&call.headers);
     let (cursor, held) = read::<_, Cursor>(service, call).await?;
     let first = cursor.batch.first();
-    let mut stream = resume(service, cursor.baton.as_deref(), first, database, &permit).await?;
+    let mut stream = resume(
+        service,
+        cursor.baton.as_deref(),
+        first,
+        database,
+        &permit,
+        resent,
+    )
+    .await?;
     let streams = Arc::clone(&service.streams);
     // It comes first here, so it has to say what will be.
     let baton = baton::new(stream.loss_after(&cursor.batch))?;
@@ -193,8 +210,9 @@ where
 
 async fn execute<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
+    let resent = Resent::of(&call.headers);
     let (single, held) = read::<_, Single>(service, call).await?;
-    let mut stream = resume(service, None, None, database, &permit).await?;
+    let mut stream = resume(service, None, None, database, &permit, resent).await?;
     let written = alone(move |mut out| async move {
         stream.execute(&single.stmt, &mut out).await?;
         drop(held);
@@ -205,8 +223,9 @@ async fn execute<N: Node>(service: &Service<N>, call: Call) -> Result<Response<B
 
 async fn run_batch<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
+    let resent = Resent::of(&call.headers);
     let (cursor, held) = read::<_, Cursor>(service, call).await?;
-    let mut stream = resume(service, None, None, database, &permit).await?;
+    let mut stream = resume(service, None, None, database, &permit, resent).await?;
     let written = alone(move |mut out| async move {
         batch::write(&mut stream, &cursor.batch, &mut out).await?;
         drop(held);

@@ -48,6 +48,10 @@ impl Problem {
 
 impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
+        if failure.code == ErrorCode::IOERR_NOT_LEADER {
+            let message = "the leader changed: this statement had no effect, and any open transaction was rolled back; send it again";
+            return Self::new("LEADER_CHANGED", message);
+        }
         let code = match failure.code.primary() {
             ErrorCode::ERROR => "SQLITE_UNKNOWN",
             primary => primary.name(),
@@ -87,7 +91,9 @@ impl From<Trouble> for Refusal {
             Trouble::Whole(refusal) => refusal,
             Trouble::Here(problem) => {
                 let status = match problem.code {
-                    "SQLITE_BUSY" | "SQLITE_INTERRUPT" => StatusCode::SERVICE_UNAVAILABLE,
+                    "SQLITE_BUSY" | "SQLITE_INTERRUPT" | "LEADER_CHANGED" => {
+                        StatusCode::SERVICE_UNAVAILABLE
+                    }
                     code if code.starts_with("SQLITE_") => StatusCode::INTERNAL_SERVER_ERROR,
                     _ => StatusCode::BAD_REQUEST,
                 };

@@ -13,9 +13,11 @@ use super::problem::{Problem, Trouble};
 use super::result::{self, Form, Results};
 use crate::access::Extent;
 use crate::arguments::Arguments;
+use crate::audited::Audited;
 use crate::body::Output;
 use crate::json;
-use crate::node::{Done, Rows, Session, Statement};
+use crate::node::{Done, Failure, Rows, Session, Statement};
+use crate::read_only::Effect;
 use crate::refusal::Refusal;
 use crate::unseen::Unseen;
 
@@ -26,12 +28,12 @@ const STORED_BYTES: usize = 5000;
 /// See the [module](self).
 pub(crate) struct Stream<S> {
     pub(super) database: String,
-    pub(super) session: S,
+    pub(super) session: Audited<S>,
     /// How far its client may go.
     pub(super) extent: Extent,
     stored: HashMap<i64, Arc<str>>,
-    /// Whether anything was run in it.
-    is_used: bool,
+    /// The current request may have committed a write, so it cannot be sent to another leader.
+    pub(super) may_have_committed: bool,
     /// What its statements have left in it.
     left: Loss,
     /// It took the place of one that has written.
@@ -41,13 +43,13 @@ pub(crate) struct Stream<S> {
 }
 
 impl<S: Session> Stream<S> {
-    pub(super) fn new(database: String, session: S) -> Self {
+    pub(super) fn new(database: String, session: Audited<S>) -> Self {
         Self {
             database,
             session,
             extent: Extent::Reads,
             stored: HashMap::new(),
-            is_used: false,
+            may_have_committed: false,
             left: Loss::Nothing,
             has_forgotten: false,
             only_reads: false,
@@ -138,12 +140,10 @@ impl<S: Session> Stream<S> {
             statement.extent = Extent::Reads;
         }
         match self.session.run(statement, rows).await {
-            // Another node can begin with it.
-            Err(failure) if !self.is_used && failure.code == ErrorCode::IOERR_NOT_LEADER => {
-                Err(Refusal::no_leader().into())
-            }
+            Err(failure) if self.is_undone(&failure) => Err(Refusal::no_leader().into()),
             ran => {
-                self.is_used = true;
+                self.may_have_committed = self.may_have_committed
+                    || !self.session.in_transaction() && Effect::of_first(text) != Effect::Reads;
                 let is_torn = was_in_transaction && ran.is_err() && !self.session.in_transaction();
                 // What its client sends next may be meant for the transaction that this has ended.
                 let left = if is_torn {
@@ -158,6 +158,13 @@ impl<S: Session> Stream<S> {
                 Ok(done)
             }
         }
+    }
+
+    /// Whether the next leader can run the whole request from its start.
+    fn is_undone(&self, failure: &Failure) -> bool {
+        failure.code == ErrorCode::IOERR_NOT_LEADER
+            && !self.may_have_committed
+            && !self.session.has_hidden_write()
     }
 
     /// Runs a statement, and writes its result.
@@ -189,7 +196,10 @@ impl<S: Session> Stream<S> {
 
     async fn describe(&mut self, text: &Text, out: &mut String) -> Result<(), Trouble> {
         let sql = self.sql(text.sql.as_deref(), text.sql_id)?;
-        let described = self.session.describe(&sql).await?;
+        let described = match self.session.describe(&sql).await {
+            Err(failure) if self.is_undone(&failure) => return Err(Refusal::no_leader().into()),
+            described => described?,
+        };
         out.push_str(r#"{"params":["#);
         let parameters = Parameters::of(&sql);
         json::list(out, 1..=parameters.count(), |out, number| {

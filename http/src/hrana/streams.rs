@@ -119,7 +119,8 @@ impl<S: Session> Streams<S> {
     }
 
     /// Keeps a stream for the next request of its client, unless another would do as well.
-    pub(super) fn keep(self: &Arc<Self>, baton: String, stream: Stream<S>, owner: Permit) {
+    pub(super) fn keep(self: &Arc<Self>, baton: String, mut stream: Stream<S>, owner: Permit) {
+        stream.session.suspend();
         let patience = match baton::loss(&baton) {
             Some(Loss::Nothing) => return,
             Some(Loss::Settings) if self.waiting().len() < self.most / 4 => REST,

@@ -31,6 +31,7 @@ use self::request::Asked;
 use self::run::Wishes;
 use crate::access::{Extent, Rights};
 use crate::arguments::Arguments;
+use crate::audited::{Audited, Resent};
 use crate::body::{self, Body};
 use crate::json;
 use crate::node::{Node, Reads};
@@ -76,6 +77,11 @@ pub(crate) async fn answer<N: Node>(
         ("/status", &Method::GET) => cluster::status(service, &call).await,
         _ => Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "")),
     }
+}
+
+/// Whether the body of a request has only statements that cannot change a database.
+pub(crate) fn only_reads(body: &[u8]) -> bool {
+    request::parse(body).is_ok_and(|statements| !run::may_write(&statements))
 }
 
 /// The statements that a request brings.
@@ -176,8 +182,10 @@ async fn statements<N: Node>(
         .has("raft_index")
         .then(|| Arc::clone(&service.node));
     let (database, permit) = (call.database.clone(), call.permit.clone());
+    let resent = Resent::of(&call.headers);
     let asked = asked(service, call).await?;
-    let mut session = service.node.open_for(&permit, &database, reads).await?;
+    let session = service.node.open_for(&permit, &database, reads).await?;
+    let mut session = Audited::new(session, resent);
     let left_off = foreign_keys::are_left_off(
         &asked.statements,
         wishes.wrapping(),

@@ -16,9 +16,11 @@ use super::request::Asked;
 use super::sql;
 use super::state::{self, State, Wrapping};
 use crate::access::Extent;
+use crate::audited::Audited;
 use crate::body::Output;
 use crate::json;
 use crate::node::{Done, Failure, Rows, Session, Statement};
+use crate::read_only::Effect;
 use crate::refusal::Refusal;
 use crate::unseen::Unseen;
 
@@ -67,7 +69,7 @@ impl Wishes {
 
 /// Runs all, and writes the answer but for its closing brace.
 pub(super) async fn answer(
-    session: &mut impl Session,
+    session: &mut Audited<impl Session>,
     statements: &[Asked],
     wishes: &Wishes,
     out: &mut Output,
@@ -81,7 +83,11 @@ pub(super) async fn answer(
         Ok(()) => Ok(()),
         Err(failure) => {
             let nothing_left = out.rewind(start);
-            if nothing_left && failure.code == ErrorCode::IOERR_NOT_LEADER {
+            let is_undone = failure.code == ErrorCode::IOERR_NOT_LEADER
+                || failure.is_of_leadership()
+                    && !session.has_hidden_write()
+                    && (wishes.extent == Extent::Reads || !may_write(statements));
+            if nothing_left && is_undone {
                 return Err(Refusal::no_leader());
             }
             if nothing_left && failure.code == ErrorCode::MISUSE {
@@ -119,6 +125,13 @@ async fn refuse_each(
     Ok(())
 }
 
+/// Whether any of the statements may change a database.
+pub(super) fn may_write(statements: &[Asked]) -> bool {
+    statements
+        .iter()
+        .any(|asked| Effect::of_all(&asked.sql) == Effect::Writes)
+}
+
 /// Empty texts have no result.
 fn nonempty(statements: &[Asked]) -> impl Iterator<Item = &Asked> {
     statements
@@ -138,6 +151,9 @@ pub(super) async fn perform(
         .any(|asked| sql::is_disallowed(&asked.sql))
     {
         return Err(Failure::new(ErrorCode::ERROR, sql::DISALLOWED_PRAGMA));
+    }
+    if wishes.extent > Extent::Reads && may_write(statements) {
+        session.prepare_to_write().await?;
     }
     let state = match State::after(wishes.foreign_keys_off, statements, wishes.wrapping()) {
         // Queues of older nodes do not check what they accept.

@@ -18,3 +18,4 @@ mod mock;
 mod page;
 mod queue;
 mod rqlite;
+mod silence;

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
@@ -13,7 +13,7 @@ use ferrolite_http::{
     Statement, Status, Upload,
 };
 use ferrolite_wire::{ErrorCode, Value};
-use tokio::io::DuplexStream;
+use tokio::io::{DuplexStream, copy, copy_bidirectional, sink};
 use tokio::sync::{Notify, watch};
 
 /// What a statement does.
@@ -38,6 +38,11 @@ pub struct Mock {
     pub changed: Arc<Notify>,
     leader: watch::Sender<Leader>,
     pub peers: Mutex<HashMap<u64, Arc<Server<Mock>>>>,
+    /// Silences the connections to its peers. Each open one has a receiver.
+    silence: watch::Sender<()>,
+    is_next_silent: AtomicBool,
+    /// The voters beside the voter 1 and the standby 2.
+    pub members: Mutex<Vec<u64>>,
     pub checks: Mutex<Vec<Check>>,
     /// What `USER@DATABASE` may do. Without any, everybody may do everything.
     pub users: Mutex<HashMap<String, Rights>>,
@@ -62,6 +67,9 @@ impl Mock {
             changed: Arc::default(),
             leader: watch::Sender::new(leader),
             peers: Mutex::default(),
+            members: Mutex::default(),
+            silence: watch::Sender::new(()),
+            is_next_silent: AtomicBool::new(false),
             checks: Mutex::default(),
             users: Mutex::default(),
             shown: Mutex::default(),
@@ -76,6 +84,20 @@ impl Mock {
 
     pub fn set_leader(&self, leader: Leader) {
         self.leader.send_replace(leader);
+    }
+
+    /// The open connections to its peers swallow all bytes from now on.
+    pub fn silence_connections(&self) {
+        self.silence.send_replace(());
+    }
+
+    /// The next connection to a peer is silent from its start.
+    pub fn silence_next_connection(&self) {
+        self.is_next_silent.store(true, Ordering::SeqCst);
+    }
+
+    pub fn open_connections(&self) -> usize {
+        self.silence.receiver_count()
     }
 
     /// What was run since it was asked last.
@@ -302,6 +324,14 @@ impl Node for Mock {
             Leader::Unknown => None,
         };
         let address = |id: u64| format!("h{id}:4002");
+        let mut members = vec![(1, address(1), Role::Voter), (2, address(2), Role::Standby)];
+        members.extend(
+            self.members
+                .lock()
+                .unwrap()
+                .iter()
+                .map(|id| (*id, address(*id), Role::Voter)),
+        );
         Status {
             id: self.id,
             address: address(self.id),
@@ -315,7 +345,7 @@ impl Node for Mock {
             last: 9,
             committed: 9,
             applied: 8,
-            members: vec![(1, address(1), Role::Voter), (2, address(2), Role::Standby)],
+            members,
             directory: "/data".to_owned(),
             directory_bytes: 3 << 20,
         }
@@ -324,7 +354,19 @@ impl Node for Mock {
     async fn dial(&self, member: u64) -> io::Result<DuplexStream> {
         let peer = self.peers.lock().unwrap().get(&member).cloned();
         let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
-        Ok(connect(&peer))
+        let ((stream, mut near), mut far) = (tokio::io::duplex(4096), connect(&peer));
+        let mut silence = self.silence.subscribe();
+        if self.is_next_silent.swap(false, Ordering::SeqCst) {
+            silence.mark_changed();
+        }
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                _ = silence.changed() => drop(copy(&mut near, &mut sink()).await),
+                _ = copy_bidirectional(&mut near, &mut far) => {}
+            }
+        });
+        Ok(stream)
     }
 
     async fn remove(&self, member: u64) -> Result<(), Failure> {

@@ -19,6 +19,7 @@ use bytes::{Bytes, BytesMut};
 use ferrolite_socket::Socket;
 use ferrolite_wire::{ErrorCode, Header, Progress, Request, take_message};
 
+use super::heartbeats::Heartbeats;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::users::LOGIN_BYTES;
@@ -45,12 +46,14 @@ pub(super) struct Inbox {
     waiting: VecDeque<Received>,
     ended: bool,
     interrupts: Arc<Interrupts>,
+    heartbeats: Arc<Heartbeats>,
 }
 
 impl Inbox {
     /// Messages of at most `limit_bytes` from `socket`, of which `received` has come already.
     pub(super) fn new(socket: Arc<Socket>, received: BytesMut, limit_bytes: u64) -> Self {
         Self {
+            heartbeats: Arc::new(Heartbeats::new(Arc::clone(&socket))),
             socket,
             buffer: received,
             limit_bytes,
@@ -69,6 +72,10 @@ impl Inbox {
     /// Says when the statement that runs is to end.
     pub(super) fn interrupts(&self) -> Arc<Interrupts> {
         Arc::clone(&self.interrupts)
+    }
+
+    pub(super) fn heartbeats(&self) -> Arc<Heartbeats> {
+        Arc::clone(&self.heartbeats)
     }
 
     /// The next message; none when there will be no more. It may be dropped while it waits.
@@ -141,6 +148,9 @@ impl Inbox {
                     break Ok((header, body));
                 }
                 Ok(Progress::Partial { reserve_bytes }) => {
+                    if !self.buffer.is_empty() {
+                        self.heartbeats.note_progress();
+                    }
                     self.buffer.reserve(reserve_bytes.max(ROOM_BYTES));
                     match self.socket.read(&mut self.buffer).await {
                         Ok(1..) => {}

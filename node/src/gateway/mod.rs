@@ -15,6 +15,7 @@ mod admin;
 mod changes;
 mod deletion;
 mod enforcement;
+mod heartbeats;
 mod import;
 mod inbox;
 mod output;
@@ -29,7 +30,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use ferrolite_socket::Socket;
-use ferrolite_wire::{ErrorCode, Request, Response, Value, Version, decode_request};
+use ferrolite_wire::{ErrorCode, Request, Response, Value, Version, decode_request, heartbeat};
 use tokio::time::Instant;
 
 use self::import::{Import, Preparing};
@@ -85,12 +86,18 @@ pub(crate) async fn serve(
     let _present = context.handle.store.counters.dqlite.enter();
     let (mut connection, mut inbox) = Connection::new(context, version, received, socket, caller);
     let mut watch = connection.watch(None);
+    let (heartbeats, mut timer) = (inbox.heartbeats(), None);
     while let Some(message) = connection
         .next_in_good_standing(&mut inbox, &mut watch)
         .await
     {
+        if matches!(&message, Ok((header, body)) if heartbeat::is_request(*header, body)) {
+            heartbeats.send();
+        }
         let answered = tokio::select! {
             biased;
+            // First, because a long script uses up the task's budget in every poll.
+            never = heartbeats.run(&mut timer) => match never {},
             answered = connection.answer(message, &mut watch) => answered,
             never = inbox.watch() => match never {},
         };
@@ -163,7 +170,7 @@ impl Connection {
             context,
             version,
             interrupts: inbox.interrupts(),
-            out: Output::new(socket),
+            out: Output::new(socket, inbox.heartbeats()),
             databases: Vec::new(),
             import: None,
             importing: None,

@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 use ferrolite_socket::Socket;
 use ferrolite_wire::{ErrorCode, Response};
 
+use super::heartbeats::Heartbeats;
 use super::inbox::KEPT_BYTES;
 use crate::sessions::client_database::BatchSink;
 use crate::sessions::failure::Failure;
@@ -17,6 +18,7 @@ const WRITE_BYTES: usize = 64 << 10;
 pub(super) struct Output {
     buffer: BytesMut,
     socket: Arc<Socket>,
+    heartbeats: Arc<Heartbeats>,
     /// A write is under way, or was cancelled after an unknown number of bytes.
     is_writing: bool,
     /// The present answer has rows, whose last message may be incomplete.
@@ -24,10 +26,11 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) fn new(socket: Arc<Socket>) -> Self {
+    pub(super) fn new(socket: Arc<Socket>, heartbeats: Arc<Heartbeats>) -> Self {
         Self {
             buffer: BytesMut::new(),
             socket,
+            heartbeats,
             is_writing: false,
             has_rows: false,
         }
@@ -58,7 +61,7 @@ impl Output {
 
     pub(super) async fn flush(&mut self) -> std::io::Result<()> {
         self.is_writing = true;
-        self.socket.write_all(&self.buffer).await?;
+        self.heartbeats.write_all(&self.buffer).await?;
         self.is_writing = false;
         if self.buffer.capacity() > KEPT_BYTES {
             self.buffer = BytesMut::new();
@@ -75,7 +78,7 @@ impl BatchSink for Output {
         if batch.len() > WRITE_BYTES {
             // A large value is not copied once more.
             self.flush().await.map_err(|error| gone(&error))?;
-            let written = self.socket.write_all(&batch).await;
+            let written = self.heartbeats.write_all(&batch).await;
             return written.map_err(|error| gone(&error));
         }
         self.buffer.extend_from_slice(&batch);

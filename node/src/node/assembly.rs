@@ -82,6 +82,7 @@ impl Assembly {
             id,
             journal,
             registry: Arc::default(),
+            drain: Default::default(),
             following: Arc::new(FollowerReads::new(options.stale_idle)),
             freshness: Arc::new(Freshness::new(store.process_id())),
             lease: Arc::new(Lease::new(clock)),

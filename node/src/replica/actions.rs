@@ -43,6 +43,7 @@ impl Replica {
         self.continue_phase();
         self.make_files_sure();
         self.publish();
+        self.end_drain(now);
         self.answer_transfers();
     }
 

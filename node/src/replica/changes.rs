@@ -32,6 +32,8 @@ pub(super) struct PendingChange {
     waits_for: Option<Index>,
     /// A step has been made: what the goal names may be gone already.
     begun: bool,
+    /// Set once a change that ends this leadership [drains](super::drain) the sessions.
+    pub(super) draining_since: Option<u64>,
 }
 
 impl PendingChange {
@@ -42,6 +44,15 @@ impl PendingChange {
             (None, Err(error)) => {
                 log::warn!(change:? = self.goal, error:%; "what the node wanted is not changed")
             }
+        }
+    }
+
+    /// Whether it takes the vote of `leader`, which then hands over.
+    fn deposes(&self, leader: NodeId) -> bool {
+        match self.goal {
+            Change::Remove { id } => id == leader,
+            Change::SetRole { id, role } => id == leader && role != Role::Voter,
+            _ => false,
         }
     }
 
@@ -81,6 +92,7 @@ impl Replica {
             deadline_ms: now.saturating_add(CHANGE_TIMEOUT_MS),
             waits_for: None,
             begun: false,
+            draining_since: None,
         };
         for known in std::mem::take(&mut self.requests.changes) {
             if known.is_overtaken_by(&change.goal) {
@@ -145,8 +157,10 @@ impl Replica {
             }
             let known = |id| self.roles.incarnation(id);
             let step = next_step(self.raft.configuration(), &change.goal, change.begun, known);
+            let (goal, deadline_ms) = (change.goal.clone(), change.deadline_ms);
             let result = match step {
                 Ok(steps) if steps.is_empty() => Ok(()),
+                Ok(_) if !self.drain_for_change(now, at) => return,
                 Ok(steps) => match self.raft.change_membership(now, &steps) {
                     Ok(position) => {
                         if let Some(change) = self.requests.changes.get_mut(at) {
@@ -156,8 +170,8 @@ impl Replica {
                         return;
                     }
                     Err(refusal) => {
-                        let is_late = now >= change.deadline_ms;
-                        match (refusal, self.silent(now, &change.goal)) {
+                        let is_late = now >= deadline_ms;
+                        match (refusal, self.silent(now, &goal)) {
                             (Refusal::NotCaughtUp { .. }, Some(silent)) => Err(silent),
                             (Refusal::NotCaughtUp { .. }, None) if !is_late => {
                                 at += 1;
@@ -177,6 +191,16 @@ impl Replica {
                 change.end(result);
             }
         }
+    }
+
+    /// Lets open transactions finish before a change that ends this leadership. Returns whether the change may proceed.
+    fn drain_for_change(&mut self, now: u64, at: usize) -> bool {
+        let change = self.requests.changes.get_mut(at);
+        let Some(change) = change.filter(|change| change.deposes(self.node.id)) else {
+            return true;
+        };
+        let since = *change.draining_since.get_or_insert(now);
+        self.drain(now, since)
     }
 
     /// Whether the last change of the members is complete.

@@ -67,6 +67,8 @@ pub(crate) enum Event {
     Change(Change, oneshot::Sender<Result<(), Error>>),
     /// Hand leadership to a node, or to the best one.
     Transfer(Option<NodeId>, oneshot::Sender<Result<(), Error>>),
+    /// The last session that a planned handover waited for has finished.
+    Drained,
     /// The node's wish not to lead has changed.
     Weight(u32),
     /// Too many databases are open.

@@ -47,6 +47,8 @@ impl Replica {
             Event::Confirm(answer) => self.confirm(now, answer),
             Event::Change(change, answer) => self.queue_change(now, change, Some(answer)),
             Event::Transfer(target, answer) => self.queue_transfer(now, target, answer),
+            // The round that follows continues the handover.
+            Event::Drained => {}
             Event::Weight(weight) => self.set_weight(weight),
             Event::Evict => self.send_job(Job::Evict),
             Event::Disk(look) => self.looked_at_disk(now, look),

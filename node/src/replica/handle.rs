@@ -131,7 +131,9 @@ impl Handle {
 
     /// Hands leadership over, and waits until this node knows the new leader.
     pub(crate) async fn transfer(&self, to: Option<NodeId>) -> Result<(), Error> {
-        self.ask(|answer| Event::Transfer(to, answer)).await
+        self.ask(|answer| Event::Transfer(to, answer)).await?;
+        self.resume_waiting_sessions().await;
+        Ok(())
     }
 
     /// Submits a transaction. The caller has the write lock, so that numbers and the log agree, and drives the

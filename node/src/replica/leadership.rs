@@ -191,6 +191,8 @@ impl Replica {
             debug_assert!(database.sql.is_closed(), "only a leader has engines");
             database.commits.lose_from(0);
         }
+        self.node.drain.void_tickets();
+        self.stop_draining();
         // Another leader may replace the entries that these are in.
         self.node.store.images.clear();
         self.node.store.counters.round_trips.forget();
@@ -208,6 +210,7 @@ impl Replica {
     /// engine would have continued ends here: large transactions that are proposed in part.
     pub(super) fn stop_serving(&mut self) {
         drop(self.node.registry.close_all());
+        self.node.drain.void_tickets();
         self.node.store.images.clear();
         if let Some(leadership) = &mut self.leadership {
             leadership.begun.clear();

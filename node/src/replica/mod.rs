@@ -34,6 +34,7 @@ mod changes;
 mod connections;
 mod deletion;
 mod disk;
+pub(crate) mod drain;
 mod driver;
 mod due;
 mod erasure;

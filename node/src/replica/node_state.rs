@@ -8,6 +8,7 @@ use crate::databases::follower_reads::FollowerReads;
 use crate::databases::freshness::Freshness;
 use crate::databases::live::Registry;
 use crate::journal::Journal;
+use crate::replica::drain::Drain;
 use crate::replica::lease::Lease;
 use crate::storage::store::Store;
 
@@ -23,6 +24,8 @@ pub(crate) struct NodeState {
     pub(crate) following: Arc<FollowerReads>,
     pub(crate) freshness: Arc<Freshness>,
     pub(crate) lease: Arc<Lease>,
+    /// The sessions that a planned handover waits for.
+    pub(crate) drain: Drain,
     /// What has changed in databases that somebody follows.
     pub(crate) journal: Arc<Journal>,
 }

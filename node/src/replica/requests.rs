@@ -22,6 +22,8 @@ pub(super) struct Requests {
     /// Transfers of leadership that have not begun, and those that have.
     pub(super) wanted_transfers: Vec<WantedTransfer>,
     pub(super) transfers: Vec<(NodeId, Answer)>,
+    /// A transfer or a change is [draining](super::drain) the sessions.
+    pub(super) is_draining: bool,
 }
 
 impl Requests {

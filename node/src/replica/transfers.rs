@@ -14,17 +14,29 @@ pub(super) struct WantedTransfer {
     target: Option<NodeId>,
     answer: Answer,
     deadline_ms: u64,
+    /// An operator or a shutdown has asked for it, so open transactions may finish first.
+    is_planned: bool,
+    pub(super) draining_since: Option<u64>,
 }
 
 impl Replica {
     /// A node that has just come back may not have answered yet: a transfer to it waits a moment for that.
     pub(super) fn queue_transfer(&mut self, now: u64, target: Option<NodeId>, answer: Answer) {
-        let deadline_ms = now.saturating_add(self.raft.options().transfer_timeout_ms);
-        self.requests.wanted_transfers.push(WantedTransfer {
+        let wanted = WantedTransfer {
+            is_planned: true,
+            ..self.urgent_transfer(now, target, answer)
+        };
+        self.requests.wanted_transfers.push(wanted);
+    }
+
+    fn urgent_transfer(&self, now: u64, target: Option<NodeId>, answer: Answer) -> WantedTransfer {
+        WantedTransfer {
             target,
             answer,
-            deadline_ms,
-        });
+            deadline_ms: now.saturating_add(self.raft.options().transfer_timeout_ms),
+            is_planned: false,
+            draining_since: None,
+        }
     }
 
     /// Has another node lead, if one can, because this one cannot do all that a leader does.
@@ -32,12 +44,31 @@ impl Replica {
         if self.requests.wanted_transfers.is_empty() && self.requests.transfers.is_empty() {
             // No client waits for it; the outcome is logged.
             let (answer, _) = oneshot::channel();
-            self.queue_transfer(now, None, answer);
+            let wanted = self.urgent_transfer(now, None, answer);
+            self.requests.wanted_transfers.push(wanted);
         }
     }
 
+    /// Whether the consensus can find a successor. Clients are not held for a transfer that cannot begin.
+    fn has_successor(&self, now: u64, target: Option<NodeId>) -> bool {
+        let timeout_ms = self.raft.options().election_timeout_max_ms;
+        let members = self.raft.configuration();
+        self.raft.peers().any(|peer| {
+            target.is_none_or(|id| id == peer.id)
+                && members.is_some_and(|members| members.is_voter(peer.id))
+                && now <= peer.contact_at.saturating_add(timeout_ms)
+        })
+    }
+
     pub(super) fn pursue_transfers(&mut self, now: u64) {
-        for wanted in std::mem::take(&mut self.requests.wanted_transfers) {
+        for mut wanted in std::mem::take(&mut self.requests.wanted_transfers) {
+            if wanted.is_planned
+                && self.has_successor(now, wanted.target)
+                && !self.drain(now, *wanted.draining_since.get_or_insert(now))
+            {
+                self.requests.wanted_transfers.push(wanted);
+                continue;
+            }
             match self.raft.transfer(now, wanted.target) {
                 Ok(target) => {
                     self.requests.transfers.push((target, wanted.answer));

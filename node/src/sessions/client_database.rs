@@ -21,6 +21,7 @@ mod attempt;
 mod counting;
 mod eviction;
 mod execution;
+mod handover;
 mod placeholder;
 mod reuse;
 
@@ -31,7 +32,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ferrolite_sql::Settings;
 use ferrolite_users::Level;
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Value};
 use tokio::task::coop::consume_budget;
 
 pub(super) use self::attempt::{Attempt, REOPEN_PAUSE, Source};
@@ -49,6 +50,7 @@ use super::statements::Statements;
 use super::text::{Text, has_statement, has_tail, may_have_tail};
 use crate::counters::Client;
 use crate::databases::live::{DeletionWatch, LiveDatabase};
+use crate::replica::drain::Ticket;
 use crate::replica::handle::Handle;
 use crate::scheduling::places::Purpose;
 
@@ -75,6 +77,9 @@ pub(crate) struct ClientDatabase {
     is_placeholder: bool,
     /// No statement has ruled out the [`reuse`] of the session.
     is_stateless: bool,
+    /// Delays a planned [`handover`] while a statement, a request or a transaction is under way.
+    ticket: Option<Ticket>,
+    keeps_ticket: bool,
 }
 
 /// Where the session of a database is.
@@ -133,6 +138,8 @@ impl ClientDatabase {
             may_commit: false,
             is_placeholder: false,
             is_stateless: true,
+            ticket: None,
+            keeps_ticket: false,
         }
     }
 
@@ -466,12 +473,41 @@ impl ClientDatabase {
     pub(crate) async fn exec_text(
         &mut self,
         sql: &str,
+        params: Vec<Value>,
+    ) -> Result<Effect, Failure> {
+        let rest = sql.split_once(';').map(|(_, rest)| rest);
+        let is_script =
+            rest.is_some_and(|rest| rest.contains(|c: char| c != ';' && !c.is_whitespace()));
+        if is_script {
+            self.admit_writes().await?;
+        }
+        let (kept, mut done) = (self.keep_ticket(true), 0);
+        let result = self.exec_each(sql, params, &mut done).await;
+        self.keep_ticket(kept);
+        result.map_err(|mut failure| {
+            // Otherwise its client has to assume that a part of the script took effect.
+            if is_script
+                && done == 0
+                && failure.code == ErrorCode::IOERR_NOT_LEADER
+                && self.staleness.is_none()
+            {
+                NO_STATEMENT_RUN.clone_into(&mut failure.message);
+            }
+            failure
+        })
+    }
+
+    /// Runs the statements of a text in order. `done` is the offset up to which they have succeeded.
+    async fn exec_each(
+        &mut self,
+        sql: &str,
         mut params: Vec<Value>,
+        done: &mut usize,
     ) -> Result<Effect, Failure> {
         let sql: Arc<str> = Arc::from(sql);
-        let mut at = 0;
         let mut effect = Effect::default();
-        while has_statement(sql.get(at..).unwrap_or_default()) {
+        while has_statement(sql.get(*done..).unwrap_or_default()) {
+            let at = *done;
             let text = Text::Sql {
                 sql: Arc::clone(&sql),
                 at,
@@ -486,7 +522,7 @@ impl ClientDatabase {
                 let count = self.parameter_count(rest).await?;
                 later = params.split_off(count.min(params.len()));
             }
-            (effect, at) = self
+            (effect, *done) = self
                 .exec(text, std::mem::replace(&mut params, later))
                 .await?;
         }

@@ -53,6 +53,7 @@ impl Kept {
             self.database.is_of(permit.user().cloned());
         }
         self.database.restrict(level(permit.rights()));
+        self.database.keep_ticket(true);
         self.permit = permit.clone();
     }
 }
@@ -150,6 +151,7 @@ impl Drop for WebSession {
         let Some(mut kept) = self.kept.take() else {
             return;
         };
+        kept.database.keep_ticket(false);
         if !self.is_busy && self.ended.is_none() && kept.database.pass_on() {
             self.pool.keep(kept);
         } else {
@@ -270,6 +272,19 @@ impl Session for WebSession {
     fn renew(&mut self, permit: &Permit) {
         if let Some(kept) = &mut self.kept {
             kept.assign(permit);
+        }
+    }
+
+    async fn prepare_to_write(&mut self) -> Result<(), Failure> {
+        if let Some(kept) = &self.kept {
+            kept.interrupts.forget();
+        }
+        self.database()?.admit_writes().await.map_err(told)
+    }
+
+    fn suspend(&mut self) {
+        if let Some(kept) = &mut self.kept {
+            kept.database.keep_ticket(false);
         }
     }
 

@@ -5,6 +5,7 @@ mod client;
 mod cluster;
 mod dumps;
 mod files;
+mod handover;
 mod page;
 mod parameters;
 mod sql;

@@ -31,6 +31,7 @@ impl ClientDatabase {
         text: Text,
         params: Vec<Value>,
     ) -> Result<(Effect, usize), Failure> {
+        self.admit(&text).await?;
         let begun = self.begins(&text)?;
         let done = self.exec_uncounted(text.clone(), params).await;
         self.ends(&begun, &text, done.as_ref().err());
@@ -44,6 +45,7 @@ impl ClientDatabase {
         params: Vec<Value>,
         client: &mut impl super::BatchSink,
     ) -> Result<(), Failure> {
+        self.admit(&text).await?;
         let begun = self.begins(&text)?;
         let done = self.query_uncounted(text.clone(), params, client).await;
         self.ends(&begun, &text, done.as_ref().err());
@@ -57,6 +59,7 @@ impl ClientDatabase {
         params: Vec<Value>,
         client: &mut impl Client<Table>,
     ) -> Result<(), Failure> {
+        self.admit(&text).await?;
         let begun = self.begins(&text)?;
         let answer = self.answer_uncounted(text.clone(), params, client);
         let done = answer.await;
@@ -105,7 +108,7 @@ impl ClientDatabase {
         })
     }
 
-    fn prepared_text(&self, text: &Text) -> &str {
+    pub(super) fn prepared_text(&self, text: &Text) -> &str {
         match &self.state {
             SessionState::Open(session) => {
                 let known = session.statements.get(text);
@@ -117,6 +120,7 @@ impl ClientDatabase {
 
     fn ends(&mut self, begun: &Begun, text: &Text, failure: Option<&Failure>) {
         self.may_commit = false;
+        self.return_ticket();
         if begun.is_noted {
             let in_transaction = self.in_transaction();
             self.client.ends(in_transaction, self.has_write_lock());

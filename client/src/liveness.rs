@@ -1,0 +1,153 @@
+//! Detects a connection that has gone silent without a reset.
+//!
+//! | server | a connection fails when |
+//! |---|---|
+//! | sends [heartbeats](ferrolite_wire::heartbeat) | nothing arrives for the silence timeout |
+//! | does not: dqlite, or an older release | TCP gets no acknowledgement for the silence timeout, or an answer takes [`FALLBACK_TIMEOUT`] |
+//!
+//! An answer timeout that the application has set applies in both cases.
+
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use ferrolite_socket::Socket;
+use ferrolite_wire::Request;
+use tokio::time::Instant;
+
+use crate::config::Config;
+use crate::patience::{OutOfPatience, Patience};
+
+/// The default answer timeout for a server that sends no heartbeats.
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(60);
+/// A process that was suspended sees its expired timers before the data that has arrived. It waits this much longer.
+const GRACE: Duration = Duration::from_millis(20);
+/// The most that is read while a request is being written.
+const READ_AHEAD_BYTES: usize = 1 << 20;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Liveness {
+    answer_timeout: Option<Duration>,
+    silence_timeout: Duration,
+    connect_timeout: Duration,
+    has_heartbeats: bool,
+    has_keepalive: bool,
+    /// Every server answers the current request at once.
+    is_prompt: bool,
+    /// When a request was last sent, or anything was received.
+    last_activity: Instant,
+    patience: Patience,
+}
+
+impl Liveness {
+    /// Without a `config`, for a connection that was never open.
+    pub(crate) fn new(config: Option<&Config>) -> Self {
+        Self {
+            answer_timeout: config.and_then(|config| config.answer_timeout),
+            silence_timeout: config.map_or(Duration::ZERO, |config| config.silence_timeout),
+            connect_timeout: config.map_or(Duration::ZERO, |config| config.connect_timeout),
+            has_heartbeats: false,
+            has_keepalive: false,
+            is_prompt: false,
+            last_activity: Instant::now(),
+            patience: Patience::default(),
+        }
+    }
+
+    pub(crate) fn has_heartbeats(&self) -> bool {
+        self.has_heartbeats
+    }
+
+    pub(crate) fn note_heartbeat(&mut self) {
+        self.has_heartbeats = true;
+    }
+
+    /// The server has answered the request for heartbeats. If it sends none, TCP keepalive takes their place.
+    pub(crate) fn negotiated(&mut self, socket: &Socket) {
+        if !self.has_heartbeats && !std::mem::replace(&mut self.has_keepalive, true) {
+            // A Unix socket has no such option, and needs none.
+            drop(socket.keep_alive(self.silence_timeout));
+        }
+    }
+
+    /// How long nothing has been sent or received.
+    pub(crate) fn idle_time(&self) -> Duration {
+        self.last_activity.elapsed()
+    }
+
+    /// The time that is left for an answer that has been awaited `since` then.
+    fn time_left(&self, since: Instant) -> Duration {
+        let now = Instant::now();
+        let (idle, waited) = (now - self.last_activity, now - since);
+        let silence = if self.has_heartbeats {
+            self.silence_timeout.saturating_sub(idle)
+        } else if self.is_prompt {
+            let limit = self.silence_timeout.max(self.connect_timeout);
+            limit.saturating_sub(idle)
+        } else {
+            let limit = self.answer_timeout.unwrap_or(FALLBACK_TIMEOUT);
+            limit.saturating_sub(waited)
+        };
+        self.answer_timeout
+            .map_or(silence, |limit| silence.min(limit.saturating_sub(waited)))
+    }
+
+    /// Writes the `bytes` of a request. The heartbeats that acknowledge the parts of a large one are appended to `received`.
+    pub(crate) async fn write(
+        &mut self,
+        socket: &Socket,
+        request: &Request,
+        bytes: &[u8],
+        received: &mut BytesMut,
+    ) -> io::Result<()> {
+        self.is_prompt = matches!(
+            request,
+            Request::Leader
+                | Request::Client { .. }
+                | Request::Cluster { .. }
+                | Request::Describe { .. }
+                | Request::Weight { .. }
+                | Request::Status
+        );
+        let since = Instant::now();
+        self.last_activity = since;
+        let mut writing = pin!(socket.write_all(bytes));
+        loop {
+            tokio::select! {
+                biased;
+                written = &mut writing => return written,
+                read = self.read(socket, received, since) => {
+                    if read? == 0 || received.len() > READ_AHEAD_BYTES {
+                        return Err(io::ErrorKind::BrokenPipe.into());
+                    }
+                }
+            }
+        }
+    }
+
+    /// Reads more of an answer that has been awaited `since` then. Returns 0 at the end of the stream.
+    pub(crate) async fn read(
+        &mut self,
+        socket: &Socket,
+        received: &mut BytesMut,
+        since: Instant,
+    ) -> io::Result<usize> {
+        let left = self.time_left(since);
+        let mut read = self.patience.wait(left, socket.read(received)).await;
+        if read.is_err() {
+            read = self.patience.wait(GRACE, socket.read(received)).await;
+        }
+        let read = read.map_err(|OutOfPatience| {
+            let message = format!("no answer for {:.1?}", since.elapsed());
+            io::Error::new(io::ErrorKind::TimedOut, message)
+        })?;
+        self.note_activity();
+        read
+    }
+
+    pub(crate) fn note_activity(&mut self) {
+        self.last_activity = Instant::now();
+    }
+}

@@ -1,0 +1,128 @@
+//! A session that makes the retry of reads safe for queries that write.
+//!
+//! Whether a request [only reads](crate::read_only) is decided from its text. But `SELECT nextval('s')` advances a sequence, and a view
+//! can hide that call. So a session notes when a query turns out to write, and a request that is resent after its response was lost
+//! may not write at all.
+
+use ferrolite_wire::{ErrorCode, Value};
+use hyper::HeaderMap;
+use hyper::header::HeaderName;
+
+use crate::access::Extent;
+use crate::node::{Description, Done, Failure, Head, Interrupter, Rows, Session, Statement};
+use crate::permit::Permit;
+use crate::read_only::is_query;
+
+/// Marks a request that is sent again although an earlier attempt may have been executed.
+pub(crate) const RESENT: HeaderName = HeaderName::from_static("x-ferrolite-resent");
+
+/// Whether a request has the header [`RESENT`].
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Resent(bool);
+
+impl Resent {
+    pub(crate) fn of(headers: &HeaderMap) -> Self {
+        Self(headers.contains_key(RESENT))
+    }
+}
+
+/// See the [module](self).
+pub(crate) struct Audited<S> {
+    session: S,
+    resent: Resent,
+    has_hidden_write: bool,
+}
+
+impl<S> Audited<S> {
+    pub(crate) fn new(session: S, resent: Resent) -> Self {
+        Self {
+            session,
+            resent,
+            has_hidden_write: false,
+        }
+    }
+
+    /// The session continues with another request.
+    pub(crate) fn begin_request(&mut self, resent: Resent) {
+        (self.resent, self.has_hidden_write) = (resent, false);
+    }
+
+    /// Whether a query of the current request may have written.
+    pub(crate) fn has_hidden_write(&self) -> bool {
+        self.has_hidden_write
+    }
+}
+
+/// Passes rows on, and notes whether their statement writes.
+struct Observer<'a, R> {
+    rows: &'a mut R,
+    writes: &'a mut bool,
+}
+
+impl<R: Rows> Rows for Observer<'_, R> {
+    fn begin(&mut self, head: &Head) {
+        *self.writes |= !head.is_readonly && !head.is_explain;
+        self.rows.begin(head);
+    }
+
+    fn take(&mut self, values: Vec<Value>) -> impl Future<Output = Result<(), Failure>> + Send {
+        self.rows.take(values)
+    }
+}
+
+impl<S: Session> Session for Audited<S> {
+    async fn run(
+        &mut self,
+        mut statement: Statement,
+        rows: &mut impl Rows,
+    ) -> Result<Done, Failure> {
+        let may_hide_write = statement.extent > Extent::Reads
+            && is_query(statement.sql.get(statement.at..).unwrap_or_default());
+        let is_restricted = may_hide_write && self.resent.0;
+        if is_restricted {
+            statement.extent = Extent::Reads;
+        }
+        let mut writes = false;
+        let mut rows = Observer {
+            rows,
+            writes: &mut writes,
+        };
+        let ran = self.session.run(statement, &mut rows).await;
+        let ran = ran.map_err(|failure| {
+            if is_restricted && failure.code == ErrorCode::READONLY {
+                let message = "leadership lost: whether the request took effect is unknown";
+                Failure::new(ErrorCode::IOERR_LEADERSHIP_LOST, message)
+            } else {
+                failure
+            }
+        });
+        let is_unknown =
+            matches!(&ran, Err(failure) if failure.code == ErrorCode::IOERR_LEADERSHIP_LOST);
+        self.has_hidden_write |= may_hide_write && (writes || is_unknown);
+        ran
+    }
+
+    fn describe(&mut self, sql: &str) -> impl Future<Output = Result<Description, Failure>> + Send {
+        self.session.describe(sql)
+    }
+
+    fn renew(&mut self, permit: &Permit) {
+        self.session.renew(permit);
+    }
+
+    fn prepare_to_write(&mut self) -> impl Future<Output = Result<(), Failure>> + Send {
+        self.session.prepare_to_write()
+    }
+
+    fn suspend(&mut self) {
+        self.session.suspend();
+    }
+
+    fn in_transaction(&self) -> bool {
+        self.session.in_transaction()
+    }
+
+    fn interrupter(&self) -> Interrupter {
+        self.session.interrupter()
+    }
+}

@@ -1,0 +1,37 @@
+//! Heartbeats on the connections over which requests are forwarded.
+//!
+//! HTTP cannot distinguish a long statement from a connection that has gone silent. A forwarding node therefore opens each
+//! connection with `GET /version` and the header [`HEADER`]. From that response on, the other node frames all its output:
+//!
+//! ```text
+//! u8 version, once · frames: u32 length, little-endian · that many bytes of HTTP
+//! ```
+//!
+//! An empty frame is a heartbeat. A node of an older release ignores the header, and its output begins with `H`.
+
+mod receiver;
+mod sender;
+
+use std::time::Duration;
+
+use hyper::Request;
+use hyper::header::HeaderName;
+
+pub(crate) use self::receiver::{LastHeard, Receiver};
+pub(crate) use self::sender::Sender;
+
+/// Requests heartbeats. Its value is the highest version of the framing that the sender can read.
+pub(crate) const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-heartbeats");
+/// The version of the framing.
+pub(crate) const VERSION: u8 = 1;
+/// The interval between two heartbeats.
+pub(crate) const INTERVAL: Duration = Duration::from_millis(500);
+/// A connection that delivers nothing for this long is closed.
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The largest frame that is sent.
+const FRAME_BYTES: usize = 64 << 10;
+
+/// Whether a request turns heartbeats on for its connection.
+pub(crate) fn is_requested<B>(request: &Request<B>) -> bool {
+    request.uri().path() == "/version" && request.headers().contains_key(HEADER)
+}

@@ -1,0 +1,81 @@
+//! Which of libSQL's requests may be sent again when their outcome is unknown.
+
+use std::collections::HashMap;
+
+use super::baton::{self, Loss};
+use super::model::{Batch, Cursor, Pipeline, Request, Single, Stmt};
+use crate::read_only::Effect;
+
+/// Whether a request cannot have changed a database.
+pub(crate) fn only_reads(route: &str, body: &[u8]) -> bool {
+    let mut survey = Survey::default();
+    let baton = match route {
+        "/v1/execute" => serde_json::from_slice(body).map(|single: Single| {
+            survey.statement(&single.stmt);
+            None
+        }),
+        "/v1/batch" | "/v3/cursor" => serde_json::from_slice(body).map(|cursor: Cursor| {
+            survey.batch(&cursor.batch);
+            cursor.baton
+        }),
+        _ => serde_json::from_slice(body).map(|pipeline: Pipeline| {
+            for request in &pipeline.requests {
+                survey.request(request);
+            }
+            pipeline.baton
+        }),
+    };
+    match (survey.strongest, baton) {
+        (Effect::Writes, _) | (_, Err(_)) => false,
+        (Effect::Reads, _) | (Effect::Commits, Ok(None)) => true,
+        // Earlier requests of an open transaction may have written.
+        (Effect::Commits, Ok(Some(baton))) => {
+            baton::loss(&baton).is_some_and(|loss| loss < Loss::Transaction)
+        }
+    }
+}
+
+/// The effects of the statements of a request.
+#[derive(Default)]
+struct Survey {
+    strongest: Effect,
+    /// The texts that the request itself stores. Those of earlier requests are known only to the leader.
+    stored: HashMap<i64, Effect>,
+}
+
+impl Survey {
+    fn request(&mut self, request: &Request) {
+        match request {
+            Request::Execute { stmt } => self.statement(stmt),
+            Request::Batch { batch } => self.batch(batch),
+            Request::Sequence(text) => self.text(text.sql.as_deref(), text.sql_id),
+            Request::StoreSql { sql_id, sql } => {
+                let stored = self.stored.entry(*sql_id).or_default();
+                *stored = Effect::of_all(sql).max(*stored);
+            }
+            Request::Describe(_)
+            | Request::CloseSql { .. }
+            | Request::GetAutocommit
+            | Request::Close => {}
+        }
+    }
+
+    fn batch(&mut self, batch: &Batch) {
+        for step in &batch.steps {
+            self.statement(&step.stmt);
+        }
+    }
+
+    fn statement(&mut self, stmt: &Stmt) {
+        self.text(stmt.sql.as_deref(), stmt.sql_id);
+    }
+
+    fn text(&mut self, sql: Option<&str>, id: Option<i64>) {
+        let effect = match (sql, id) {
+            (Some(sql), None) => Some(Effect::of_all(sql)),
+            (None, Some(id)) => self.stored.get(&id).copied(),
+            _ => None,
+        };
+        self.strongest = self.strongest.max(effect.unwrap_or(Effect::Writes));
+    }
+}

@@ -1,0 +1,125 @@
+//! The pool of connections over which requests are forwarded to the leader.
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Limited};
+use hyper::client::conn::http1::SendRequest;
+use hyper::header::HeaderValue;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::body::Body;
+use crate::heartbeat::{self, LastHeard, Receiver};
+use crate::members;
+use crate::node::Node;
+
+/// Connections that are kept for the next request.
+const MAX_IDLE: usize = 64;
+/// Unused connections are closed after one to two of these periods, so that their heartbeats do not wake an idle node.
+const IDLE_PERIOD: Duration = Duration::from_secs(2);
+/// The longest response to a connection's first request.
+const GREETING_BYTES: usize = 4 << 10;
+
+/// A connection to the HTTP side of another member.
+pub(crate) struct Link {
+    pub(crate) member: u64,
+    pub(crate) sender: SendRequest<Body>,
+    last_heard: LastHeard,
+    last_used: Instant,
+}
+
+impl Link {
+    /// Connects, and checks that the member responds before anything is sent that could take effect.
+    async fn open<N: Node>(node: &N, member: u64) -> io::Result<Self> {
+        let stream = Receiver::new(node.dial(member).await?);
+        let last_heard = stream.last_heard();
+        let mut sender = members::handshake(stream).await?;
+        let mut request = members::version_request();
+        let version = HeaderValue::from(u16::from(heartbeat::VERSION));
+        request.headers_mut().insert(heartbeat::HEADER, version);
+        let response = sender.send_request(request).await;
+        let (head, body) = response.map_err(io::Error::other)?.into_parts();
+        let body = Limited::new(body, GREETING_BYTES).collect().await;
+        let body = body.map_err(io::Error::other)?.to_bytes();
+        if !head.status.is_success() {
+            let reason = String::from_utf8_lossy(&body);
+            let message = format!("it answered {}: {}", head.status, reason.trim());
+            return Err(io::Error::other(message));
+        }
+        sender.ready().await.map_err(io::Error::other)?;
+        Ok(Self {
+            member,
+            sender,
+            last_heard,
+            last_used: Instant::now(),
+        })
+    }
+
+    /// A connection that has missed a heartbeat gets no request, whose outcome would probably be unknown.
+    fn is_healthy(&self) -> bool {
+        !self.sender.is_closed() && self.last_heard.get().elapsed() < 2 * heartbeat::INTERVAL
+    }
+}
+
+/// See the [module](self).
+#[derive(Default)]
+pub(crate) struct Links(Arc<Mutex<Idle>>);
+
+#[derive(Default)]
+struct Idle {
+    links: Vec<Link>,
+    /// Whether the task runs that closes unused connections.
+    is_swept: bool,
+}
+
+fn lock(idle: &Mutex<Idle>) -> MutexGuard<'_, Idle> {
+    idle.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Links {
+    /// Returns an idle connection to `member`, or a new one.
+    pub(crate) async fn get<N: Node>(&self, node: &N, member: u64) -> io::Result<Link> {
+        if let Some(link) = self.take(member) {
+            return Ok(link);
+        }
+        let opened = timeout(heartbeat::SILENCE_TIMEOUT, Link::open(node, member)).await;
+        opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    }
+
+    fn take(&self, member: u64) -> Option<Link> {
+        let links = &mut lock(&self.0).links;
+        links.retain(|link| link.member == member && link.is_healthy());
+        let free = links.iter().rposition(|link| link.sender.is_ready())?;
+        Some(links.remove(free))
+    }
+
+    /// Keeps a connection for the next request. Its current response may still be arriving, and is not cut off if it is dropped.
+    pub(crate) fn keep(&self, mut link: Link) {
+        link.last_used = Instant::now();
+        let mut idle = lock(&self.0);
+        if idle.links.len() < MAX_IDLE {
+            idle.links.push(link);
+        }
+        if !std::mem::replace(&mut idle.is_swept, true) {
+            tokio::spawn(sweep(Arc::downgrade(&self.0)));
+        }
+    }
+}
+
+/// Closes unused connections until none is left.
+async fn sweep(idle: Weak<Mutex<Idle>>) {
+    loop {
+        sleep(IDLE_PERIOD).await;
+        let Some(idle) = idle.upgrade() else {
+            return;
+        };
+        let mut idle = lock(&idle);
+        idle.links
+            .retain(|link| link.last_used.elapsed() < IDLE_PERIOD);
+        if idle.links.is_empty() {
+            idle.is_swept = false;
+            return;
+        }
+    }
+}

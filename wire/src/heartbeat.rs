@@ -1,0 +1,28 @@
+//! Heartbeats, by which a client distinguishes a long statement from a connection that has gone silent.
+//!
+//! A client requests them with [`REQUEST`], a LEADER request whose otherwise unused word has a fixed value. A server that supports
+//! heartbeats sends one before its answer; any other server sees an ordinary LEADER request. From then on the server sends a
+//! [`MESSAGE`] every [`INTERVAL`] while it receives or executes a request. Heartbeats are not answers, and clients skip them.
+
+use std::time::Duration;
+
+use crate::Header;
+
+/// A LEADER request that turns heartbeats on for its connection.
+pub const REQUEST: &[u8] = b"\x01\0\0\0\0\0\0\0heartbt1";
+/// A heartbeat: a message of type 255 without a body.
+pub const MESSAGE: &[u8] = b"\0\0\0\0\xff\0\0\0";
+/// The interval between two heartbeats.
+pub const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Whether a client's message is [`REQUEST`].
+#[must_use]
+pub fn is_request(header: Header, body: &[u8]) -> bool {
+    REQUEST.strip_prefix(&header.encode()) == Some(body)
+}
+
+/// Whether a server's message is a heartbeat.
+#[must_use]
+pub fn is_heartbeat(header: Header) -> bool {
+    header.encode() == MESSAGE
+}
