@@ -18,11 +18,11 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use ferrolite_wire::{ErrorCode, Request, Response};
+use ferrolite_wire::{DatabaseInfo, ErrorCode, Request, Response};
 use tokio::time::Instant;
 
 use crate::config::Config;
-use crate::connection::check;
+use crate::connection::{check, is_not_leader, unexpected};
 use crate::discovery::{Backoff, Servers};
 use crate::pool::{Pool, PooledSession};
 use crate::session::{Call, Opening};
@@ -195,6 +195,29 @@ impl StaleClient {
                         return Ok(Export::new(session, first));
                     }
                 }
+                Err(error) => search.lost(error.harmless()).await?,
+            }
+        }
+    }
+
+    /// The databases that a server knows and this client may read. This needs no leader, and the staleness bound does not apply.
+    ///
+    /// # Errors
+    /// [`Error::NoServer`] if no server answers within the retry deadline. [`Error::Server`] if all are of an older release, in
+    /// which only the leader lists the databases, and none of them leads.
+    pub async fn databases(&self) -> Result<Vec<DatabaseInfo>> {
+        let request = Request::StaleDatabases;
+        let mut search = Search::new(&self.pool);
+        loop {
+            let mut session = search.checkout().await?;
+            match session.connection.call(&request).await {
+                Ok(Response::Databases(databases)) => return Ok(databases),
+                Ok(answer) if is_not_leader(&answer) => {
+                    search.tried.insert(session.address().to_owned());
+                    search.said = check(answer).err();
+                    session.connection.close();
+                }
+                Ok(other) => return Err(unexpected(&request, &other)),
                 Err(error) => search.lost(error.harmless()).await?,
             }
         }

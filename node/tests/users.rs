@@ -206,6 +206,7 @@ async fn each_what_they_may() {
     let address = "127.0.0.1:1".to_owned();
     for request in [
         Request::Databases,
+        Request::StaleDatabases,
         Request::Dump { name: name() },
         Request::Export { name: name() },
         Request::DropDatabase { name: name() },
@@ -258,10 +259,12 @@ async fn each_what_they_may() {
     let disk = |name: &str| state["disk"][name].as_u64().unwrap_or_default();
     assert!(0 < disk("free_bytes") && disk("free_bytes") <= disk("total_bytes"));
     assert!(0 < disk("reserve_bytes"));
-    let Some(Response::Databases(listed)) = bob.ask(Request::Databases).await else {
-        panic!("bob may see the databases");
-    };
-    assert!(listed.iter().all(|known| known.name == "app") && listed.len() == 1);
+    for request in [Request::Databases, Request::StaleDatabases] {
+        let Some(Response::Databases(listed)) = bob.ask(request).await else {
+            panic!("bob may see the databases");
+        };
+        assert!(listed.iter().all(|known| known.name == "app") && listed.len() == 1);
+    }
 
     let mut ann = Wire::open(leader, "ann", "app").await;
     assert_eq!(ann.runs("INSERT INTO t VALUES (2)", vec![]).await, None);

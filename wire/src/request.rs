@@ -46,6 +46,8 @@ mod kind {
     pub(super) const EXPORT_POSITION: u8 = 204;
 }
 
+/// The bit of DATABASES' flags that allows a stale list.
+const DATABASES_STALE: u64 = 1;
 /// The bit of IMPORT's flags that lets it replace a database that exists.
 const IMPORT_REPLACE: u64 = 1;
 /// The bit of PREPARE_IMPORT's flags that lets bytes be lost that are no text.
@@ -226,6 +228,8 @@ pub enum Request {
     },
     /// Asks which databases there are. Answered by [`Response::Databases`](crate::Response::Databases).
     Databases,
+    /// The same for a list that may be stale, which any node returns. A node of an older release treats it as [`Self::Databases`].
+    StaleDatabases,
     /// Deletes a database. Answered by [`Response::Empty`](crate::Response::Empty) once a quorum has that.
     DropDatabase {
         /// The database's name in the cluster.
@@ -389,7 +393,10 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
         },
         kind::IMPORT_COMMIT => Request::ImportCommit,
         kind::EXPORT => Request::Export { name: r.text()? },
-        kind::DATABASES => Request::Databases,
+        kind::DATABASES => match r.u64("flags") {
+            Ok(flags) if flags & DATABASES_STALE != 0 => Request::StaleDatabases,
+            _ => Request::Databases,
+        },
         kind::STATUS => Request::Status,
         kind::DROP => Request::DropDatabase { name: r.text()? },
         kind::PREPARE_IMPORT => {
@@ -509,7 +516,7 @@ impl Request {
             Self::ImportPages { .. } => kind::IMPORT_PAGES,
             Self::ImportCommit => kind::IMPORT_COMMIT,
             Self::Export { .. } => kind::EXPORT,
-            Self::Databases => kind::DATABASES,
+            Self::Databases | Self::StaleDatabases => kind::DATABASES,
             Self::Status => kind::STATUS,
             Self::DropDatabase { .. } => kind::DROP,
             Self::PrepareImport { .. } => kind::PREPARE_IMPORT,
@@ -547,7 +554,7 @@ impl Request {
             Self::ImportPages { .. } => "IMPORT_PAGES",
             Self::ImportCommit => "IMPORT_COMMIT",
             Self::Export { .. } => "EXPORT",
-            Self::Databases => "DATABASES",
+            Self::Databases | Self::StaleDatabases => "DATABASES",
             Self::Status => "STATUS",
             Self::DropDatabase { .. } => "DROP",
             Self::PrepareImport { .. } => "PREPARE_IMPORT",
@@ -580,6 +587,7 @@ impl Request {
             | Self::Status
             | Self::ExportPosition => put_u64(out, 0),
             Self::History { from } => put_u64(out, History::to_word(*from)),
+            Self::StaleDatabases => put_u64(out, DATABASES_STALE),
             Self::Client { id } | Self::Remove { id } | Self::Transfer { id } => put_u64(out, *id),
             Self::Open { name, flags, vfs } => {
                 put_text(out, name)?;

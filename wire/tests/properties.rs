@@ -50,7 +50,7 @@ fn request() -> impl Strategy<Value = Request> {
         prop_oneof![
             Just(Request::Leader),
             Just(Request::ImportCommit),
-            Just(Request::Databases),
+            prop_oneof![Just(Request::Databases), Just(Request::StaleDatabases)],
             Just(Request::Status)
         ],
         any::<u64>().prop_map(|id| Request::Client { id }),

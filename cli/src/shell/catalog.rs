@@ -1,12 +1,10 @@
 //! What a database contains, by its schema table, and what databases there are.
 
-use ferrolite_client::Client;
 use ferrolite_wire::Value;
 use serde_json::json;
 
 use super::complete::TableNames;
 use super::follow::Following;
-use crate::cluster;
 use crate::error::Result;
 use crate::render::cell;
 use crate::report::Report;
@@ -73,9 +71,9 @@ pub async fn schema(following: &mut Following, table: Option<&str>) -> Result<St
 /// The databases and their sizes.
 ///
 /// # Errors
-/// As [`cluster::databases`].
-pub async fn databases(client: &Client) -> Result<Report> {
-    let listed = cluster::databases(client).await?;
+/// As [`Following::databases`].
+pub async fn databases(following: &Following) -> Result<Report> {
+    let listed = following.databases().await?;
     let mut report = Report::new(&["database", "bytes"]);
     for database in listed {
         report.push(vec![json!(database.name), json!(database.size_bytes)]);

@@ -20,10 +20,13 @@
 
 use std::time::Duration;
 
-use ferrolite_client::{Builder, Client, ExecResult, Session, StaleClient, Staleness};
+use ferrolite_client::{
+    Builder, Client, DatabaseInfo, ExecResult, Session, StaleClient, Staleness,
+};
 use ferrolite_wire::{ErrorCode, Value};
 use tokio::time::Instant;
 
+use crate::cluster;
 use crate::error::{Error, Result};
 use crate::servers::Access;
 use crate::sql::lexer::tokens;
@@ -153,6 +156,20 @@ impl Following {
         match self.known_client() {
             Some(client) => Ok(client.clone()),
             None => connect(&self.target).await,
+        }
+    }
+
+    /// The databases of the cluster. If reads may be stale, any node lists them, even without a leader.
+    ///
+    /// # Errors
+    /// When no server answers.
+    pub async fn databases(&self) -> Result<Vec<DatabaseInfo>> {
+        match &self.source {
+            Source::Leader(client) => cluster::databases(client).await,
+            Source::Any(reader) => {
+                let listed = reader.databases().await;
+                listed.map_err(Error::client("cannot list the databases"))
+            }
         }
     }
 

@@ -107,7 +107,7 @@ impl Shell {
                 self.show_pages(&schema)?;
             }
             DotCommand::Databases => {
-                let report = catalog::databases(&self.following.client().await?).await?;
+                let report = catalog::databases(&self.following).await?;
                 self.print_report(&report)?;
             }
             DotCommand::Cluster => {

@@ -333,8 +333,8 @@ impl Connection {
     }
 
     /// The databases that the client may read.
-    pub(super) async fn list_allowed(&mut self) -> Result<Response, Failure> {
-        let Response::Databases(all) = self.list_databases().await? else {
+    pub(super) async fn list_allowed(&mut self, may_be_stale: bool) -> Result<Response, Failure> {
+        let Response::Databases(all) = self.list_databases(may_be_stale).await? else {
             return Err(Failure::engine_failed());
         };
         let mut allowed = Vec::with_capacity(all.len());

@@ -89,11 +89,12 @@ impl Connection {
         Ok(Response::Files(vec![DatabaseFile { name, content }, wal]))
     }
 
-    pub(super) async fn list_databases(&mut self) -> Result<Response, Failure> {
-        // Before that the files lack what only the log has.
-        self.wait_until_serving().await?;
+    pub(super) async fn list_databases(&mut self, may_be_stale: bool) -> Result<Response, Failure> {
         let handle = self.context.handle.clone();
-        handle.confirm().await?;
+        if !may_be_stale {
+            self.wait_until_serving().await?;
+            handle.confirm().await?;
+        }
         let list = off(move || handle.databases())
             .await??
             .into_iter()

@@ -61,7 +61,7 @@ impl<'r> Need<'r> {
             | Request::ExportPosition
             | Request::Interrupt { .. }
             | Request::Finalize { .. } => Self::Nothing,
-            Request::Describe { .. } | Request::Databases => Self::Status,
+            Request::Describe { .. } | Request::Databases | Request::StaleDatabases => Self::Status,
             _ => Self::Cluster,
         }
     }

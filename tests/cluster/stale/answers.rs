@@ -352,6 +352,11 @@ async fn the_client_finds_somebody() {
         .await
         .unwrap();
     assert_eq!(read(&any).await.unwrap(), 3);
+    let listed = any.databases().await.unwrap();
+    assert!(
+        matches!(&*listed, [only] if only.name == "main"),
+        "{listed:?}"
+    );
     let bounded = builder
         .connect_stale(Duration::from_millis(100))
         .await
