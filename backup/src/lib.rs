@@ -4,7 +4,7 @@
 //! away: a bucket is a follower that only writes down.
 //!
 //! ```text
-//! Config ──► Bucket     where objects are: a folder, or a store that speaks S3
+//! Config ──► Bucket     where objects are: a directory, S3, GCS or Azure
 //!        └─► Codec      their bytes: entries of the log, parts of snapshots; compressed, checked, encrypted
 //!            Name       what is in an object; a listing of names makes a
 //!            Catalogue  which moments can be brought back, from what, and what may go
