@@ -7,6 +7,9 @@
 # in the network that this makes: they are told the nodes' names.
 name: ferrolite
 
+# A node with an empty volume joins the cluster. Node 1 creates one only if all three answer that they have none.
+x-peers: &peers "--join=node1:9001,node2:9001,node3:9001"
+
 x-node: &node
   image: ferrolite
   restart: unless-stopped
@@ -24,20 +27,20 @@ services:
     build:
       context: ../..
       dockerfile: packages/container/Containerfile
-    command: [serve, --id=1, "--address=node1:9001", "--listen=0.0.0.0:9001", --data-dir=/data, --bootstrap]
+    command: [serve, --id=1, "--address=node1:9001", "--listen=0.0.0.0:9001", --data-dir=/data, --bootstrap, *peers]
     ports: ["127.0.0.1:9001:9001"]
     volumes: ["data1:/data"]
 
   node2:
     <<: *node
-    command: [serve, --id=2, "--address=node2:9001", "--listen=0.0.0.0:9001", --data-dir=/data, "--join=node1:9001"]
+    command: [serve, --id=2, "--address=node2:9001", "--listen=0.0.0.0:9001", --data-dir=/data, --bootstrap, *peers]
     ports: ["127.0.0.1:9002:9001"]
     volumes: ["data2:/data"]
     depends_on: [node1]
 
   node3:
     <<: *node
-    command: [serve, --id=3, "--address=node3:9001", "--listen=0.0.0.0:9001", --data-dir=/data, "--join=node1:9001"]
+    command: [serve, --id=3, "--address=node3:9001", "--listen=0.0.0.0:9001", --data-dir=/data, --bootstrap, *peers]
     ports: ["127.0.0.1:9003:9001"]
     volumes: ["data3:/data"]
     depends_on: [node1]

@@ -11,14 +11,10 @@ metadata:
   labels:
     app.kubernetes.io/name: ferrolite
 data:
-  # What the pods do not have in common. When the cluster stands, give the first one the same line as the others, with the addresses of
-  # those: should it ever lose its disk, it then joins them, and does not found a second cluster.
-  ferrolite-1: |
+  # A pod with an empty disk joins the cluster. Pod 1 creates one only if all three answer that they have none.
+  ferrolite.conf: |
     bootstrap = true
-  ferrolite-2: |
-    join = ferrolite-1.ferrolite:9001
-  ferrolite-3: |
-    join = ferrolite-1.ferrolite:9001
+    join = ferrolite-1.ferrolite:9001,ferrolite-2.ferrolite:9001,ferrolite-3.ferrolite:9001
 ---
 # The nodes' names. They have to resolve before a node is ready: without the others none ever is.
 apiVersion: v1
@@ -101,7 +97,7 @@ spec:
           image: ferrolite
           args:
             - serve
-            - --config=/etc/ferrolite/$(POD)
+            - --config=/etc/ferrolite/ferrolite.conf
             - --id=$(NUMBER)
             - --address=$(POD).ferrolite.$(NAMESPACE).svc:9001
             - --listen=0.0.0.0:9001
@@ -122,7 +118,7 @@ spec:
           ports:
             - name: ferrolite
               containerPort: 9001
-          # Ready: the node knows a leader, and has what it would answer.
+          # Ready: the node knows a leader and has the cluster's data. The probes also work when the node requires TLS.
           readinessProbe:
             httpGet:
               path: /readyz
@@ -152,6 +148,9 @@ spec:
             requests:
               cpu: 250m
               memory: 256Mi
+            # The node derives the limits of statements from this.
+            limits:
+              memory: 1Gi
           volumeMounts:
             - name: data
               mountPath: /data
@@ -162,7 +161,8 @@ spec:
       volumes:
         # For large sorts, and for `ferrolite restore --into` inside of a pod.
         - name: temporary
-          emptyDir: {}
+          emptyDir:
+            sizeLimit: 10Gi
         - name: settings
           configMap:
             name: ferrolite
