@@ -67,7 +67,7 @@ async fn failover_with_more_databases_than_descriptors() {
 /// Protects: snapshots of more databases than descriptors, both complete ones and those of changed pages.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshots_of_more_databases_than_descriptors() {
-    let options = ["--latency-ms", "50", "--log-mib", "1"];
+    let options = ["--latency-ms", "50", "--log-mib", "1", "--voters", "1"];
     let mut cluster = Cluster::with_options(1, &options).await;
     cluster.node(1).limit_descriptors(DESCRIPTORS);
     let address = cluster.node(1).address.clone();
@@ -83,10 +83,11 @@ async fn snapshots_of_more_databases_than_descriptors() {
             exec(&mut filler, "INSERT INTO t VALUES (randomblob(200000))").await;
         }
         match round {
-            0 => cluster.join(2).await,
-            _ => drop(cluster.node(2).start(&[]).await),
+            0 => cluster.add(2).spawn(&["--join", &address]),
+            _ => cluster.node(2).spawn(&[]),
         }
         cluster.node(2).limit_descriptors(DESCRIPTORS);
+        cluster.node(2).ready().await;
         cluster.caught_up(2).await;
         eventually("the snapshot is validated", async || {
             let log = cluster.node(2).log();
