@@ -3,14 +3,20 @@
 //! After a step, commit times no longer ascend with the log. A time then selects the entry with the latest commit time that is not
 //! after it. A leader that notices a step uploads the preceding entry again with its time on the new clock, so that entry is found by
 //! either clock.
+//!
+//! A clock that was set back shows some times twice. Entries from before that step are ignored for a time that the old clock never reached,
+//! and for every later time if the step only undid a step forward.
 
 use std::time::Duration;
 
 use super::{Archive, Moment, Refusal, Target};
-use crate::{Entry, Stretch, Time};
+use crate::{CLOCK_TOLERANCE, Entry, Stretch, Time};
 
 /// A gap between commit times counts towards an age for at most this fraction of the retention period.
 const GAP_DIVISOR: u32 = 10;
+
+/// How long a clock is assumed to have run after its last commit, if it was set back while no leader watched it.
+const UNWATCHED: Duration = Duration::from_secs(60);
 
 /// A step of the wall clock. Times between `earlier` and `later` may have occurred twice, or never.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +36,77 @@ pub struct TimeSearch<'a> {
     archive: &'a Archive,
     time: Time,
     objects: Vec<Stretch>,
+    /// Earlier entries are ignored, and so are later times of this one.
+    floor: Moment,
     best: Option<(Time, u64)>,
+}
+
+fn gap(later: Time, earlier: Time) -> Duration {
+    Duration::from_micros(later.micros().saturating_sub(earlier.micros()))
+}
+
+/// The last step back after which `time` refers to the new clock. `log` is sorted by last index, then by time.
+fn floor(log: &[Stretch], time: Time) -> Moment {
+    let groups = log.chunk_by(|one, other| one.last == other.last);
+    let groups =
+        groups.filter_map(|it| Some((it.first()?.last, it.first()?.until, it.last()?.until)));
+    let mut groups = groups.peekable();
+    let mut floor = Moment {
+        index: 0,
+        time: Time::default(),
+    };
+    let mut current = floor;
+    // The sizes of steps that have not been undone.
+    let (mut ahead, mut behind) = (None::<Duration>, None::<Duration>);
+    while let Some((index, earliest, latest)) = groups.next() {
+        let has_two_times = latest.is_step_after(earliest);
+        if !current.time.is_step_after(earliest) {
+            let size = gap(latest, earliest);
+            if has_two_times
+                && behind
+                    .take()
+                    .is_none_or(|it| it.abs_diff(size) > CLOCK_TOLERANCE)
+            {
+                ahead = Some(size);
+            }
+            current = Moment {
+                index,
+                time: latest,
+            };
+            continue;
+        }
+        let (step, from, ran_on) = if has_two_times {
+            let next = groups.peek().map_or(earliest, |(_, next, _)| *next);
+            (
+                Moment {
+                    index,
+                    time: earliest,
+                },
+                latest,
+                gap(next, earliest),
+            )
+        } else {
+            (
+                Moment {
+                    time: Time::default(),
+                    ..current
+                },
+                current.time,
+                UNWATCHED,
+            )
+        };
+        let size = gap(from, earliest);
+        let is_undone = ahead.take().is_some_and(|it| size <= it + CLOCK_TOLERANCE);
+        behind = (!is_undone).then_some(size);
+        if (is_undone && time >= earliest) || gap(time, from) > ran_on {
+            floor = step;
+        }
+        current = Moment {
+            index,
+            time: earliest,
+        };
+    }
+    floor
 }
 
 impl Archive {
@@ -75,13 +151,15 @@ impl Archive {
             objects.extend(ending_later.filter(may_begin_earlier));
             previous = group;
         }
-        let ends = log.iter().map(|it| (it.until, it.last));
-        Some(TimeSearch {
+        let mut search = TimeSearch {
             archive: self,
             time,
             objects,
-            best: ends.filter(|(until, _)| *until <= time).max(),
-        })
+            floor: floor(&log, time),
+            best: None,
+        };
+        log.iter().for_each(|it| search.consider(it.last, it.until));
+        Some(search)
     }
 
     /// The last entry that is known to be older than `keep`, or 0. `observed_age` is a lower bound of an entry's age by the monotonic clock.
@@ -90,9 +168,6 @@ impl Archive {
     /// that a clock step does not make the backup look old.
     #[must_use]
     pub fn expired_through(&self, keep: Duration, observed_age: impl Fn(u64) -> Duration) -> u64 {
-        let gap = |later: Time, earlier: Time| {
-            Duration::from_micros(later.micros().saturating_sub(earlier.micros()))
-        };
         let limit = keep / GAP_DIVISOR;
         let mut log = self.log.cover().iter().rev().map(|found| found.stretch);
         let Some(newest) = log.clone().next() else {
@@ -120,9 +195,17 @@ impl TimeSearch<'_> {
 
     /// Considers the entries of one of the objects.
     pub fn add(&mut self, entries: &[Entry]) {
-        let times = entries.iter().map(|entry| (entry.time, entry.index));
-        let best = times.filter(|(time, _)| *time <= self.time).max();
-        self.best = self.best.max(best);
+        entries
+            .iter()
+            .for_each(|it| self.consider(it.index, it.time));
+    }
+
+    fn consider(&mut self, index: u64, time: Time) {
+        let floor = self.floor;
+        let is_current = index > floor.index || (index == floor.index && time <= floor.time);
+        if is_current && time <= self.time {
+            self.best = self.best.max(Some((time, index)));
+        }
     }
 
     /// The entry that was found.
@@ -189,12 +272,71 @@ mod tests {
                 (6, 5050),
             ]);
             let find = |time| archive.search(seconds(time)).unwrap().finish();
-            for (time, index) in [(5005, 1), (5015, 2), (5025, 3), (5055, 6), (wrong, 3)] {
+            for (time, index) in [(5005, 1), (5015, 2), (5025, 3), (5055, 6)] {
                 assert_eq!(find(time), Ok(Target::Index(index)), "{wrong}: {time}");
             }
             assert!(matches!(find(5035), Err(Refusal::Missing { .. })));
             assert!(find(999).is_err());
         }
+    }
+
+    #[test]
+    fn times_that_occurred_twice() {
+        let check = |log: &[(u64, u64)], expected: &[(u64, u64)]| {
+            let archive = archive(log.iter().copied());
+            for &(time, index) in expected {
+                let found = archive.search(seconds(time)).unwrap().finish();
+                assert_eq!(found, Ok(Target::Index(index)), "{log:?}: {time}");
+            }
+        };
+        // An hour ahead during entry 3, and corrected while running or across a restart. Then the wrong times come round again.
+        let ahead = [
+            (1, 5000),
+            (2, 5010),
+            (2, 8610),
+            (3, 8620),
+            (4, 5030),
+            (5, 5040),
+        ];
+        let expected = [
+            (5005, 1),
+            (5015, 2),
+            (5035, 4),
+            (8615, 5),
+            (8621, 5),
+            (9999, 5),
+        ];
+        check(&ahead, &expected);
+        check(&[&ahead[..], &[(3, 5020)]].concat(), &expected);
+        // Already wrong when the node started.
+        check(
+            &[(1, 8610), (2, 8620), (3, 5030), (4, 5040)],
+            &[(5035, 3), (9999, 4)],
+        );
+        // Set back by an hour, and left so.
+        let behind = [(1, 5000), (2, 5010), (2, 1410), (3, 1420), (4, 1430)];
+        check(&behind, &[(5005, 1), (5015, 2), (1425, 3), (5025, 4)]);
+        // Set back and corrected, twice.
+        let again = [
+            (4, 5030),
+            (5, 5040),
+            (6, 5050),
+            (6, 1450),
+            (7, 1460),
+            (7, 5060),
+            (8, 5070),
+        ];
+        check(
+            &[&behind[..], &again].concat(),
+            &[
+                (5005, 1),
+                (5035, 4),
+                (5045, 5),
+                (5055, 6),
+                (5065, 7),
+                (9999, 8),
+            ],
+        );
     }
 
     #[test]

@@ -259,16 +259,15 @@ async fn restore(args: RestoreArgs) -> Result<()> {
     let backup = args.chosen.open(&args.source).await?;
     let archive = choose(&backup, &args)?;
     let target = args.target(archive);
-    for step in archive.clock_steps() {
-        if args
-            .at
+    let spans_time = |step: &ClockStep| {
+        args.at
             .is_some_and(|at| (step.earlier..=step.later).contains(&at))
-        {
-            eprintln!(
-                "-- {}, so --at may be ambiguous; --at-index is exact",
-                clock_step(step)
-            );
-        }
+    };
+    if let Some(step) = archive.clock_steps().into_iter().rfind(spans_time) {
+        eprintln!(
+            "-- {}, so --at may be ambiguous; --at-index is exact",
+            clock_step(step)
+        );
     }
     // It loses what turns out to be damaged.
     let mut left = archive.clone();
