@@ -132,7 +132,7 @@ async fn after_the_log_is_compacted() {
         let filler = "CREATE TABLE IF NOT EXISTS f(a); INSERT INTO f VALUES (randomblob(100000))";
         run(&writer, filler).await;
         if round == 3 {
-            drop(node);
+            node.stop().await;
             node = start(&builder).await;
             writer = client(node.address()).await;
         }
@@ -163,7 +163,7 @@ async fn time_and_position_are_equal_on_all_nodes() {
     let writer = client(nodes[0].address()).await;
     prepare(&writer).await;
     let from = insert(&writer, 0..1).await[0].full_position();
-    drop(nodes.pop());
+    nodes.pop().unwrap().stop().await;
     let expected = insert(&writer, 1..2).await.remove(1);
     let expected = serde_json::to_value(expected.full_line()).unwrap();
     nodes.push(start(&builder(3).join([nodes[0].address()])).await);

@@ -275,7 +275,8 @@ async fn new_leader_fetches(has_certificates: bool) {
     let root = tempfile::tempdir().unwrap();
     let mut receiver = Gated::new(root.path(), None).await;
     let day = std::time::Duration::from_secs(24 * 60 * 60);
-    let issued = ferrolite_tls::shared(&["127.0.0.1".to_owned()], day).unwrap();
+    let issued =
+        ferrolite_tls::shared(&["localhost", "127.0.0.1"].map(str::to_owned), day).unwrap();
     let files = Certificates {
         certificate: root.path().join("cert.pem"),
         key: root.path().join("key.pem"),
