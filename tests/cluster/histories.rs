@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use ferrolite_client::{Client, params};
+use ferrolite_client::{Client, Role, params};
 
 use crate::harness::{Cluster, eventually, files};
 
@@ -105,11 +105,9 @@ async fn a_cluster_that_is_added_to_another_by_mistake_keeps_running() {
     old.node(1).start(&["--bootstrap"]).await;
     let mut new = Cluster::start(0).await;
     new.join(2).await;
-    new.client()
-        .await
-        .add(1, &old.node(1).address)
-        .await
-        .unwrap();
+    let client = new.client().await;
+    client.add(1, &old.node(1).address).await.unwrap();
+    client.assign(1, Role::Standby).await.unwrap();
     eventually("the newer cluster calls several times", async || {
         (old.node(1).log().matches("refused a peer").count() > 5).then_some(())
     })
