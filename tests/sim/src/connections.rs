@@ -10,6 +10,8 @@ use ferrolite_node::simulation::Redial;
 pub(crate) struct Connection {
     /// How many there were before it.
     pub(crate) number: u64,
+    /// Until then the sender is still dialling, which has a timeout of its own.
+    is_established: bool,
     pub(crate) is_silent: bool,
     /// Why it was dialled, unless it is the first or its predecessor broke.
     pub(crate) cause: Option<Redial>,
@@ -31,20 +33,27 @@ impl Connections {
         *self.all().entry((from, life, to)).or_default()
     }
 
+    pub(crate) fn establish(&self, from: u64, life: u64, to: u64) {
+        self.all()
+            .entry((from, life, to))
+            .or_default()
+            .is_established = true;
+    }
+
     pub(crate) fn replace(&self, from: u64, life: u64, to: u64, cause: Option<Redial>) {
         let mut all = self.all();
         let connection = all.entry((from, life, to)).or_default();
         *connection = Connection {
             number: connection.number + 1,
-            is_silent: false,
             cause,
+            ..Connection::default()
         };
     }
 
     /// Silences the connections from one node to another that `is_hit` selects. Nothing heals them.
     pub(crate) fn silence(&self, mut is_hit: impl FnMut(u64, u64) -> bool) {
         for ((from, _, to), connection) in self.all().iter_mut() {
-            connection.is_silent |= is_hit(*from, *to);
+            connection.is_silent |= connection.is_established && is_hit(*from, *to);
         }
     }
 }

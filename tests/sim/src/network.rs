@@ -249,6 +249,7 @@ fn introduce(
     }
     // Nodes watch only the connections that are reported to them.
     if welcome && world.plan.has(Fault::Silence) {
+        world.weather.connections.establish(from, life, to);
         if connection.cause != Some(Redial::Greeted) {
             receiver.reconnected_by(from);
         }

@@ -65,7 +65,8 @@ async fn work(site: &Site, rng: &mut Rng, states: &mut BTreeSet<u32>) -> Outcome
 pub(super) async fn clone(site: &Site, rng: &mut Rng) -> Outcome {
     let ids = site.machines();
     begin(site, rng).await?;
-    let mut states = BTreeSet::from([crc32fast::hash(&state(site, DATABASE).await?.1)]);
+    let (first, file) = state(site, DATABASE).await?;
+    let mut states = BTreeSet::from([crc32fast::hash(&file)]);
     work(site, rng, &mut states).await?;
     let bucket = Some(Arc::clone(&site.bucket));
     let copy = Site::new(&site.plan, images(site, &ids), bucket, 2);
@@ -95,9 +96,12 @@ pub(super) async fn clone(site: &Site, rng: &mut Rng) -> Outcome {
         let indexes = spans
             .iter()
             .flat_map(|span| span.from.index..=span.to.index);
-        let mut targets: Vec<Target> = indexes.map(Target::Index).collect();
-        // Earlier entries are those of the simulation before.
-        targets.drain(..targets.len().saturating_sub(4));
+        let mut targets: Vec<Target> = indexes
+            .filter(|it| *it >= first)
+            .map(Target::Index)
+            .collect();
+        rng.shuffle(&mut targets);
+        targets.truncate(4);
         for target in targets.into_iter().chain([Target::Last]) {
             // A restore may be refused.
             if let Ok(found) = backup.restore_history(history, DATABASE, target).await {

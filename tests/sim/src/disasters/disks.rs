@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::{Outcome, Site, images};
 use crate::faults::stop;
-use crate::verdict;
+use crate::roles::until;
 use crate::world::DATABASE;
 
 /// Nodes that run have met by then.
@@ -41,7 +41,11 @@ pub(super) async fn put_back(site: &Site, rng: &mut Rng) -> Outcome {
     let witness = *others.first().ok_or("there are too few voters")?;
     let old = images(site, quorum);
     work(site, rng, 8).await?;
-    verdict::settle(site).await;
+    let applied = || site.node(witness).map(|node| node.status().applied);
+    until(site, MEETING, "the witness has all", |leader| {
+        applied() == Some(leader.last)
+    })
+    .await?;
     let has_stopped = rng.bool() && stop(site, witness);
     ids.iter().for_each(|id| site.cut(*id));
     let kept = file(site, witness);
