@@ -311,7 +311,7 @@ async fn with_options_that_make_no_sense() {
             "127.0.0.1:0",
             "--bootstrap",
             "--join",
-            "127.0.0.1:1",
+            "nowhere",
         ],
         &[
             "--id",

@@ -89,7 +89,11 @@ async fn nobody_looks_for_who_was_removed() {
     .await;
     client.remove(9).await.unwrap();
     eventually("the leader gives up", async || {
-        cluster.node(1).log().contains("left alone").then_some(())
+        cluster
+            .node(1)
+            .log()
+            .contains("this peer is not a member")
+            .then_some(())
     })
     .await;
 }
