@@ -28,6 +28,7 @@ tests:
       - {series: 'ferrolite_certificate_expiry_timestamp_seconds{job="ferrolite", instance="a"}', values: '2e7x1500'}
       - {series: 'ferrolite_backup_last_success_timestamp_seconds{job="ferrolite", instance="a"}', values: '0x1500'}
       - {series: 'ferrolite_backup_behind_seconds{job="ferrolite", instance="a"}', values: '4x700 90 120 3x798'}
+      - {series: 'ferrolite_backup_histories{job="ferrolite", instance="a"}', values: '0x700 1x800'}
       - {series: 'ferrolite_webhook_lag_seconds{job="ferrolite", instance="a"}', values: '0x700 90 120 0x798'}
       - {series: 'ferrolite_webhook_gaps_total{job="ferrolite", instance="a"}', values: '1x1500'}
       - {series: 'process_open_fds{job="ferrolite", instance="a"}', values: '60x1500'}
@@ -82,6 +83,7 @@ tests:
       - {series: 'ferrolite_certificate_expiry_timestamp_seconds{job="ferrolite", instance="a"}', values: '864000x1500'}
       - {series: 'ferrolite_backup_last_success_timestamp_seconds{job="ferrolite", instance="a"}', values: '-90000x1500'}
       - {series: 'ferrolite_backup_behind_seconds{job="ferrolite", instance="a"}', values: '0+60x1500'}
+      - {series: 'ferrolite_backup_histories{job="ferrolite", instance="a"}', values: '1+1x1500'}
       - {series: 'ferrolite_webhook_lag_seconds{job="ferrolite", instance="a"}', values: '0+60x1500'}
       - {series: 'ferrolite_webhook_gaps_total{job="ferrolite", instance="a"}', values: '0+1x1500'}
       - {series: 'process_open_fds{job="ferrolite", instance="a"}', values: '900x1500'}
@@ -106,6 +108,7 @@ tests:
           - {labels: '{alertname="FerroliteCertificateExpires", instance="a"}', value: 1}
           - {labels: '{alertname="FerroliteBackupOld"}', value: 1}
           - {labels: '{alertname="FerroliteBackupBehind", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteBackupForked", instance="a"}', value: 1}
           - {labels: '{alertname="FerroliteWebhookBehind", instance="a"}', value: 1}
           - {labels: '{alertname="FerroliteWebhookGap", instance="a"}', value: 1}
           - {labels: '{alertname="FerroliteFewDescriptors", instance="a"}', value: 1}

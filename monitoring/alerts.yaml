@@ -133,6 +133,13 @@ groups:
           summary: "The backup lacks the last {{ $value | humanizeDuration }}"
           description: "`ferrolite status` says why. Writes go on, and the backup catches up by itself once its bucket takes them."
 
+      - alert: FerroliteBackupForked
+        expr: delta(ferrolite_backup_histories[1h]) > 0 and ferrolite_backup_histories > 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup has several histories of this cluster"
+          description: "The cluster was cloned or restored from a disk image. `ferrolite restore --list` shows the histories; give a clone its own backup location."
+
       - alert: FerroliteWebhookBehind
         expr: ferrolite_webhook_lag_seconds > 60
         for: 5m
