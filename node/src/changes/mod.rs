@@ -62,6 +62,8 @@ pub(crate) struct Feed {
     progress: watch::Receiver<Index>,
     /// The reader does not know yet where the feed begins.
     is_new: bool,
+    /// The feed begins with the oldest change that is retained when it first reads.
+    is_from_first: bool,
     /// When the reader last received something.
     told: Instant,
     currency: Currency,
@@ -122,6 +124,7 @@ impl Feed {
             filter: wish.filter,
             progress,
             is_new: true,
+            is_from_first: from == ChangesFrom::First,
             told: Instant::now(),
             currency: Currency::new(),
             heartbeat: None,
@@ -171,10 +174,18 @@ impl Feed {
 
     async fn read(&mut self) -> Result<Vec<Stored>, Failure> {
         let (handle, name, mut cursor) = (self.handle.clone(), self.name.clone(), self.cursor);
+        let may_advance = self.is_new && self.is_from_first;
         let read = move || {
+            // Catching up can push the oldest changes out.
             handle.journal.catch_up(&handle.store);
-            let read = handle.journal.read(&name, &mut cursor);
-            (cursor, read)
+            loop {
+                match handle.journal.read(&name, &mut cursor) {
+                    Err(Unread::Gone(first)) if may_advance && first > cursor.position.whole() => {
+                        cursor = Cursor::new(Position::after(first));
+                    }
+                    read => return (cursor, read),
+                }
+            }
         };
         let (cursor, read) = off(read).await?;
         self.cursor = cursor;
