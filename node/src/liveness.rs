@@ -24,7 +24,7 @@ pub enum Redial {
     Greeted,
 }
 
-/// The state of the connection to one peer; see the [module](self).
+/// Decides when the connection to one peer is probed, and when it is replaced.
 #[derive(Debug, Clone)]
 pub struct Liveness {
     timeout_ms: u64,
