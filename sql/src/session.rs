@@ -42,6 +42,9 @@ pub use statement::{Columns, Statement};
 use savepoints::Savepoints;
 use settings::Versions;
 
+/// How often a statement starts over because of checkpoints.
+const MAX_RESTARTS: usize = 8;
+
 /// A client's session with a database. It rolls back and gives up its write lock when it is dropped.
 pub struct Session {
     database: Arc<Database>,
@@ -262,7 +265,19 @@ impl Session {
         }
         self.cache.wake(&self.connection);
         let _budget = self.enter_budget();
-        let stepped = self.step_admitted(statement, needs_lock);
+        let is_alone = needs_lock && !self.in_transaction() && statement.inner.row().is_none();
+        let mut stepped = self.step_admitted(statement, needs_lock);
+        // Some statements read before they write, and the engine takes a checkpoint in between for a commit. With the write lock there
+        // was no commit, so a statement outside a transaction starts over.
+        for _ in 0..MAX_RESTARTS {
+            let is_stale = stepped
+                .as_ref()
+                .is_err_and(|error| error.code() == code::BUSY_SNAPSHOT);
+            if !is_stale || !is_alone || self.in_transaction() {
+                break;
+            }
+            stepped = self.step_admitted(statement, needs_lock);
+        }
         if !matches!(stepped, Ok(Step::Row)) {
             self.budget.end_run();
         }
