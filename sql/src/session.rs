@@ -57,6 +57,8 @@ pub struct Session {
     temporary_journal_lost: AtomicBool,
     lock: Option<WriteLock>,
     transaction: Transaction,
+    /// See [`Database::between_transactions`].
+    registration: std::sync::Mutex<Option<Arc<()>>>,
     savepoints: Savepoints,
     versions: Versions,
     /// The engine is not to be asked for anything more.
@@ -93,6 +95,7 @@ impl Session {
             database,
             lock: None,
             transaction: Transaction::default(),
+            registration: std::sync::Mutex::default(),
             savepoints: Savepoints::default(),
             abandoned: false,
         };
@@ -265,6 +268,10 @@ impl Session {
         }
         self.cache.wake(&self.connection);
         let _budget = self.enter_budget();
+        let is_control = statement.is_transaction_control();
+        if is_control && !self.in_transaction() {
+            self.set_registration(Some(self.database.register_transaction()));
+        }
         let is_alone = needs_lock && !self.in_transaction() && statement.inner.row().is_none();
         let mut stepped = self.step_admitted(statement, needs_lock);
         // Some statements read before they write, and the engine takes a checkpoint in between for a commit. With the write lock there
@@ -281,7 +288,17 @@ impl Session {
         if !matches!(stepped, Ok(Step::Row)) {
             self.budget.end_run();
         }
+        if (is_control || stepped.is_err()) && !self.in_transaction() {
+            self.set_registration(None);
+        }
         stepped
+    }
+
+    fn set_registration(&self, registration: Option<Arc<()>>) {
+        *self
+            .registration
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner) = registration;
     }
 
     fn step_admitted(&self, statement: &mut Statement, needs_lock: bool) -> Result<Step, Error> {

@@ -49,6 +49,8 @@ pub(crate) enum Job {
         databases: Vec<Arc<LiveDatabase>>,
         applied: Index,
         open_from: Option<Index>,
+        /// Whether databases with an open transaction are skipped.
+        can_wait: bool,
     },
     /// Write what is committed up to `to` of one database, which no engine has open.
     RedoOne { name: String, to: Index, token: u64 },
@@ -296,8 +298,9 @@ fn work(
             databases,
             applied,
             open_from,
+            can_wait,
         } => {
-            let done = checkpoint(store, databases, *applied, *open_from)?;
+            let done = engine::checkpoint_with(store, databases, *applied, *open_from, *can_wait)?;
             let keep = kept_from(store, done)?;
             for database in databases {
                 database.usage.checkpoint_done();
