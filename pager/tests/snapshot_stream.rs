@@ -369,7 +369,7 @@ fn impossible_lists_are_refused() {
     assert!(SnapshotSource::new(many, 4096).unwrap_err().is_refused());
 }
 
-/// Opens the files of a directory anew for each use.
+/// Reopens the files of a directory for each use.
 #[derive(Debug)]
 struct OnDisk(std::path::PathBuf);
 

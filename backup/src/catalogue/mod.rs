@@ -130,7 +130,7 @@ impl Catalogue {
         Ok(draft.finish())
     }
 
-    /// What a leader needs to go on: for each history of its cluster, all snapshots and the log after the newest of them. That takes a few
+    /// What a leader needs to resume: for each history of its cluster, all snapshots and the log after the newest of them. That takes a few
     /// requests where a listing of everything takes hundreds.
     ///
     /// # Errors

@@ -132,7 +132,7 @@ async fn followers_report_databases_before_a_checkpoint() {
     assert_eq!(overview["databases"][0]["name"], "shop", "{overview}");
 }
 
-/// Protects: rolling updates, which go on to the next node as soon as one is ready.
+/// Protects: rolling updates, which proceed to the next node as soon as one is ready.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_joining_node_is_ready_only_with_its_data() {
     let (root, leader) = alone().await;

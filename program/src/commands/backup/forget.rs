@@ -73,7 +73,7 @@ pub(crate) async fn run(args: ForgetArgs) -> Result<()> {
 
 fn question(title: &str, archive: &Archive) -> String {
     format!(
-        "{title}, {}: {}\nAll of it will be deleted, for good. Type the number of the cluster to go on: ",
+        "{title}, {}: {}\nAll of it will be deleted permanently. Type the number of the cluster to continue: ",
         super::size(archive),
         describe(&archive.spans())
     )

@@ -30,7 +30,7 @@ async fn work(site: &Site, rng: &mut Rng, most: u32) -> Outcome {
     Ok(())
 }
 
-/// A quorum is put back to older images, and goes on from there. Then a node returns that has what they have lost. It must not follow
+/// A quorum is put back to older images, and continues from there. Then a node returns that has what they have lost. It must not follow
 /// them with other data, and if it stops it keeps its database.
 pub(super) async fn put_back(site: &Site, rng: &mut Rng) -> Outcome {
     let mut ids = site.machines();
@@ -81,13 +81,13 @@ pub(super) async fn put_back(site: &Site, rng: &mut Rng) -> Outcome {
     let differs = |id: &&u64| file(site, **id) != file(site, leader);
     match running.iter().find(differs) {
         Some(id) => Err(format!(
-            "node {id} goes on with other data than leader {leader}"
+            "node {id} runs with other data than leader {leader}"
         )),
         None => Ok(()),
     }
 }
 
-/// A node starts with an empty disk and the flag that founded the cluster. It must stop serving, and the others must go on.
+/// A node starts with an empty disk and the flag that founded the cluster. It must stop serving, and the others must continue.
 pub(super) async fn lose(site: &Site, rng: &mut Rng) -> Outcome {
     let mut others = site.machines();
     let lost = others.remove(rng.usize(..others.len()));
@@ -102,7 +102,7 @@ pub(super) async fn lose(site: &Site, rng: &mut Rng) -> Outcome {
     }
     sleep(MEETING).await;
     if site.halted(lost).is_none() {
-        return Err(format!("node {lost} goes on with a second cluster"));
+        return Err(format!("node {lost} runs with a second cluster"));
     }
     if let Some(reason) = others.iter().find_map(|id| site.halted(*id)) {
         return Err(format!("a node of the real cluster has stopped: {reason}"));
