@@ -35,8 +35,6 @@ pub struct Database {
     write_queue: WriteQueue,
     caches: Arc<Caches>,
     limits: Mutex<Limits>,
-    /// Each session that is in a transaction holds a clone.
-    transactions: Mutex<Arc<()>>,
     pub(crate) counters: counter::Changes,
 }
 
@@ -112,7 +110,6 @@ impl Database {
             write_queue: WriteQueue::new(),
             caches,
             limits: Mutex::default(),
-            transactions: Mutex::default(),
             counters: counter::Changes::default(),
         }))
     }
@@ -203,26 +200,6 @@ impl Database {
             upper_bound_inclusive: Some(frame),
         };
         self.run_checkpoint(mode)
-    }
-
-    /// Runs `work` unless a session is in a transaction, and delays new transactions until it is done. After a checkpoint the engine
-    /// refuses the first write of a transaction that has read, so a checkpoint that can wait runs here.
-    pub fn between_transactions<T>(&self, work: impl FnOnce() -> T) -> Option<T> {
-        let transactions = self
-            .transactions
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        (Arc::strong_count(&transactions) == 1).then(work)
-    }
-
-    /// The caller counts as being in a transaction until it drops the result.
-    pub(crate) fn register_transaction(&self) -> Arc<()> {
-        Arc::clone(
-            &self
-                .transactions
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner),
-        )
     }
 
     /// Like [`checkpoint`](Self::checkpoint) for all frames, and then starts the log view over, so that

@@ -14,6 +14,7 @@ mod mending;
 mod partial;
 mod savepoints;
 mod settings;
+mod snapshot;
 mod statement;
 mod trees;
 
@@ -42,9 +43,6 @@ pub use statement::{Columns, Statement};
 use savepoints::Savepoints;
 use settings::Versions;
 
-/// How often a statement starts over because of checkpoints.
-const MAX_RESTARTS: usize = 8;
-
 /// A client's session with a database. It rolls back and gives up its write lock when it is dropped.
 pub struct Session {
     database: Arc<Database>,
@@ -57,8 +55,6 @@ pub struct Session {
     temporary_journal_lost: AtomicBool,
     lock: Option<WriteLock>,
     transaction: Transaction,
-    /// See [`Database::between_transactions`].
-    registration: std::sync::Mutex<Option<Arc<()>>>,
     savepoints: Savepoints,
     versions: Versions,
     /// The engine is not to be asked for anything more.
@@ -95,7 +91,6 @@ impl Session {
             database,
             lock: None,
             transaction: Transaction::default(),
-            registration: std::sync::Mutex::default(),
             savepoints: Savepoints::default(),
             abandoned: false,
         };
@@ -268,37 +263,15 @@ impl Session {
         }
         self.cache.wake(&self.connection);
         let _budget = self.enter_budget();
-        let is_control = statement.is_transaction_control();
-        if is_control && !self.in_transaction() {
-            self.set_registration(Some(self.database.register_transaction()));
-        }
-        let is_alone = needs_lock && !self.in_transaction() && statement.inner.row().is_none();
-        let mut stepped = self.step_admitted(statement, needs_lock);
-        // Some statements read before they write, and the engine takes a checkpoint in between for a commit. With the write lock there
-        // was no commit, so a statement outside a transaction starts over.
-        for _ in 0..MAX_RESTARTS {
-            let is_stale = stepped
-                .as_ref()
-                .is_err_and(|error| error.code() == code::BUSY_SNAPSHOT);
-            if !is_stale || !is_alone || self.in_transaction() {
-                break;
-            }
-            stepped = self.step_admitted(statement, needs_lock);
-        }
+        let begins_write = needs_lock && statement.inner.row().is_none();
+        let stepped = match self.step_admitted(statement, needs_lock) {
+            Err(error) if begins_write => self.retry_after_checkpoint(statement, error),
+            stepped => stepped,
+        };
         if !matches!(stepped, Ok(Step::Row)) {
             self.budget.end_run();
         }
-        if (is_control || stepped.is_err()) && !self.in_transaction() {
-            self.set_registration(None);
-        }
         stepped
-    }
-
-    fn set_registration(&self, registration: Option<Arc<()>>) {
-        *self
-            .registration
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner) = registration;
     }
 
     fn step_admitted(&self, statement: &mut Statement, needs_lock: bool) -> Result<Step, Error> {

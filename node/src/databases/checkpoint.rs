@@ -49,8 +49,6 @@ pub(crate) enum Job {
         databases: Vec<Arc<LiveDatabase>>,
         applied: Index,
         open_from: Option<Index>,
-        /// Whether databases with an open transaction are skipped.
-        can_wait: bool,
     },
     /// Write what is committed up to `to` of one database, which no engine has open.
     RedoOne { name: String, to: Index, token: u64 },
@@ -298,9 +296,8 @@ fn work(
             databases,
             applied,
             open_from,
-            can_wait,
         } => {
-            let done = engine::checkpoint_with(store, databases, *applied, *open_from, *can_wait)?;
+            let done = checkpoint(store, databases, *applied, *open_from)?;
             let keep = kept_from(store, done)?;
             for database in databases {
                 database.usage.checkpoint_done();

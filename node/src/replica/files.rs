@@ -68,6 +68,9 @@ impl Files {
         if self.dirty.len() < self.max_dirty && !self.dirty.contains(database) {
             self.dirty.insert(database.to_owned());
         }
+        if self.dirty.len() >= self.max_dirty {
+            self.want_checkpoint();
+        }
     }
 
     /// Whether a job is under way that writes all files.
@@ -108,8 +111,6 @@ impl Replica {
     pub(super) fn checkpoint_if_due(&mut self) {
         if self.files.fresh_bytes >= self.files.checkpoint_bytes {
             self.checkpoint();
-        } else if self.files.dirty.len() >= self.files.max_dirty {
-            self.begin_checkpoint(self.phase().is_some());
         }
     }
 
@@ -124,11 +125,6 @@ impl Replica {
 
     /// Has committed pages written into the files, unless that is under way or this node is taking over, which does the same.
     pub(super) fn checkpoint(&mut self) {
-        self.begin_checkpoint(false);
-    }
-
-    /// A checkpoint that `can_wait` skips the databases with an open transaction, so it does not postpone the next full one.
-    fn begin_checkpoint(&mut self, can_wait: bool) {
         if self.files.is_checkpointing() || self.halted.is_some() {
             return;
         }
@@ -140,15 +136,12 @@ impl Replica {
                 databases: self.node.registry.for_checkpoint(),
                 applied: self.applied,
                 open_from: self.files.open.oldest_open(),
-                can_wait,
             },
             Some(Phase::Settling | Phase::TakingOver) => return,
         };
         let store = &self.node.store;
         store.counters.sizes.forget(store.mark.done());
-        if !can_wait {
-            self.files.fresh_bytes = 0;
-        }
+        self.files.fresh_bytes = 0;
         self.files.dirty.clear();
         self.files.checkpoint_begun();
         self.send_job(job);

@@ -19,22 +19,11 @@ const SETTLE_PAUSE: Duration = Duration::from_micros(200);
 
 /// Has the engines of these databases copy what is committed into the files, as far as their readers let them, and moves the
 /// mark. They have everything up to `applied`; nothing from `open_from` on counts as done. Returns how far the files are.
-pub(crate) fn checkpoint(
-    store: &Store,
-    databases: &[Arc<LiveDatabase>],
-    applied: Index,
-    open_from: Option<Index>,
-) -> Result<Index, Error> {
-    checkpoint_with(store, databases, applied, open_from, false)
-}
-
-/// Like [`checkpoint`]. One that `can_wait` skips the databases with an open transaction.
-pub(super) fn checkpoint_with<'a>(
+pub(crate) fn checkpoint<'a>(
     store: &Store,
     databases: &'a [Arc<LiveDatabase>],
     applied: Index,
     open_from: Option<Index>,
-    can_wait: bool,
 ) -> Result<Index, Error> {
     let mut done = open_from.map_or(applied, |open| applied.min(open.saturating_sub(1)));
     if done <= store.mark.done() {
@@ -63,12 +52,7 @@ pub(super) fn checkpoint_with<'a>(
             "the engine of {} copies pages that are newer than the mark allows",
             database.name
         );
-        let run = || database.checkpoint(committed.frame);
-        if !can_wait {
-            return (database, run());
-        }
-        let copied = database.sql.between_transactions(run);
-        (database, copied.unwrap_or(Err(ferrolite_sql::Error::Busy)))
+        (database, database.checkpoint(committed.frame))
     };
     let mut copied = store.databases.in_parallel(dirty, copy);
     copied.extend(clean.into_iter().map(copy));
