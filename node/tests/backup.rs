@@ -270,7 +270,9 @@ async fn what_others_have_removed_is_shipped_again() {
     let there = async || {
         archive(&bucket).await?;
         let (_aside, rebuilt) = try_restore(&bucket, None, Target::Last).await.ok()?;
-        (pages(&rebuilt, "app") == file).then_some(())
+        // The first snapshot may be older than the database.
+        let has_database = !rebuilt.databases.is_empty();
+        (has_database && pages(&rebuilt, "app") == file).then_some(())
     };
     eventually("a backup", there).await;
     for name in archive(&bucket).await.unwrap().everything() {

@@ -4,10 +4,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ferrolite_backup::{Codec, Entry, Link, MAX_ENTRIES, Origin, Piece, Stretch, Time};
-use ferrolite_consensus::Index;
+use ferrolite_consensus::{EntryKind, Index, Term};
+use ferrolite_wal::Record;
+use ferrolite_wal::frames::PartHeader;
 use tokio::time::Instant;
 
 use super::upload_record::{UploadRecord, Uploaded};
+use crate::storage::pages::TransactionIds;
 use crate::storage::store::Store;
 
 /// A piece is shipped at once when it has so many bytes; and no piece has more, unless a single entry does.
@@ -55,8 +58,13 @@ pub(super) struct Request {
 /// Where the entries' times come from.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Times {
-    /// The recorded commit times, or `now` where there is none. `previous` is the time of the preceding entry.
-    Recorded { previous: Option<Time>, now: Time },
+    /// The recorded commit times, or `now` where there is none. `previous` is the time of the preceding entry, and `term` is this
+    /// leader's.
+    Recorded {
+        previous: Option<Time>,
+        now: Time,
+        term: Term,
+    },
     /// A time that was converted after a clock step.
     Corrected(Time),
 }
@@ -125,8 +133,13 @@ impl Request {
         let mut previous_commit: Option<Timestamp> = None;
         for record in records {
             let (noted, previous) = match self.times {
-                Times::Recorded { previous, now } => {
-                    let noted = self.store.committed_at(record.index);
+                Times::Recorded {
+                    previous,
+                    now,
+                    term,
+                } => {
+                    let noted = earlier_leaders_time(&record, term)
+                        .or_else(|| self.store.committed_at(record.index));
                     (noted.map_or(now, Time::from_micros), previous)
                 }
                 Times::Corrected(time) => (time, None),
@@ -176,4 +189,13 @@ impl Request {
             }
         }
     }
+}
+
+/// The commit time in a transaction that a leader before `term` wrote. This node learned of that commit only after the client did,
+/// possibly after an election or a restart.
+fn earlier_leaders_time(record: &Record, term: Term) -> Option<u64> {
+    if record.term >= term || record.kind != EntryKind::Normal.to_byte() {
+        return None;
+    }
+    TransactionIds::time_of(PartHeader::decode(&record.payload).ok()?.id)
 }

@@ -140,11 +140,15 @@ impl Shipper {
 
     /// Returns whether entries could be read.
     async fn upload_next(&self, leading: &Leading) -> Result<bool, Interruption> {
+        let (committed, term) = {
+            let status = self.handle.status.borrow();
+            (status.committed, status.term)
+        };
         let times = Times::Recorded {
             previous: leading.chain().time,
             now: self.now(),
+            term,
         };
-        let committed = self.handle.status.borrow().committed;
         let request = self.request(leading, committed, times);
         self.upload(leading, request).await
     }

@@ -279,3 +279,23 @@ async fn a_drop_leaves_no_gap() {
     let (_aside, rebuilt) = restore(&machine.bucket, Target::At(moment)).await;
     assert!(pages(&rebuilt, "app") == file);
 }
+
+/// A leader that uploads the transactions of an earlier term gives them their original commit times.
+#[tokio::test(flavor = "multi_thread")]
+async fn commit_times_survive_a_leader_change() {
+    let machine = Machine::new().await;
+    let without_backup = Node::builder(1, "127.0.0.1:0", machine.path("original"));
+    let node = start(&without_backup).await;
+    let client = support::client(node.address()).await;
+    let mut moments = Vec::new();
+    for _ in 0..3 {
+        let file = insert(&client, 1).await;
+        moments.push((now().await, file));
+    }
+    node.shutdown().await.unwrap();
+    machine.run("original", config(&machine.bucket), 1).await;
+    for (moment, file) in moments {
+        let (_aside, rebuilt) = restore(&machine.bucket, Target::At(moment)).await;
+        assert_eq!(difference(&pages(&rebuilt, "app"), &file), None, "{moment}");
+    }
+}
