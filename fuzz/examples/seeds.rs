@@ -103,7 +103,7 @@ fn backup() -> Outcome {
 /// One message of each type out of the golden scripts, and a few of them as streams.
 fn wire() -> Outcome {
     let mut stream = Vec::new();
-    for script in fs::read_dir(root().join("../wire/testdata"))? {
+    for script in fs::read_dir(root().join("../lib/wire/testdata"))? {
         for line in fs::read_to_string(script?.path())?.lines() {
             let Some((direction @ ("request" | "response"), words)) = line.split_once(' ') else {
                 continue;

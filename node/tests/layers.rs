@@ -11,19 +11,19 @@ const CRATES: &[&str] = &[
     "wal",
     "pager",
     "sql",
-    "wire",
-    "sql-text",
-    "socket",
-    "tls",
-    "users",
-    "client",
-    "http",
-    "backup",
-    "dqlite-files",
-    "cli",
+    "lib/wire",
+    "lib/sql-text",
+    "lib/socket",
+    "lib/tls",
+    "lib/users",
+    "lib/client",
+    "lib/http",
+    "lib/backup",
+    "lib/dqlite-files",
+    "products/cli",
     "node",
-    "program",
-    "c-library",
+    "products/program",
+    "products/c-library",
 ];
 
 fn rust_files(directory: &Path) -> Vec<PathBuf> {
@@ -103,7 +103,9 @@ fn no_crate_looks_up() {
             .filter_map(|line| line.strip_prefix("ferrolite-"))
         {
             let used = line.split(['.', ' ']).next().unwrap();
-            let floor = CRATES.iter().position(|known| *known == used);
+            let floor = CRATES
+                .iter()
+                .position(|known| known.rsplit('/').next() == Some(used));
             assert!(floor.is_some_and(|floor| floor < own), "{name} uses {used}");
             seen += 1;
         }

@@ -1,0 +1,322 @@
+//! The library as programs in C see it: installed, built against with a C compiler, and run with nothing of Rust around it.
+#![allow(clippy::unwrap_used, clippy::expect_used, missing_docs)]
+
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::time::SystemTime;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+/// Nothing of a test waits for time to pass: one that takes so many seconds hangs.
+const LIMIT: &str = "300";
+/// What may be linked with the library.
+const SHARED: &[&str] = &["-ldqlite"];
+const STATIC: &[&str] = &["-l:libdqlite.a", "-lgcc_s", "-lm"];
+
+/// An installed library, and room for a program.
+struct Place {
+    prefix: PathBuf,
+    room: tempfile::TempDir,
+}
+
+impl Place {
+    fn new() -> Self {
+        Self {
+            prefix: installed(),
+            room: tempfile::tempdir().unwrap(),
+        }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.room.path().join(name)
+    }
+
+    fn directory(&self, name: &str) -> PathBuf {
+        let path = self.path(name);
+        fs::create_dir(&path).unwrap();
+        path
+    }
+
+    fn compile(&self, sources: &[PathBuf], libraries: &[&str]) -> PathBuf {
+        let program = self.path("program");
+        let compiled = Command::new("cc")
+            .args(["-std=gnu11", "-O1", "-g", "-Wall", "-Wextra", "-Werror"])
+            .arg("-I")
+            .arg(self.prefix.join("include"))
+            .args(sources)
+            .arg("-o")
+            .arg(&program)
+            .arg("-L")
+            .arg(self.prefix.join("lib"))
+            .args(libraries)
+            .arg("-lpthread")
+            .output()
+            .expect("a C compiler, with which Rust links as well");
+        assert!(compiled.status.success(), "{}", text(&compiled.stderr));
+        program
+    }
+
+    /// A command that does not run for longer than the limit.
+    fn command(&self, words: &[&str]) -> Command {
+        let mut command = Command::new("timeout");
+        command.args(["--signal=KILL", LIMIT]).args(words);
+        command.env("LD_LIBRARY_PATH", self.prefix.join("lib"));
+        command.env_remove("FERROLITE_LOG");
+        command.env_remove("LIBDQLITE_TRACE");
+        command
+    }
+
+    fn run(&self, words: &[&str]) -> Output {
+        self.command(words).output().unwrap()
+    }
+}
+
+fn own(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+}
+
+/// What `install` makes of the library that cargo has built beside this test. It is made once for all.
+fn installed() -> PathBuf {
+    let prefix = Path::new(env!("CARGO_TARGET_TMPDIR")).join("c-library");
+    fs::create_dir_all(&prefix).unwrap();
+    let lock = File::create(prefix.join("lock")).unwrap();
+    lock.lock().unwrap();
+    let built = built();
+    let made = modified(&prefix.join("lib/libdqlite.a"));
+    let parts = [&built, &own("install"), &own("include/dqlite.h")];
+    if parts.into_iter().any(|part| modified(part) > made) {
+        let mut install = Command::new(own("install"));
+        let output = install
+            .arg("--built")
+            .arg(&built)
+            .arg(&prefix)
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{}", text(&output.stderr));
+    }
+    prefix
+}
+
+fn built() -> PathBuf {
+    let test = std::env::current_exe().unwrap();
+    let beside = fs::read_dir(test.parent().unwrap()).unwrap();
+    let libraries = beside.map(|entry| entry.unwrap().path()).filter(|path| {
+        let name = path.file_name().unwrap().to_string_lossy();
+        name.starts_with("libdqlite") && name.ends_with(".a")
+    });
+    libraries.max_by_key(|path| modified(path)).unwrap()
+}
+
+fn modified(path: &Path) -> SystemTime {
+    let metadata = path.metadata();
+    metadata.map_or(SystemTime::UNIX_EPOCH, |found| found.modified().unwrap())
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+/// The program in `tests/c`.
+fn contract() -> Vec<PathBuf> {
+    let files = fs::read_dir(own("tests/c")).unwrap();
+    let files = files.map(|entry| entry.unwrap().path());
+    files
+        .filter(|path| path.extension().is_some_and(|extension| extension == "c"))
+        .collect()
+}
+
+/// Protects: programs written for dqlite find what they rely on. There is a test for each line of it.
+#[test]
+fn the_contract_holds() {
+    let place = Place::new();
+    let program = place.compile(&contract(), SHARED);
+    let program = program.to_str().unwrap();
+    let names = text(&place.run(&[program]).stdout);
+    assert!(names.lines().count() > 20, "{names}");
+    let mut failed = Vec::new();
+    for name in names.lines() {
+        let directory = place.directory(name);
+        let output = place.run(&[program, name, directory.to_str().unwrap()]);
+        let said = text(&output.stdout) + &text(&output.stderr);
+        if !output.status.success() || !said.is_empty() {
+            failed.push(format!("{name}: {}\n{said}", output.status));
+        }
+    }
+    assert!(failed.is_empty(), "{}", failed.join("\n"));
+}
+
+/// Protects: memory of the host that is not ours, and memory of ours that nobody can free any more.
+#[test]
+fn valgrind_finds_nothing() {
+    const CHECK: [&str; 7] = [
+        "valgrind",
+        "--quiet",
+        // Optimised Rust compares what was never set where it does not matter what comes of it.
+        "--undef-value-errors=no",
+        "--error-exitcode=3",
+        "--leak-check=full",
+        "--show-leak-kinds=definite",
+        "--errors-for-leak-kinds=definite",
+    ];
+    if Command::new("valgrind").arg("--version").output().is_err() {
+        println!("there is no valgrind here");
+        return;
+    }
+    let place = Place::new();
+    let program = place.compile(&contract(), SHARED);
+    for name in [
+        "null_is_refused",
+        "a_node_that_is_gone_is_refused",
+        "a_founder_founds_once",
+        "stop_needs_a_start",
+        "names_are_connected_by_the_program",
+        "any_order_will_do",
+    ] {
+        let directory = place.directory(name);
+        let rest = [program.to_str().unwrap(), name, directory.to_str().unwrap()];
+        let output = place.run(&[&CHECK[..], &rest].concat());
+        let said = text(&output.stderr);
+        assert!(output.status.success() && said.is_empty(), "{name}: {said}");
+    }
+}
+
+/// Protects: the first program that people try.
+#[test]
+fn the_documented_program_runs() {
+    let place = Place::new();
+    let page = fs::read_to_string(own("../../README.md")).unwrap();
+    let code = page.split("```c\n").nth(1).unwrap();
+    let code = code.split("```").next().unwrap();
+    assert!(code.lines().count() <= 40);
+    let source = place.path("node.c");
+    fs::write(&source, code).unwrap();
+    let program = place.compile(&[source], SHARED);
+    let directory = place.directory("node1");
+    let words = [
+        program.to_str().unwrap(),
+        "127.0.0.1:0",
+        directory.to_str().unwrap(),
+    ];
+    let mut node = place.command(&words);
+    let mut node = node.stdout(Stdio::piped()).spawn().unwrap();
+    let mut said = String::new();
+    BufReader::new(node.stdout.take().unwrap())
+        .read_line(&mut said)
+        .unwrap();
+    assert!(
+        said.starts_with("clients find the node at 127.0.0.1:"),
+        "{said}"
+    );
+    // It is passed on to the program.
+    let process = Pid::from_raw(node.id().try_into().unwrap());
+    kill(process, Signal::SIGTERM).unwrap();
+    assert!(node.wait().unwrap().success());
+}
+
+/// Protects: programs that have the library inside, and functions of their own with names that something in it has, too.
+#[test]
+fn a_program_can_have_the_library_inside() {
+    let place = Place::new();
+    let source = place.path("inside.c");
+    let code = r#"
+        #include <dqlite.h>
+        int regexp(void) { return 0; }
+        int main(int count, char **words)
+        {
+            dqlite_node *node;
+            int failed = count != 2 || dqlite_node_create(1, "1", words[1], &node) ||
+                         dqlite_node_set_bind_address(node, "@") || dqlite_node_start(node) || dqlite_node_stop(node);
+            dqlite_node_destroy(node);
+            return failed || regexp();
+        }
+    "#;
+    fs::write(&source, code).unwrap();
+    let program = place.compile(&[source], STATIC);
+    let directory = place.directory("node1");
+    let output = place.run(&[program.to_str().unwrap(), directory.to_str().unwrap()]);
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// Protects: programs find the library by its name, and none of their own functions is replaced by one of ours.
+#[test]
+fn names_are_those_of_dqlite_and_cowsql() {
+    let library = installed().join("lib");
+    let ask = |tool: &str, option: &str, name: &str| {
+        let file = library.join(format!("lib{name}.so.0"));
+        let output = Command::new(tool).arg(option).arg(file).output();
+        text(&output.expect("what comes with the linker").stdout)
+    };
+    let header = include_str!("../include/dqlite.h");
+    let declared = header.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    let declared: Vec<&str> = declared.collect();
+    // What is called by the header is a function, but for the type of one.
+    let functions = header.match_indices('(').map(|(at, _)| &header[..at]);
+    let functions = functions.filter_map(|before| {
+        let mut words = before.rsplit(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        words.next().filter(|word| word.starts_with("dqlite_"))
+    });
+    let functions: Vec<&str> = functions.collect();
+    assert!(functions.len() > 30, "{functions:?}");
+    for name in ["dqlite", "cowsql"] {
+        let soname = format!("soname: [lib{name}.so.0]");
+        assert!(ask("readelf", "-d", name).contains(&soname));
+        let symbols = ask("nm", "-D", name);
+        let symbols = symbols.lines().filter_map(|line| line.split_once(" T "));
+        let symbols: Vec<String> = symbols
+            .map(|(_, symbol)| symbol.replace(name, "dqlite"))
+            .collect();
+        assert!(symbols.len() > 30, "{symbols:?}");
+        for symbol in &symbols {
+            assert!(
+                declared.contains(&symbol.as_str()),
+                "the header does not have {symbol}"
+            );
+        }
+        for function in &functions {
+            assert!(
+                symbols.iter().any(|symbol| symbol == function),
+                "the library does not have {function}"
+            );
+        }
+    }
+}
+
+/// Protects: the header is one of C and of C++, with the layouts that programs were built for.
+#[test]
+fn the_header_stands_alone() {
+    let source = r#"
+        #include <dqlite.h>
+        static_assert(sizeof(dqlite_node_info) == 8 + sizeof(void *), "");
+        static_assert(sizeof(dqlite_node_info_ext) == 32, "");
+        static_assert(offsetof(dqlite_node_info_ext, dqlite_role) == 24, "");
+    "#;
+    let room = tempfile::tempdir().unwrap();
+    for (language, prefix) in [("c", "#include <assert.h>\n"), ("c++", "")] {
+        let file = room.path().join("header");
+        fs::write(&file, format!("{prefix}{source}")).unwrap();
+        let output = Command::new("cc")
+            .args([
+                "-fsyntax-only",
+                "-Wall",
+                "-Wextra",
+                "-Wpedantic",
+                "-Werror",
+                "-x",
+                language,
+            ])
+            .arg(&file)
+            .arg("-I")
+            .arg(own("include"))
+            .output()
+            .unwrap();
+        let said = text(&output.stderr);
+        // Rust needs a C compiler to link; C++ is extra.
+        assert!(
+            output.status.success() || said.contains("cc1plus"),
+            "{said}"
+        );
+    }
+}

@@ -1,0 +1,282 @@
+//! A shell that is connected, and its prompt.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use super::editor::{Editor, Typed};
+use super::follow::{Following, Target};
+use super::gather::Gathered;
+use super::output::Output;
+use super::pager::Pager;
+use super::parameters::Parameters;
+use super::settings::Settings;
+use super::{ShellOptions, catalog};
+use crate::error::{Error, Result};
+use crate::interrupt::Interrupts;
+use crate::render::{Details, Mode};
+use crate::survey;
+
+/// Whether the shell goes on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Flow {
+    Continue,
+    Quit,
+}
+
+/// A shell that is connected. See the [module](super).
+pub struct Shell {
+    pub(super) following: Following,
+    pub(super) output: Output,
+    /// Where results go again after the next one, since `.once`.
+    pub(super) after_once: Option<Output>,
+    pub(super) settings: Settings,
+    pub(super) parameters: Parameters,
+    /// Whether a person types.
+    pub(super) is_interactive: bool,
+    pub(super) continue_on_error: bool,
+    pub(super) failures: u64,
+    /// Files that are being read by `.read`, one from the other.
+    pub(super) nested_reads: u32,
+    pub(super) interrupts: Interrupts,
+    pub(super) gathered: Gathered,
+    /// Rows that the last change was about, and all, for `.changes`.
+    pub(super) changed_rows: (u64, u64),
+    /// Points at the place of the last error in its statement.
+    pub(super) pointer: Option<String>,
+}
+
+impl Shell {
+    /// Connects to the leader, or to any server if reads may be stale.
+    ///
+    /// # Errors
+    /// When there is none.
+    pub async fn connect(options: &ShellOptions, is_interactive: bool) -> Result<Self> {
+        let mut interrupts = Interrupts::listen();
+        let notify = |text: &str| eprintln!("-- {text}");
+        let target = Target {
+            servers: options.servers.clone(),
+            access: options.access.clone(),
+            database: options.database.clone(),
+            staleness: options.staleness,
+        };
+        let connecting = async {
+            let waiting = survey::say_who_is_silent(&options.servers, &options.access);
+            tokio::select! {
+                biased;
+                connected = Following::connect(target, notify) => connected,
+                never = waiting => match never {},
+            }
+        };
+        let following = interrupts.or_interrupt(connecting).await?;
+        let output = Output::standard();
+        let default_mode = if output.is_terminal() {
+            Mode::Box
+        } else {
+            Mode::List
+        };
+        let settings = Settings {
+            mode: options.mode.unwrap_or(default_mode),
+            headers: options.headers,
+            null_value: options.null_value.clone(),
+            details: Details::default(),
+            timer: options.timer || is_interactive,
+            changes: false,
+            echo: false,
+            plans: false,
+            pager: Pager::of_user().filter(|_| is_interactive),
+        };
+        let mut shell = Self {
+            following,
+            output,
+            after_once: None,
+            settings,
+            parameters: Parameters::default(),
+            is_interactive,
+            continue_on_error: options.continue_on_error,
+            failures: 0,
+            nested_reads: 0,
+            interrupts,
+            gathered: Gathered::default(),
+            changed_rows: (0, 0),
+            pointer: None,
+        };
+        shell.mention_file().await;
+        Ok(shell)
+    }
+
+    /// Tells who opens a new database by the name of a file that he probably means.
+    pub(super) async fn mention_file(&mut self) {
+        let name = self.following.database().to_owned();
+        let is_file = is_sqlite_file(Path::new(&name));
+        if !is_file && name != ":memory:" {
+            return;
+        }
+        // Whatever is wrong shows with the first statement.
+        let tables = catalog::tables(&mut self.following, None).await;
+        if !tables.is_ok_and(|tables| tables.is_empty()) {
+            return;
+        }
+        if is_file {
+            let stem = Path::new(&name).file_stem().unwrap_or_default();
+            eprintln!(
+                "-- {name} is a file here, and now also a new database of the cluster. To load the file:"
+            );
+            eprintln!("--   ferrolite import {name} --database {}", stem.display());
+        } else {
+            eprintln!("-- this database has the name :memory:, and is kept like any other");
+        }
+    }
+
+    /// Whether what runs was typed, and is no file that somebody has read in.
+    pub(super) fn is_typed(&self) -> bool {
+        self.is_interactive && self.nested_reads == 0
+    }
+
+    /// Reads from the prompt until the user leaves.
+    ///
+    /// # Errors
+    /// When the terminal fails.
+    pub async fn prompt(&mut self, editor: Editor) -> Result<()> {
+        let from = match self.following.staleness() {
+            None => "leader",
+            Some(_) => "stale reads from",
+        };
+        self.output.print(&format!(
+            "Ferrolite shell. Database {}, {from} {}. Type .help for help.\n",
+            self.following.database(),
+            self.following.server()
+        ))?;
+        self.output.flush()?;
+        let mut names_are_stale = true;
+        let mut was_interrupted = false;
+        // Who stops a statement may press Ctrl-C more often than it takes.
+        let mut has_stopped = false;
+        loop {
+            if std::mem::take(&mut names_are_stale) {
+                let fetched = self
+                    .interrupts
+                    .or_interrupt(catalog::table_names(&mut self.following))
+                    .await;
+                // Without the names only completion knows less; whatever is wrong shows with the next statement.
+                editor.set_tables(fetched.unwrap_or_default());
+                if let Some(client) = self.following.known_client() {
+                    editor.fetch_databases(client);
+                }
+            }
+            let mark = if self.following.in_transaction() {
+                "*"
+            } else {
+                ""
+            };
+            let prompt = format!("{}{mark}> ", self.following.database());
+            let text = match editor.read(&prompt).await? {
+                Typed::Text(text) => text,
+                Typed::Cancelled => continue,
+                Typed::Interrupted if self.following.in_transaction() => {
+                    eprintln!(
+                        "-- a transaction is open: end it with COMMIT; or ROLLBACK; (Ctrl-D leaves, and rolls it back)"
+                    );
+                    continue;
+                }
+                Typed::Interrupted if has_stopped => {
+                    eprintln!("-- Ctrl-D leaves");
+                    continue;
+                }
+                Typed::Interrupted if !std::mem::replace(&mut was_interrupted, true) => {
+                    eprintln!("-- Ctrl-C again leaves, as does Ctrl-D");
+                    continue;
+                }
+                Typed::Interrupted | Typed::Leave => break,
+            };
+            was_interrupted = false;
+            self.interrupts.forget();
+            let database = self.following.database().to_owned();
+            let flow = self.run_text("input", &text, &mut names_are_stale).await;
+            self.output.flush()?;
+            names_are_stale |= database != self.following.database();
+            has_stopped = matches!(&flow, Err(error) if error.is_interrupted());
+            match flow {
+                Ok(Flow::Continue) => {}
+                Ok(Flow::Quit) => break,
+                // A result that goes nowhere is not the prompt's end, but a terminal that is gone is.
+                Err(error @ Error::Terminal { .. }) => return Err(error),
+                Err(error) => self.report(&error),
+            }
+        }
+        if self.following.in_transaction() {
+            eprintln!("-- the open transaction is rolled back");
+        }
+        Ok(())
+    }
+
+    /// Tells the user of an error, and where it is.
+    pub(super) fn report(&mut self, error: &Error) {
+        eprintln!("{}", error.report());
+        if let Some(pointer) = self.pointer.take() {
+            eprintln!("{pointer}");
+        }
+    }
+}
+
+fn is_sqlite_file(path: &Path) -> bool {
+    let mut start = [0; 16];
+    // Opening a pipe would wait for somebody who writes into it.
+    path.metadata().is_ok_and(|about| about.is_file())
+        && File::open(path).is_ok_and(|mut file| file.read_exact(&mut start).is_ok())
+        && start == *b"SQLite format 3\0"
+}
+
+/// `1 row`, `2 rows`.
+pub fn counted(count: u64, noun: &str) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{count} {noun}{plural}")
+}
+
+#[cfg(test)]
+#[path = "../../../../lib/client/tests/scripted/mod.rs"]
+mod scripted;
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::scripted::{Leadership, Server};
+    use super::*;
+    use crate::sql::Statement;
+
+    /// Protects: what is typed after Ctrl-C has stopped a file that was read: nothing of the file follows, and commands are
+    /// commands.
+    #[tokio::test]
+    async fn nothing_is_left_of_a_file_that_was_stopped() {
+        let server = Server::start(&Leadership::default(), |_, _| None).await;
+        let options = ShellOptions::new([&server.address]);
+        let mut shell = Shell::connect(&options, true).await.unwrap();
+        shell.nested_reads = 1;
+        let text = "INSERT INTO t VALUES(1);".to_owned();
+        assert_eq!(shell.gathered.add(Statement { text, line: 1 }), None);
+        let input = "UPDATE t SET a = 2;\nexit\n";
+        let flow = shell.run_text("input", input, &mut false).await.unwrap();
+        assert_eq!(flow, Flow::Quit);
+        let sent: Vec<String> = server.sql().into_iter().map(|(_, sql)| sql).collect();
+        assert_eq!(sent, ["UPDATE t SET a = 2;"]);
+    }
+
+    /// Protects: the hint for who names a file, from all other files and folders of that name.
+    #[test]
+    fn only_databases_are_mistaken_for_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("app.db");
+        assert!(!is_sqlite_file(&file) && !is_sqlite_file(directory.path()));
+        std::fs::write(&file, "SQLite format 3").unwrap();
+        assert!(!is_sqlite_file(&file));
+        std::fs::write(&file, "SQLite format 3\0 and more").unwrap();
+        assert!(is_sqlite_file(&file));
+    }
+
+    /// Protects: the words below a result.
+    #[test]
+    fn summaries_read_well() {
+        assert_eq!(counted(1, "row"), "1 row");
+        assert_eq!(counted(0, "row"), "0 rows");
+    }
+}

@@ -1,0 +1,151 @@
+//! `.import` against servers that do what the test tells them: what is one transaction, and what is left when something fails.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+
+#[path = "../../../lib/client/tests/scripted/mod.rs"]
+mod scripted;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use ferrolite_cli::progress;
+use ferrolite_cli::servers::Access;
+use ferrolite_cli::shell::follow::{Following, Target};
+use ferrolite_cli::shell::import::load::{self, Prepared, Underway};
+use ferrolite_cli::shell::import::source::Source;
+use ferrolite_cli::shell::import::{ImportOptions, plan};
+use ferrolite_cli::shell::{self, Input, ShellOptions};
+use ferrolite_client::{ErrorCode, Value};
+use ferrolite_wire::Request;
+use scripted::{Act, Leadership, Server, failure, not_leader};
+
+/// What each transaction did that was committed: the tables it made, and the values it brought.
+type Committed = Arc<Mutex<Vec<Vec<String>>>>;
+
+/// A server without tables. It refuses rows with the value `bad`.
+fn empty_server(
+    committed: &Committed,
+) -> impl Fn(usize, &Request) -> Option<Vec<Act>> + Send + Sync + use<> {
+    let committed = Arc::clone(committed);
+    let open: Mutex<Vec<String>> = Mutex::default();
+    let prepared: Mutex<String> = Mutex::default();
+    move |_, request| {
+        let (sql, params) = match request {
+            Request::Prepare { sql, .. } => {
+                prepared.lock().unwrap().clone_from(sql);
+                return None;
+            }
+            Request::Exec { params, .. } => (prepared.lock().unwrap().clone(), params),
+            Request::ExecSql { sql, params, .. } => (sql.clone(), params),
+            _ => return None,
+        };
+        let mut open = open.lock().unwrap();
+        let texts = params.iter().map(|value| match value {
+            Value::Text(text) => text.clone(),
+            other => format!("{other:?}"),
+        });
+        match sql.split(' ').next().unwrap() {
+            "BEGIN" | "ROLLBACK" => open.clear(),
+            "COMMIT" => committed.lock().unwrap().push(std::mem::take(&mut open)),
+            "CREATE" => open.push(sql),
+            "INSERT" if params.contains(&"bad".into()) => {
+                let refusal = failure(ErrorCode::CONSTRAINT, "CHECK constraint failed");
+                return Some(vec![Act::Answer(refusal)]);
+            }
+            "INSERT" => open.extend(texts),
+            _ => {}
+        }
+        None
+    }
+}
+
+async fn import(content: &str) -> (Result<(), ferrolite_cli::Error>, Vec<Vec<String>>) {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("f.csv");
+    std::fs::write(&file, content).unwrap();
+    let committed = Committed::default();
+    let server = Server::start(&Leadership::default(), empty_server(&committed)).await;
+    let options = ShellOptions {
+        sql: vec![format!(".import '{}' t", file.display())],
+        input: Input::Script,
+        ..ShellOptions::new([&server.address])
+    };
+    let ran = shell::run(options).await;
+    let committed = committed.lock().unwrap().clone();
+    (ran, committed)
+}
+
+/// Protects: that a new table and its rows appear together, and that nothing is left of a file with a row that is refused.
+#[tokio::test]
+async fn a_file_is_imported_whole_or_not_at_all() {
+    let (ran, committed) = import("a,b\n1,x\n2,y\n").await;
+    ran.unwrap();
+    let create = r#"CREATE TABLE "t" ("a" INTEGER, "b" TEXT)"#;
+    assert_eq!(committed, [[create, "1", "x", "2", "y"]]);
+
+    let (ran, committed) = import("a,b\n1,x\n\n2,bad\n3,z\n").await;
+    let error = ran.unwrap_err();
+    assert!(error.to_string().contains("f.csv line 4: CHECK"), "{error}");
+    assert_eq!(error.advice().unwrap(), "nothing was imported into t");
+    assert_eq!(committed, [[""; 0]; 0]);
+}
+
+/// Protects: a large file, whose parts are committed once each although the leader is lost within one of them.
+#[tokio::test]
+async fn a_large_file_goes_on_where_it_was() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("f.csv");
+    let rows: Vec<String> = (0..12_000).map(|n| format!("{n}")).collect();
+    std::fs::write(&file, format!("n\n{}\n", rows.join("\n"))).unwrap();
+
+    let committed = Committed::default();
+    let leadership = Leadership::default();
+    let (shared, count) = (leadership.clone(), AtomicU64::new(0));
+    let answer = empty_server(&committed);
+    let _first = Server::start(&leadership, move |connection, request| {
+        // A part is 5000 rows in statements of 255.
+        if matches!(request, Request::Exec { .. }) && count.fetch_add(1, Ordering::SeqCst) == 25 {
+            shared.set(&shared.member(1));
+        }
+        let runs_sql = matches!(request, Request::Exec { .. } | Request::ExecSql { .. });
+        match runs_sql && shared.leader() != shared.member(0) {
+            true => Some(not_leader()),
+            false => answer(connection, request),
+        }
+    })
+    .await;
+    let _second = Server::start(&leadership, empty_server(&committed)).await;
+
+    let options = ImportOptions {
+        file: file.display().to_string(),
+        table: "t".to_owned(),
+        ..ImportOptions::default()
+    };
+    let source = Source::open(&options).unwrap();
+    let plan = plan::make(&source, &options, &[], &|| true).unwrap();
+    let prepared = Arc::new(Prepared {
+        source,
+        plan,
+        transaction_bytes: 1,
+    });
+    let target = Target {
+        servers: vec![leadership.member(0)],
+        access: Access::default(),
+        database: "main".to_owned(),
+        staleness: None,
+    };
+    let mut following = Following::connect(target, |_| {}).await.unwrap();
+    let mut underway = Underway {
+        bar: progress::bytes_bar(0, ""),
+        rows: 0,
+    };
+    load::load(&mut following, &prepared, "t", &mut underway)
+        .await
+        .unwrap();
+    assert_eq!(underway.rows, 12_000);
+
+    let committed = committed.lock().unwrap();
+    assert!(committed.len() >= 3, "{} transactions", committed.len());
+    assert_eq!(committed[0][0], r#"CREATE TABLE "t" ("n" INTEGER)"#);
+    let values: Vec<&String> = committed.iter().flatten().skip(1).collect();
+    assert_eq!(values, rows.iter().collect::<Vec<_>>());
+}

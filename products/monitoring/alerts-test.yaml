@@ -1,0 +1,115 @@
+# promtool test rules products/monitoring/alerts-test.yaml
+#
+# Each alert fires on what it is about, and a cluster that is well is silent.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+
+tests:
+  - name: a cluster that is well, with load, a change of leader and a short election
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ferrolite", instance="a"}', values: '1x1500'}
+      - {series: 'up{job="ferrolite", instance="b"}', values: '1x1500'}
+      - {series: 'ferrolite_has_leader{job="ferrolite", instance="a"}', values: '1x30 0 1x1469'}
+      - {series: 'ferrolite_has_leader{job="ferrolite", instance="b"}', values: '1x30 0 1x1469'}
+      - {series: 'ferrolite_leader_changes_total{job="ferrolite", instance="a"}', values: '1x30 2x1470'}
+      - {series: 'ferrolite_proposals_committed{job="ferrolite", instance="b"}', values: '1000+60000x1500'}
+      - {series: 'ferrolite_proposals_applied{job="ferrolite", instance="b"}', values: '990+60000x1500'}
+      - {series: 'ferrolite_replica_lag_entries{job="ferrolite", instance="a", node="2"}', values: '40x1500'}
+      - {series: 'ferrolite_disk_free_bytes{job="ferrolite", instance="a"}', values: '4e11-1e6x1500'}
+      - {series: 'ferrolite_disk_reserve_bytes{job="ferrolite", instance="a"}', values: '1.07e9x1500'}
+      - {series: 'ferrolite_log_sync_duration_seconds_bucket{job="ferrolite", instance="a", le="0.004"}', values: '0+6000x1500'}
+      - {series: 'ferrolite_log_sync_duration_seconds_bucket{job="ferrolite", instance="a", le="+Inf"}', values: '0+6000x1500'}
+      - {series: 'ferrolite_peer_round_trip_seconds{job="ferrolite", instance="a", to="2"}', values: '0.0004x1500'}
+      - {series: 'ferrolite_statements_total{job="ferrolite", instance="a", kind="write", outcome="ok"}', values: '0+6000x1500'}
+      - {series: 'ferrolite_statements_total{job="ferrolite", instance="a", kind="write", outcome="error"}', values: '0+20x1500'}
+      - {series: 'ferrolite_damaged_pages_total{job="ferrolite", instance="a"}', values: '0x1500'}
+      - {series: 'ferrolite_repaired_pages_total{job="ferrolite", instance="a"}', values: '0x1500'}
+      - {series: 'ferrolite_certificate_expiry_timestamp_seconds{job="ferrolite", instance="a"}', values: '2e7x1500'}
+      - {series: 'ferrolite_backup_last_success_timestamp_seconds{job="ferrolite", instance="a"}', values: '0x1500'}
+      - {series: 'ferrolite_backup_behind_seconds{job="ferrolite", instance="a"}', values: '4x700 90 120 3x798'}
+      - {series: 'ferrolite_backup_histories{job="ferrolite", instance="a"}', values: '0x700 1x800'}
+      - {series: 'ferrolite_webhook_lag_seconds{job="ferrolite", instance="a"}', values: '0x700 90 120 0x798'}
+      - {series: 'ferrolite_webhook_gaps_total{job="ferrolite", instance="a"}', values: '1x1500'}
+      - {series: 'process_open_fds{job="ferrolite", instance="a"}', values: '60x1500'}
+      - {series: 'process_max_fds{job="ferrolite", instance="a"}', values: '1024x1500'}
+      - {series: 'ferrolite_build_info{job="ferrolite", instance="a", version="0.1.0"}', values: '1x1500'}
+      - {series: 'ferrolite_build_info{job="ferrolite", instance="b", version="0.1.0"}', values: '1x1500'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 33m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 23h, exp_samples: []}
+
+  - name: nobody leads
+    interval: 1m
+    input_series:
+      - {series: 'ferrolite_has_leader{job="ferrolite", instance="a"}', values: '0x10'}
+      - {series: 'up{job="ferrolite", instance="b"}', values: '0x10'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FerroliteNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ferrolite}
+            exp_annotations:
+              summary: "No node hears of a leader: nothing can be written"
+              description: "Start the nodes that do not run. If a majority of the voters runs, see in their logs why they do not hear each other."
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="FerroliteNoLeader"}', value: 1}
+          - {labels: '{alertname="FerroliteNodeDown", instance="b"}', value: 1}
+
+  - name: everything else that can be wrong
+    interval: 1m
+    input_series:
+      - {series: 'ferrolite_has_leader{job="ferrolite", instance="a"}', values: '1x1500'}
+      - {series: 'ferrolite_has_leader{job="ferrolite", instance="b"}', values: '0x1500'}
+      - {series: 'ferrolite_leader_changes_total{job="ferrolite", instance="a"}', values: '0+1x1500'}
+      - {series: 'ferrolite_proposals_committed{job="ferrolite", instance="b"}', values: '50000x1500'}
+      - {series: 'ferrolite_proposals_applied{job="ferrolite", instance="b"}', values: '10000x1500'}
+      - {series: 'ferrolite_replica_lag_entries{job="ferrolite", instance="a", node="2"}', values: '200000x1500'}
+      - {series: 'ferrolite_disk_free_bytes{job="ferrolite", instance="a"}', values: '1e9x1500'}
+      - {series: 'ferrolite_disk_reserve_bytes{job="ferrolite", instance="a"}', values: '1.07e9x1500'}
+      - {series: 'ferrolite_disk_free_bytes{job="ferrolite", instance="b"}', values: '9e10-5e7x1500'}
+      - {series: 'ferrolite_disk_reserve_bytes{job="ferrolite", instance="b"}', values: '1.07e9x1500'}
+      - {series: 'ferrolite_log_sync_duration_seconds_bucket{job="ferrolite", instance="a", le="0.256"}', values: '0+50x1500'}
+      - {series: 'ferrolite_log_sync_duration_seconds_bucket{job="ferrolite", instance="a", le="0.512"}', values: '0+100x1500'}
+      - {series: 'ferrolite_log_sync_duration_seconds_bucket{job="ferrolite", instance="a", le="+Inf"}', values: '0+100x1500'}
+      - {series: 'ferrolite_peer_round_trip_seconds{job="ferrolite", instance="a", to="2"}', values: '0.25x1500'}
+      - {series: 'ferrolite_statements_total{job="ferrolite", instance="a", kind="write", outcome="ok"}', values: '0+90x1500'}
+      - {series: 'ferrolite_statements_total{job="ferrolite", instance="a", kind="write", outcome="unknown"}', values: '0+10x1500'}
+      - {series: 'ferrolite_damaged_pages_total{job="ferrolite", instance="a"}', values: '0 3x1499'}
+      - {series: 'ferrolite_repaired_pages_total{job="ferrolite", instance="a"}', values: '0 1x1499'}
+      - {series: 'ferrolite_certificate_expiry_timestamp_seconds{job="ferrolite", instance="a"}', values: '864000x1500'}
+      - {series: 'ferrolite_backup_last_success_timestamp_seconds{job="ferrolite", instance="a"}', values: '-90000x1500'}
+      - {series: 'ferrolite_backup_behind_seconds{job="ferrolite", instance="a"}', values: '0+60x1500'}
+      - {series: 'ferrolite_backup_histories{job="ferrolite", instance="a"}', values: '1+1x1500'}
+      - {series: 'ferrolite_webhook_lag_seconds{job="ferrolite", instance="a"}', values: '0+60x1500'}
+      - {series: 'ferrolite_webhook_gaps_total{job="ferrolite", instance="a"}', values: '0+1x1500'}
+      - {series: 'process_open_fds{job="ferrolite", instance="a"}', values: '900x1500'}
+      - {series: 'process_max_fds{job="ferrolite", instance="a"}', values: '1024x1500'}
+      - {series: 'ferrolite_build_info{job="ferrolite", instance="a", version="0.1.0"}', values: '1x1500'}
+      - {series: 'ferrolite_build_info{job="ferrolite", instance="b", version="0.2.0"}', values: '1x1500'}
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 24h
+        exp_samples:
+          - {labels: '{alertname="FerroliteNodeWithoutLeader", instance="b"}', value: 1}
+          - {labels: '{alertname="FerroliteLeaderChanges"}', value: 1}
+          - {labels: '{alertname="FerroliteNodeBehind", instance="b"}', value: 1}
+          - {labels: '{alertname="FerroliteReplicaBehind", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteDiskFull", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteDiskFillsUp", instance="b"}', value: 1}
+          - {labels: '{alertname="FerroliteSlowLogSync", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteSlowNetwork", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteStatementsFail"}', value: 1}
+          - {labels: '{alertname="FerroliteDamagedPages", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteDiskRots", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteCertificateExpires", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteBackupOld"}', value: 1}
+          - {labels: '{alertname="FerroliteBackupBehind", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteBackupForked", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteWebhookBehind", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteWebhookGap", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteFewDescriptors", instance="a"}', value: 1}
+          - {labels: '{alertname="FerroliteVersionsDiffer"}', value: 1}
