@@ -13,8 +13,8 @@ use ferrolite_wal::view::{FRAME_HEADER_BYTES, TakenTransaction};
 use limbo_core::{Connection, LimboError};
 
 use crate::database::{Database, connect};
+use crate::engine::write_lock::WriteLock;
 use crate::error::{Error, code};
-use crate::write_lock::WriteLock;
 
 /// How often the engine is asked again when a checkpoint came in between.
 const ATTEMPTS: u32 = 100;

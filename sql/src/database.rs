@@ -11,17 +11,17 @@ use limbo_core::{
 };
 
 use crate::budget::Limits;
-use crate::caches::{Caches, Share};
-use crate::counter;
-use crate::dialect::{self, Client, Dialect, Understood};
-use crate::empty::ensure_first_page;
+use crate::dialect::{self, Dialect, RewrittenSchemas, SessionContext};
+use crate::engine::environment::Environment;
+use crate::engine::first_page::ensure_first_page;
+use crate::engine::io::EngineIo;
+use crate::engine::page_caches::{Caches, Share};
+use crate::engine::write_lock::{WriteLock, WriteQueue};
 use crate::error::{Error, code};
-use crate::foreign;
-use crate::io::EngineIo;
+use crate::import_check;
+use crate::schema::sqlite_sequence;
 use crate::session::Session;
-use crate::surroundings::Surroundings;
 use crate::value::ValueRef;
-use crate::write_lock::{WriteLock, WriteQueue};
 
 /// How much the engine may keep of one connection's pages in memory at most, unless that asks for more, in KiB (as a negative
 /// number, the way `PRAGMA cache_size` takes it). Sessions get less when they are many; see [`Caches`].
@@ -35,14 +35,14 @@ pub struct Database {
     write_queue: WriteQueue,
     caches: Arc<Caches>,
     limits: Mutex<Limits>,
-    pub(crate) counters: counter::Changes,
+    pub(crate) counters: sqlite_sequence::Changes,
 }
 
 struct Running {
     engine: Arc<Engine>,
     /// The connection that checkpoints; no client uses it.
     checkpointer: Mutex<Arc<Connection>>,
-    understood: Arc<Understood>,
+    understood: Arc<RewrittenSchemas>,
 }
 
 impl fmt::Debug for Database {
@@ -71,7 +71,7 @@ impl Database {
     /// # Errors
     /// As there.
     pub fn open_in(
-        surroundings: Option<Arc<dyn Surroundings>>,
+        surroundings: Option<Arc<dyn Environment>>,
         name: &str,
         file: Arc<PageFile>,
         view: Arc<WalView>,
@@ -90,7 +90,7 @@ impl Database {
     /// When the file cannot be read or written.
     pub fn open_any(
         caches: Arc<Caches>,
-        surroundings: Option<Arc<dyn Surroundings>>,
+        surroundings: Option<Arc<dyn Environment>>,
         name: &str,
         file: Arc<PageFile>,
         view: Arc<WalView>,
@@ -100,8 +100,8 @@ impl Database {
         })?;
         let io = Arc::new(EngineIo::new(name.to_owned(), file, view, surroundings)?);
         let running = match Running::start(&io) {
-            Err(error) if foreign::says_nothing_of_schema(&error) => return Err(error),
-            Err(error) => Err(foreign::unusable(&io.file, &error)),
+            Err(error) if import_check::says_nothing_of_schema(&error) => return Err(error),
+            Err(error) => Err(import_check::unusable(&io.file, &error)),
             running => running,
         };
         Ok(Arc::new(Self {
@@ -110,7 +110,7 @@ impl Database {
             write_queue: WriteQueue::new(),
             caches,
             limits: Mutex::default(),
-            counters: counter::Changes::default(),
+            counters: sqlite_sequence::Changes::default(),
         }))
     }
 
@@ -149,7 +149,7 @@ impl Database {
     pub fn connect(self: &Arc<Self>) -> Result<Session, Error> {
         let connection = connect(self.engine()?).map_err(|error| self.explain(error))?;
         connection.set_foreign_keys_enabled(true);
-        let client = Client::new(connection, Arc::clone(&self.running()?.understood));
+        let client = SessionContext::new(connection, Arc::clone(&self.running()?.understood));
         Ok(Session::new(Arc::clone(self), client))
     }
 
@@ -326,7 +326,7 @@ impl Running {
         if dialect::on_opening(&connection)? {
             connection = connect(&engine)?;
         }
-        let understood = Arc::<Understood>::default();
+        let understood = Arc::<RewrittenSchemas>::default();
         understood.add(&connection.current_schema());
         Ok(Self {
             engine,

@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use limbo_core::{CompletionError, LimboError};
 
 use crate::budget::Exceeded;
-use crate::wording;
+use crate::error_messages;
 
 /// SQLite's (extended) result codes, as far as this crate gives them.
 pub mod code {
@@ -255,7 +255,7 @@ fn words(error: &LimboError) -> String {
     }
     // Errors of views and triggers have others inside.
     let message = message.replace(": Parse error: ", ": ");
-    wording::of_sqlite(&message).unwrap_or(message)
+    error_messages::of_sqlite(&message).unwrap_or(message)
 }
 
 /// The engine gives constraint failures as text in SQLite's own wording; the extended code follows from

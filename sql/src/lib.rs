@@ -61,49 +61,52 @@
 //! ```
 
 mod apply;
+mod ast;
 mod budget;
-mod caches;
+mod checks;
+mod compat;
 pub mod convert;
-mod copy;
-mod counter;
 mod database;
-mod definition;
+mod ddl;
+mod deprecated;
 mod dialect;
-mod empty;
+mod engine;
 pub mod error;
-pub mod foreign;
-mod former;
+mod error_messages;
+mod foreign_keys;
+mod functions;
 mod guard;
-mod io;
+pub mod import_check;
+mod optimizer;
+mod page_snapshot;
 mod parameters;
+mod parser;
 mod pragma;
-mod rebuilt;
-mod replacement;
 pub mod rows;
+mod schema;
 mod session;
-mod surroundings;
 mod transaction;
-mod uniqueness;
 mod vacuum;
 mod value;
-mod wording;
-mod write_lock;
+mod workarounds;
 
 pub use apply::{
     Applier, NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, schema_cookie, schema_format,
 };
 pub use budget::{Exceeded, Host, Limits, Memory, Resources};
-pub use caches::Caches;
-pub use copy::Copy;
 pub use database::Database;
-pub use dialect::Rewriter;
-pub use empty::is_unwritten;
-pub use error::Error;
+#[doc(hidden)]
+pub use deprecated::{Copy, Surroundings, foreign};
 #[allow(deprecated)]
-pub use former::{Ticket, Turn, TurnLine};
+pub use deprecated::{Ticket, Turn, TurnLine};
+pub use dialect::Rewriter;
+pub use engine::environment::Environment;
+pub use engine::first_page::is_unwritten;
+pub use engine::page_caches::Caches;
+pub use engine::write_lock::{Waiter, WriteLock, WriteQueue};
+pub use error::Error;
 pub use guard::commit;
+pub use page_snapshot::PageSnapshot;
 pub use pragma::{Pragma, Settings, pragma};
 pub use session::{Columns, Session, Statement, Step};
-pub use surroundings::Surroundings;
 pub use value::ValueRef;
-pub use write_lock::{Waiter, WriteLock, WriteQueue};

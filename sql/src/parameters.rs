@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use crate::dialect::text::tokens;
+use crate::parser::schema_text::tokens;
 
 /// The highest parameter number in `sql`, given that the engine has found `compiled`.
 pub(crate) fn count(sql: &str, compiled: usize) -> usize {

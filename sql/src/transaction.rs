@@ -43,7 +43,7 @@ pub(crate) struct Transaction {
 
 /// What an error has made of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum ErrorEffect {
     /// It goes on.
     Open,
     /// The client has wished for its end.
@@ -121,7 +121,7 @@ impl Transaction {
     }
 
     /// What has become of an open transaction after `error`; `is_open` is whether it still is to the engine.
-    pub(crate) fn fate(&self, kind: Kind, error: &Error, is_open: bool) -> Fate {
+    pub(crate) fn fate(&self, kind: Kind, error: &Error, is_open: bool) -> ErrorEffect {
         let spared = match error {
             Error::Refused(_)
             | Error::Busy
@@ -147,11 +147,11 @@ impl Transaction {
             _ => false,
         };
         match (is_open, spared) {
-            (true, true) => Fate::Open,
-            _ if matches!(kind, Kind::Commit | Kind::Rollback) => Fate::Over,
-            (false, _) if error.code() & 0xff == code::CONSTRAINT => Fate::Over,
-            (false, _) if self.unchanged.load(Ordering::Relaxed) => Fate::BeginAnew,
-            _ => Fate::Lost,
+            (true, true) => ErrorEffect::Open,
+            _ if matches!(kind, Kind::Commit | Kind::Rollback) => ErrorEffect::Over,
+            (false, _) if error.code() & 0xff == code::CONSTRAINT => ErrorEffect::Over,
+            (false, _) if self.unchanged.load(Ordering::Relaxed) => ErrorEffect::BeginAnew,
+            _ => ErrorEffect::Lost,
         }
     }
 }

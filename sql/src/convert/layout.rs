@@ -18,7 +18,7 @@ use super::Stop;
 use super::plan::collation;
 use crate::database::{connect, open_engine};
 use crate::dialect;
-use crate::foreign::{obstacle, plain};
+use crate::import_check::{obstacle, plain};
 
 /// How the rows of a new table come out of those of an old one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,7 +88,7 @@ pub(super) fn table(
         keeps_row_ids: !is_without_rowid,
         key,
     };
-    let refuse = |error| Stop::Obstacle(obstacle(entry, plain(error)));
+    let refuse = |error| Stop::Unsupported(obstacle(entry, plain(error)));
     let sql = dialect::kept_table(sql, None).map_err(refuse)?;
     let indexes = indexes(&sql).map_err(refuse)?;
     Ok(Some(Changed {

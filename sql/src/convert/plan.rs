@@ -12,10 +12,10 @@ use limbo_core::NamespaceId;
 use turso_parser::ast::SortOrder;
 
 use super::layout::{self, Layout};
-use super::{Concessions, Stop, modules, users};
+use super::{ConversionOptions, Stop, dependents, virtual_tables};
 use crate::database::{Database, connect};
 use crate::error::Error;
-use crate::foreign::{NO_LOG_BYTES, Obstacle, leave_out, misread};
+use crate::import_check::{NO_LOG_BYTES, Unsupported, leave_out, misread};
 
 /// An object of the new schema.
 #[derive(Debug)]
@@ -89,13 +89,13 @@ impl Plan {
     pub(super) fn new(
         from: &Path,
         content: &Content<'_>,
-        concessions: &Concessions,
+        concessions: &ConversionOptions,
     ) -> Result<Self, Stop> {
         let entries = validate::schema(from)?;
         let left_out = LeftOut::new(&entries, concessions)?;
         left_out.check(&entries)?;
         if let Some(obstacle) = misread(entries.iter().filter(|entry| !left_out.has(entry))) {
-            return Err(Stop::Obstacle(obstacle));
+            return Err(Stop::Unsupported(obstacle));
         }
         let mut plan = Self {
             objects: Vec::new(),
@@ -107,7 +107,7 @@ impl Plan {
             let root = u32::try_from(entry.root).unwrap_or(0);
             match entry.kind.as_str() {
                 "table" if root == 0 => {
-                    plan.objects.push(modules::table(entry, &entries)?);
+                    plan.objects.push(virtual_tables::table(entry, &entries)?);
                     let users = entries.iter().filter(|user| uses(user, &entry.name));
                     plan.users
                         .extend(users.filter(|user| !left_out.has(user)).cloned());
@@ -197,7 +197,7 @@ impl Plan {
         let view = Arc::new(WalView::new(page_size, NO_LOG_BYTES, Box::new(NoPages)));
         let database = Database::open(&path.display().to_string(), file, view)?;
         let connection = connect(database.engine()?).map_err(Error::from)?;
-        users::check(&self.users, &connection)?;
+        dependents::check(&self.users, &connection)?;
         let schema = connection.current_schema();
         for index in schema.indexes(NamespaceId::ROOT) {
             let table = schema.get_btree_table(NamespaceId::ROOT, &index.table_name);
@@ -254,13 +254,13 @@ struct LeftOut {
 }
 
 impl LeftOut {
-    fn new(entries: &[SchemaEntry], concessions: &Concessions) -> Result<Self, Stop> {
+    fn new(entries: &[SchemaEntry], concessions: &ConversionOptions) -> Result<Self, Stop> {
         let mut names = HashSet::new();
         let mut tables = Vec::new();
         for name in &concessions.without {
             let is_it = |entry: &&SchemaEntry| entry.name.eq_ignore_ascii_case(name);
             let Some(entry) = entries.iter().find(is_it) else {
-                return Err(Stop::Obstacle(Obstacle {
+                return Err(Stop::Unsupported(Unsupported {
                     object: name.clone(),
                     reason: "it is to be left out, and there is nothing of that name".to_owned(),
                     remedy: "look at the names with: sqlite3 FILE .schema".to_owned(),
@@ -271,10 +271,12 @@ impl LeftOut {
             }
             names.insert(folded(name));
         }
-        let modules = entries.iter().filter(|entry| modules::is_virtual(entry));
+        let modules = entries
+            .iter()
+            .filter(|entry| virtual_tables::is_virtual(entry));
         names.extend(
             modules
-                .flat_map(modules::own_tables)
+                .flat_map(virtual_tables::own_tables)
                 .map(|name| folded(&name)),
         );
         Ok(Self { names, tables })
@@ -296,7 +298,7 @@ impl LeftOut {
             return Ok(());
         };
         let names = users.iter().map(|(entry, _)| entry.name.as_str());
-        Err(Stop::Obstacle(Obstacle {
+        Err(Stop::Unsupported(Unsupported {
             object: format!("{} {}", first.kind, first.name),
             reason: format!("it uses {table}, which is left out"),
             remedy: format!("{}, drop what uses it", leave_out(names)),

@@ -3,20 +3,29 @@
 use limbo_core::schema::Schema;
 use turso_parser::ast::Stmt;
 
-use super::names::Scope;
-use super::survey::Survey;
-use super::temporary::{self, Schemas};
-use super::unfolding::{self, Measured};
-use super::walk::{self, Result};
-use super::{
-    Client, Findings, aliased, autoincrement, called, carried, cases, changed_view, declared,
-    effort, extremes, guarded, having, in_order, in_table, in_time, joined_blobs, later_table,
-    like, quoted_text, refused, replacing_key, replacing_target, rowid_alias, sorted_by, sought,
-    stored_columns, together, triggers, unnamed, upserts, views, without_rowid,
+use super::features::Features;
+use super::{SessionContext, StatementInfo, trigger_bodies};
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Result};
+use crate::ast::work_limit;
+use crate::checks::expansion::{self, Measured};
+use crate::checks::statements;
+use crate::compat::{
+    declared_types, double_quoted_strings, expand_in_table, expand_views, min_max_bare_columns,
+    on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
+    subquery_column_names, upsert_subquery, view_dml,
 };
-use crate::pragma::known;
+use crate::functions::like;
+use crate::optimizer::{self, join_order_for_limit, prefer_filter_index, top_n_sort};
+use crate::pragma::catalog;
+use crate::schema::temporary::{self, Schemas};
+use crate::schema::{autoincrement, stored_columns, without_rowid};
+use crate::workarounds::{
+    blob_concat, case_affinity, cte_scope, expression_column_names, having_subquery,
+    replace_index_entry, rowid_auto_index, upsert_replace_constraint,
+};
 
-/// The [steps](effort) that all rewrites of a statement may take: a fixed number, and some per term of the statement.
+/// The [steps](work_limit) that all rewrites of a statement may take: a fixed number, and some per term of the statement.
 const STEPS: u64 = 20_000_000;
 const STEPS_PER_TERM: u64 = 100;
 
@@ -27,7 +36,7 @@ enum Owner<'a> {
     Schema,
     /// A temporary trigger. Its tree outlives changes of the schema, so nothing is copied from there.
     TemporaryTrigger(&'a Schemas),
-    Client {
+    SessionContext {
         schemas: &'a Schemas,
         optimizes: bool,
         foreign_keys: bool,
@@ -36,28 +45,30 @@ enum Owner<'a> {
 
 /// Gives a statement of the main schema the tree that means to the engine what it means to SQLite. `scope` is what is in sight
 /// around it: the schema, and in a trigger NEW and OLD.
-pub(super) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Findings> {
+pub(super) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<StatementInfo> {
     rewrite_for(Owner::Schema, stmt, scope)
 }
 
 /// The same for any statement.
-fn rewrite_for(owner: Owner<'_>, stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Findings> {
+fn rewrite_for(owner: Owner<'_>, stmt: &mut Stmt, scope: &Scope<'_>) -> Result<StatementInfo> {
     let target = match owner {
         Owner::Schema => scope.schema,
-        Owner::TemporaryTrigger(schemas) | Owner::Client { schemas, .. } => schemas.of_target(stmt),
+        Owner::TemporaryTrigger(schemas) | Owner::SessionContext { schemas, .. } => {
+            schemas.of_target(stmt)
+        }
     };
-    changed_view::rewrite(stmt, target)?;
-    let measured = unfolding::check(stmt, scope.schema)?;
-    if let Owner::Client {
+    view_dml::rewrite(stmt, target)?;
+    let measured = expansion::check(stmt, scope.schema)?;
+    if let Owner::SessionContext {
         schemas,
         foreign_keys,
         ..
     } = owner
     {
-        unfolding::check_actions(stmt, schemas, foreign_keys)?;
+        expansion::check_actions(stmt, schemas, foreign_keys)?;
     }
     let steps = STEPS + STEPS_PER_TERM * measured.terms;
-    effort::limited(steps, || apply(owner, stmt, scope, target, measured))
+    work_limit::limited(steps, || apply(owner, stmt, scope, target, measured))
 }
 
 /// Runs the rewrites in their order. `target` is the schema of the table that the statement changes.
@@ -67,59 +78,63 @@ fn apply(
     scope: &Scope<'_>,
     target: &Schema,
     measured: Measured,
-) -> Result<Findings> {
+) -> Result<StatementInfo> {
     let optimizes = match owner {
         Owner::Schema => true,
         Owner::TemporaryTrigger(_) => false,
-        Owner::Client { optimizes, .. } => optimizes,
+        Owner::SessionContext { optimizes, .. } => optimizes,
     };
-    let mut survey = Survey::of(stmt, scope)?;
+    let mut survey = Features::of(stmt, scope)?;
     // Before views are subqueries, too.
     if (survey.starred || survey.quoted) && survey.subqueries {
-        walk::statement(stmt, scope, &mut called::Called)?;
+        visit::statement(stmt, scope, &mut subquery_column_names::Called)?;
     }
     if (survey.views || survey.in_table) && !matches!(owner, Owner::TemporaryTrigger(_)) {
-        views::rewrite(stmt, scope)?;
-        survey = Survey::of(stmt, scope)?;
+        expand_views::rewrite(stmt, scope)?;
+        survey = Features::of(stmt, scope)?;
     }
     if survey.unnamed {
-        walk::statement(stmt, scope, &mut unnamed::Unnamed::default())?;
+        visit::statement(
+            stmt,
+            scope,
+            &mut expression_column_names::Unnamed::default(),
+        )?;
     }
     if survey.in_table {
-        walk::statement(stmt, scope, &mut in_table::InTable)?;
+        visit::statement(stmt, scope, &mut expand_in_table::InTable)?;
     }
     if survey.quoted && matches!(owner, Owner::TemporaryTrigger(_)) {
-        walk::statement(stmt, scope, &mut quoted_text::WithoutTables)?;
+        visit::statement(stmt, scope, &mut double_quoted_strings::WithoutTables)?;
     } else if survey.quoted {
-        walk::statement(stmt, scope, &mut quoted_text::QuotedText)?;
+        visit::statement(stmt, scope, &mut double_quoted_strings::QuotedText)?;
     }
     if survey.cases {
-        walk::statement(stmt, scope, &mut cases::Cases)?;
+        visit::statement(stmt, scope, &mut case_affinity::Cases)?;
     }
     if survey.aliased {
-        walk::statement(stmt, scope, &mut aliased::Aliased)?;
+        visit::statement(stmt, scope, &mut result_alias_in_subquery::Aliased)?;
     }
     if survey.later {
-        later_table::rewrite(stmt, scope)?;
+        on_forward_reference::rewrite(stmt, scope)?;
     }
     if survey.fails {
-        guarded::rewrite(stmt, scope)?;
+        short_circuit::rewrite(stmt, scope)?;
     }
-    if upserts::may_concern(stmt) {
-        replacing_target::rewrite(stmt, target)?;
-        upserts::rewrite(stmt, scope, matches!(owner, Owner::Schema))?;
+    if upsert_subquery::may_concern(stmt) {
+        upsert_replace_constraint::rewrite(stmt, target)?;
+        upsert_subquery::rewrite(stmt, scope, matches!(owner, Owner::Schema))?;
     }
-    replacing_key::rewrite(stmt, target)?;
+    replace_index_entry::rewrite(stmt, target)?;
     stored_columns::check(stmt)?;
-    refused::deleted_row(stmt, target)?;
-    refused::reindexed(stmt, scope.schema)?;
+    statements::deleted_row(stmt, target)?;
+    statements::reindexed(stmt, scope.schema)?;
     without_rowid::check_target(stmt, target)?;
     if survey.rowid {
-        walk::statement(stmt, scope, &mut without_rowid::NoRowid)?;
+        visit::statement(stmt, scope, &mut without_rowid::NoRowid)?;
     }
     // Before queries are put together: it is the text that says what a column is.
     let declared = (survey.indirect || survey.extremes)
-        .then(|| declared::types(stmt, scope))
+        .then(|| declared_types::types(stmt, scope))
         .flatten();
     // The text of a definition is made of its tree, and stays as it was written.
     let defines = matches!(
@@ -127,40 +142,40 @@ fn apply(
         Stmt::CreateTable { .. } | Stmt::CreateIndex { .. } | Stmt::AlterTable(_)
     );
     if survey.rowid && !defines {
-        walk::statement(stmt, scope, &mut rowid_alias::RowidAlias)?;
+        visit::statement(stmt, scope, &mut rowid_auto_index::RowidAlias)?;
     }
     if survey.joins_blobs && !defines {
-        walk::statement(
+        visit::statement(
             stmt,
             scope,
-            &mut joined_blobs::JoinedBlobs::new(scope.schema)?,
+            &mut blob_concat::JoinedBlobs::new(scope.schema)?,
         )?;
     }
     if survey.extremes {
-        walk::statement(stmt, scope, &mut extremes::Extremes)?;
+        visit::statement(stmt, scope, &mut min_max_bare_columns::Extremes)?;
     }
     if survey.sorted_by {
-        walk::statement(stmt, scope, &mut sorted_by::SortedBy::default())?;
+        visit::statement(stmt, scope, &mut order_by_names::SortedBy::default())?;
     }
     if survey.having {
-        walk::statement(stmt, scope, &mut having::Having)?;
+        visit::statement(stmt, scope, &mut having_subquery::Having)?;
     }
     if survey.subqueries && optimizes {
-        together::rewrite(stmt, scope, measured)?;
+        optimizer::rewrite(stmt, scope, measured)?;
     }
     // A view may have brought the condition.
     if optimizes && (survey.sorted || survey.subqueries) {
-        walk::statement(stmt, scope, &mut sought::Sought)?;
+        visit::statement(stmt, scope, &mut prefer_filter_index::Sought)?;
     }
     if survey.carried {
-        carried::rewrite(stmt, scope)?;
+        cte_scope::rewrite(stmt, scope)?;
     }
     if survey.has_with {
-        called::keep_case(stmt, scope);
+        subquery_column_names::keep_case(stmt, scope);
         measured.check_rewritten(stmt, scope.schema)?;
     }
     without_rowid::order(stmt, scope.schema);
-    Ok(Findings {
+    Ok(StatementInfo {
         declared,
         keeps_rowid: without_rowid::is_target(stmt, target),
         triggers: None,
@@ -173,29 +188,33 @@ fn apply(
 }
 
 /// Rewrites a client's own statement.
-pub(super) fn for_client(stmt: &mut Stmt, client: &Client, schemas: &Schemas) -> Result<Findings> {
+pub(super) fn for_client(
+    stmt: &mut Stmt,
+    client: &SessionContext,
+    schemas: &Schemas,
+) -> Result<StatementInfo> {
     let schema = schemas.visible();
     let optimizes = client.optimizes() && !temporary::hides_tables(schema);
-    let owner = Owner::Client {
+    let owner = Owner::SessionContext {
         schemas,
         optimizes,
         foreign_keys: client.connection.foreign_keys_enabled(),
     };
     let scope = Scope::of(schema);
     let findings = rewrite_for(owner, stmt, &scope)?;
-    if client.is_on(known::CASE_SENSITIVE_LIKE) {
-        walk::statement(stmt, &scope, &mut like::CaseSensitive)?;
+    if client.is_on(catalog::CASE_SENSITIVE_LIKE) {
+        visit::statement(stmt, &scope, &mut like::CaseSensitive)?;
     }
     if optimizes {
-        in_order::rewrite(stmt, schema)?;
-        in_time::rewrite(stmt, schema)?;
+        join_order_for_limit::rewrite(stmt, schema)?;
+        top_n_sort::rewrite(stmt, schema)?;
     }
     Ok(findings)
 }
 
 /// Rewrites the body of a temporary trigger when it is created or reloaded.
 pub(super) fn temporary_trigger(stmt: &mut Stmt, schemas: &Schemas) -> Result {
-    unfolding::check(stmt, schemas.visible())?;
+    expansion::check(stmt, schemas.visible())?;
     let schema = schemas.of_target(stmt);
     let Stmt::CreateTrigger {
         tbl_name,
@@ -208,17 +227,17 @@ pub(super) fn temporary_trigger(stmt: &mut Stmt, schemas: &Schemas) -> Result {
         return Ok(());
     };
     let mut scope = Scope::of(schemas.visible());
-    scope.sources = triggers::scope(schema, tbl_name.name.as_str(), event).sources;
+    scope.sources = trigger_bodies::scope(schema, tbl_name.name.as_str(), event).sources;
     let rewrite =
         |stmt: &mut Stmt| rewrite_for(Owner::TemporaryTrigger(schemas), stmt, &scope).map(drop);
     // A part that cannot be rewritten stays as it is written, as in a permanent trigger.
     for command in commands {
-        if let Some(rewritten) = triggers::as_statement(command.clone(), rewrite) {
+        if let Some(rewritten) = trigger_bodies::as_statement(command.clone(), rewrite) {
             *command = rewritten;
         }
     }
     if let Some(condition) = when_clause
-        && let Some(rewritten) = triggers::when((**condition).clone(), rewrite)
+        && let Some(rewritten) = trigger_bodies::when((**condition).clone(), rewrite)
     {
         **condition = rewritten;
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use limbo_core::MemoryIO;
 use turso_parser::ast::Cmd;
 
-use super::{Client, Dialect};
+use super::{Dialect, SessionContext};
 use crate::database::{connect, open_engine};
 use crate::error::Error;
 use crate::guard;
@@ -19,7 +19,7 @@ use crate::guard;
 /// assert_eq!(rewritten.as_deref(), Some(r#"SELECT "a", 'b' FROM t"#));
 /// # Ok::<(), ferrolite_sql::Error>(())
 /// ```
-pub struct Rewriter(Arc<Client>);
+pub struct Rewriter(Arc<SessionContext>);
 
 impl fmt::Debug for Rewriter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -34,10 +34,10 @@ impl Rewriter {
     /// What the engine says of them.
     pub fn new(schema: &[&str]) -> Result<Self, Error> {
         let engine = open_engine(Arc::new(MemoryIO::new()), ":memory:")?;
-        let client = Client::new(connect(&engine)?, Arc::default());
+        let client = SessionContext::new(connect(&engine)?, Arc::default());
         for sql in schema {
             let run = || client.connection.execute(sql);
-            client.on_behalf(sql.as_ptr().addr(), run).0?;
+            client.with_context(sql.as_ptr().addr(), run).0?;
         }
         Ok(Self(client))
     }
@@ -52,7 +52,7 @@ impl Rewriter {
         let quoted = super::with_quotes(sql)?;
         let sql = quoted.as_ref().map_or(sql, |quoted| &quoted.text);
         let parse = || limbo_core::Dialect::parse(&Dialect, sql);
-        let (parsed, _) = self.0.on_behalf(sql.as_ptr().addr(), parse);
+        let (parsed, _) = self.0.with_context(sql.as_ptr().addr(), parse);
         let (Some(Cmd::Stmt(stmt) | Cmd::Explain(stmt) | Cmd::ExplainQueryPlan { stmt, .. }), _) =
             parsed?
         else {

@@ -9,22 +9,22 @@ use limbo_core::{Connection, MemoryIO};
 use turso_parser::ast::Cmd;
 
 use crate::database::{connect, open_engine};
-use crate::pragma::{Change, known};
+use crate::pragma::{Change, catalog};
 
+mod equivalence;
 mod flatten;
 mod joins;
-mod same;
 
 /// Sets `PRAGMA ferrolite_optimizer` for a client.
-pub(super) fn set_optimizer(client: &super::Client, is_on: bool) {
+pub(crate) fn set_optimizer(client: &super::SessionContext, is_on: bool) {
     client.set(Change {
-        name: known::OPTIMIZER,
+        name: catalog::OPTIMIZER,
         value: i64::from(is_on),
     });
 }
 
 /// An empty database in memory, with this schema.
-pub(super) fn database(schema: &[&str]) -> Arc<Connection> {
+pub(crate) fn database(schema: &[&str]) -> Arc<Connection> {
     let engine = open_engine(Arc::new(MemoryIO::new()), ":memory:").unwrap();
     let connection = connect(&engine).unwrap();
     for sql in schema {
@@ -34,10 +34,10 @@ pub(super) fn database(schema: &[&str]) -> Arc<Connection> {
 }
 
 /// What is compiled in place of a statement.
-pub(super) fn rewritten(connection: &Arc<Connection>, sql: &str) -> String {
-    let client = super::Client::new(Arc::clone(connection), Arc::default());
+pub(crate) fn rewritten(connection: &Arc<Connection>, sql: &str) -> String {
+    let client = super::SessionContext::new(Arc::clone(connection), Arc::default());
     let parse = || limbo_core::Dialect::parse(&super::Dialect, sql);
-    let (parsed, _) = client.on_behalf(sql.as_ptr().addr(), parse);
+    let (parsed, _) = client.with_context(sql.as_ptr().addr(), parse);
     match parsed.unwrap().0 {
         Some(Cmd::Stmt(stmt)) => stmt.to_string(),
         other => panic!("{sql}: {other:?}"),
@@ -45,7 +45,7 @@ pub(super) fn rewritten(connection: &Arc<Connection>, sql: &str) -> String {
 }
 
 /// Checks pairs of what is sent and what is compiled.
-pub(super) fn check(schema: &[&str], pairs: &[(&str, &str)]) {
+pub(crate) fn check(schema: &[&str], pairs: &[(&str, &str)]) {
     let connection = database(schema);
     for (sent, compiled) in pairs {
         assert_eq!(rewritten(&connection, sent), *compiled, "{sent}");

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use limbo_core::{Connection, LimboError, Value};
 
-use super::tables::quoted;
+use super::schema_functions::quoted;
 
 /// Names of columns with the texts of their defaults.
 pub(super) fn written(

@@ -10,7 +10,8 @@ use turso_parser::ast::{
     ColumnConstraint, CreateTableBody, ForeignKeyClause, Stmt, TableConstraint,
 };
 
-use crate::dialect::{columns_of_view, database_of, definition, has_rowid, running, text};
+use crate::dialect::{columns_of_view, database_of, definition, has_rowid, running};
+use crate::parser::schema_text;
 
 type Result<T> = std::result::Result<T, LimboError>;
 
@@ -57,7 +58,7 @@ impl Names {
         let rows = connection.prepare_internal(sql)?.run_collect_rows()?;
         // Nodes of older releases have written names in small letters, and the text as it was.
         let names = rows.iter().map(|row| match row.as_slice() {
-            [_, Value::Text(sql)] => text::name(sql.as_str()),
+            [_, Value::Text(sql)] => schema_text::name(sql.as_str()),
             _ => None,
         });
         let names = names.zip(&rows).map(|(in_text, row)| {

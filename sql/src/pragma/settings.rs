@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::known;
+use super::catalog;
 
 /// What a client has set for its session with PRAGMA, as far as it differs from what a new session has.
 ///
@@ -24,7 +24,7 @@ pub(crate) struct Change {
 impl Change {
     /// Whether it sets what a new session has.
     pub(crate) fn is_default(&self) -> bool {
-        known::default(self.name) == self.value
+        catalog::default(self.name) == self.value
     }
 }
 
@@ -35,7 +35,7 @@ impl Settings {
         let found = self
             .changed
             .iter()
-            .find(|(name, _)| *name == known::BUSY_TIMEOUT);
+            .find(|(name, _)| *name == catalog::BUSY_TIMEOUT);
         let milliseconds = u64::try_from(found?.1).ok()?;
         Some(Duration::from_millis(milliseconds))
     }
@@ -43,13 +43,13 @@ impl Settings {
     /// Whether statements do something else for what was set.
     #[must_use]
     pub fn matter(&self) -> bool {
-        self.changed.iter().any(|(name, _)| known::matters(name))
+        self.changed.iter().any(|(name, _)| catalog::matters(name))
     }
 
     pub(crate) fn get(&self, name: &str) -> i64 {
         let mut changed = self.changed.iter();
         let found = changed.find(|(known, _)| *known == name);
-        found.map_or_else(|| known::default(name), |(_, value)| *value)
+        found.map_or_else(|| catalog::default(name), |(_, value)| *value)
     }
 
     pub(crate) fn is_on(&self, name: &str) -> bool {
@@ -59,7 +59,7 @@ impl Settings {
     pub(crate) fn set(&mut self, Change { name, value }: Change) {
         self.changed.retain(|(known, _)| *known != name);
         // To set no waiting at all is not to leave it to the node.
-        if value != known::default(name) || name == known::BUSY_TIMEOUT {
+        if value != catalog::default(name) || name == catalog::BUSY_TIMEOUT {
             self.changed.push((name, value));
         }
     }

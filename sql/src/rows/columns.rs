@@ -11,7 +11,7 @@ use ferrolite_pager::validate::SchemaEntry;
 use limbo_core::schema::Type;
 use limbo_core::{Dialect as _, SqliteDialect, Value};
 
-use super::model::Model;
+use super::computed_values::Model;
 use crate::dialect;
 use crate::error::{Error, code};
 use crate::value::ValueRef;

@@ -13,7 +13,7 @@ use super::columns::{Table, Values};
 use super::schemas::Schemas;
 use super::{Definition, failed};
 use crate::error::Error;
-use crate::foreign::is_internal;
+use crate::import_check::is_internal;
 
 /// The tables of a schema that were needed so far, by their roots; none for those that are not told.
 #[derive(Debug, Default)]

@@ -10,12 +10,12 @@ use ferrolite_pager::changes::{Changes, When};
 use ferrolite_pager::validate::SchemaEntry;
 
 use super::columns::Table;
+use super::infer_alter::Steps;
 use super::plan::{Compared, Plan, Rooted, is_told};
-use super::steps::Steps;
-use super::{Deed, Definition, Kind, failed};
-use crate::definition::means_the_same_but;
+use super::{Definition, Kind, Operation, failed};
+use crate::ddl::means_the_same_but;
 use crate::error::Error;
-use crate::foreign::{is_internal, quoted};
+use crate::import_check::{is_internal, quoted};
 
 /// A table before and after.
 #[derive(Clone, Copy)]
@@ -172,7 +172,7 @@ impl<'c, 't> Schemas<'c, 't> {
         plan.last = parts.1;
         for (Pair { new, .. }, statements) in in_turn(alters) {
             let change = |statement| Definition {
-                deed: Deed::Update,
+                deed: Operation::Update,
                 ..defined(Kind::Table, new, statement)
             };
             plan.first.extend(statements.into_iter().map(change));
@@ -248,7 +248,7 @@ impl<'c, 't> Schemas<'c, 't> {
 fn dropped(kind: Kind, entry: &SchemaEntry) -> Definition {
     let word = kind.to_string().to_uppercase();
     Definition {
-        deed: Deed::Delete,
+        deed: Operation::Delete,
         text: None,
         ..defined(kind, entry, format!("DROP {word} {}", quoted(&entry.name)))
     }
@@ -256,7 +256,7 @@ fn dropped(kind: Kind, entry: &SchemaEntry) -> Definition {
 
 fn defined(kind: Kind, entry: &SchemaEntry, statement: String) -> Definition {
     Definition {
-        deed: Deed::Insert,
+        deed: Operation::Insert,
         kind,
         name: entry.name.clone(),
         table: entry.table.clone(),

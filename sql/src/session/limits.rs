@@ -74,7 +74,7 @@ impl Session {
         if is_urgent {
             return Err(Error::AllowanceExceeded);
         }
-        let bytes = crate::dialect::text::tokens(sql).count() as u64 * BYTES_PER_TOKEN;
+        let bytes = crate::parser::schema_text::tokens(sql).count() as u64 * BYTES_PER_TOKEN;
         budget::admit_memory(bytes).map_err(|error| self.explain_write(error))
     }
 
@@ -142,7 +142,7 @@ impl Session {
     /// The engine writes temporary tables through an I/O of its own, so their limit is a page count.
     fn bound_temporary_tables(&self) -> Result<(), Error> {
         let limits = self.budget.limits();
-        let Some(bytes) = budget::temporary::table_bytes(&limits, self.database.bytes()) else {
+        let Some(bytes) = budget::temp_files::table_bytes(&limits, self.database.bytes()) else {
             return Ok(());
         };
         let pages = (bytes / u64::from(self.database.view().page_size())).clamp(16, 1 << 30);

@@ -4,7 +4,7 @@ use super::{Session, Statement};
 use crate::dialect;
 use crate::error::{Error, code};
 use crate::guard::{Kind, Marks, Words};
-use crate::pragma::{self, Change, Plan, Settings, known};
+use crate::pragma::{self, Change, Plan, Settings, catalog};
 
 /// How often others have changed the database.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl Session {
     }
 
     pub(super) fn is_query_only(&self) -> bool {
-        self.client.is_on(known::QUERY_ONLY)
+        self.client.is_on(catalog::QUERY_ONLY)
     }
 
     fn data_version(&self) -> i64 {
@@ -123,14 +123,14 @@ impl Session {
         words.by_ref().for_each(drop);
         let rest = words.rest();
         let tail = sql.len() - rest.strip_prefix(';').unwrap_or(rest).len();
-        let text = format!("EXPLAIN {}", known::NOTHING);
+        let text = format!("EXPLAIN {}", catalog::NOTHING);
         let explained = self.compile(&text, Kind::Query, marks)?;
         Ok(explained.map(|statement| Statement { tail, ..statement }))
     }
 
     /// Prepares the session for a run of `statement`.
     pub(super) fn before(&self, statement: &mut Statement) -> Result<(), Error> {
-        if statement.kind == Kind::Commit && self.client.is_on(known::DEFER_FOREIGN_KEYS) {
+        if statement.kind == Kind::Commit && self.client.is_on(catalog::DEFER_FOREIGN_KEYS) {
             dialect::restore_foreign_keys(&self.client)?;
         }
         // What a PRAGMA tells is found out when it is compiled, so that is done for each run.
@@ -160,12 +160,12 @@ impl Session {
             log::warn!(error:%; "a foreign key may stay out of sight in a session");
         }
         // Foreign keys are deferred for one transaction. A PRAGMA is none.
-        if ended && statement.pragma.is_none() && self.client.is_on(known::DEFER_FOREIGN_KEYS) {
+        if ended && statement.pragma.is_none() && self.client.is_on(catalog::DEFER_FOREIGN_KEYS) {
             if let Err(error) = dialect::restore_foreign_keys(&self.client) {
                 log::warn!(error:%; "foreign keys may stay deferred in a session");
             }
             self.change(Change {
-                name: known::DEFER_FOREIGN_KEYS,
+                name: catalog::DEFER_FOREIGN_KEYS,
                 value: 0,
             });
         }
@@ -176,17 +176,17 @@ impl Session {
         let is_on = value != 0;
         match name {
             // As in SQLite, nothing happens in a transaction.
-            known::FOREIGN_KEYS if self.in_transaction() => return,
-            known::FOREIGN_KEYS => self.connection.set_foreign_keys_enabled(is_on),
-            known::IGNORE_CHECK_CONSTRAINTS => {
+            catalog::FOREIGN_KEYS if self.in_transaction() => return,
+            catalog::FOREIGN_KEYS => self.connection.set_foreign_keys_enabled(is_on),
+            catalog::IGNORE_CHECK_CONSTRAINTS => {
                 self.connection.set_check_constraints_ignored(is_on);
             }
             // What was prepared may mean something else now. It is compiled anew when the engine is told of a setting.
-            known::CASE_SENSITIVE_LIKE
-            | known::DEFER_FOREIGN_KEYS
-            | known::LEGACY_ALTER_TABLE
-            | known::OPTIMIZER
-            | known::RECURSIVE_TRIGGERS => self.client.recompile_statements(),
+            catalog::CASE_SENSITIVE_LIKE
+            | catalog::DEFER_FOREIGN_KEYS
+            | catalog::LEGACY_ALTER_TABLE
+            | catalog::OPTIMIZER
+            | catalog::RECURSIVE_TRIGGERS => self.client.recompile_statements(),
             _ => {}
         }
         self.client.set(change);

@@ -10,7 +10,7 @@ use limbo_core::{MAIN_DB_ID, PreparedProgram, StatementStatusCounter, TEMP_DB_ID
 use super::cascades;
 use super::limits::Counters;
 use super::settings::Pragma;
-use crate::dialect::{Findings, Shown};
+use crate::dialect::{Shown, StatementInfo};
 use crate::error::{Error, code};
 use crate::guard::{self, Kind, Marks};
 use crate::transaction;
@@ -24,7 +24,7 @@ pub struct Statement {
     pub(super) tail: usize,
     pub(super) parameter_count: usize,
     pub(super) pragma: Option<Pragma>,
-    pub(super) findings: Findings,
+    pub(super) findings: StatementInfo,
     pub(super) shape: Option<Shape>,
     /// The session's counters before the current run, if the statement writes.
     pub(super) counters: Counters,

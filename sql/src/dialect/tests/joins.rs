@@ -5,8 +5,8 @@ use std::sync::Arc;
 use fastrand::Rng;
 use limbo_core::{Connection, Value};
 
-use super::super::Client;
 use super::{database, rewritten, set_optimizer};
+use crate::dialect::SessionContext;
 
 const ROWS: u64 = 1000;
 const SCHEMA: [&str; 8] = [
@@ -22,7 +22,7 @@ const SCHEMA: [&str; 8] = [
 
 /// The rows, sorted, and the instructions that they took.
 fn run(connection: &Arc<Connection>, sql: &str, optimizes: bool) -> (Vec<Vec<Value>>, u64) {
-    let client = Client::new(Arc::clone(connection), Arc::default());
+    let client = SessionContext::new(Arc::clone(connection), Arc::default());
     set_optimizer(&client, optimizes);
     let run = || {
         let mut statement = connection.prepare(sql).unwrap();
@@ -30,7 +30,7 @@ fn run(connection: &Arc<Connection>, sql: &str, optimizes: bool) -> (Vec<Vec<Val
         rows.sort();
         (rows, statement.metrics().insn_executed)
     };
-    client.on_behalf(sql.as_ptr().addr(), run).0
+    client.with_context(sql.as_ptr().addr(), run).0
 }
 
 /// The instructions of a query that says the same as without the rewrites.

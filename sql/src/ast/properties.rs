@@ -1,0 +1,477 @@
+//! What kind of thing a query or an expression is, and small steps in building them.
+
+use std::collections::HashSet;
+
+use limbo_core::schema::Schema;
+use limbo_core::{Dialect as _, Func, NamespaceId};
+use turso_parser::ast::{
+    As, Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, JoinOperator, JoinType,
+    JoinedSelectTable, Literal, Name, OneSelect, Operator, ResultColumn, Select, SelectBody,
+    SelectTable, SortedColumn, UnaryOperator,
+};
+
+use super::scope::Scope;
+use super::visit::{self, Descend, Result, Visitor};
+use crate::compat::expand_views;
+use crate::parser::balance_and_or;
+
+pub(crate) const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// The join whose tables are asked in the order in which they stand.
+pub(crate) const CROSS: JoinOperator =
+    JoinOperator::TypedJoin(Some(JoinType::INNER.union(JoinType::CROSS)));
+
+/// Functions that need not say the same when they are asked twice.
+const VOLATILE: [&str; 5] = [
+    "random",
+    "randomblob",
+    "changes",
+    "total_changes",
+    "last_insert_rowid",
+];
+
+/// What there is in an expression. Names have to be [certain](crate::optimizer::qualify_names).
+#[derive(Debug, Default)]
+pub(crate) struct ExprProperties {
+    /// An aggregate of the query that the expression is in.
+    pub(crate) aggregates: bool,
+    pub(crate) windows: bool,
+    /// Something that is not the same each time, or not known.
+    pub(crate) volatile: bool,
+    pub(crate) queries: bool,
+    pub(crate) collates: bool,
+    /// A WITH.
+    pub(crate) defines: bool,
+    /// The tables whose columns it has.
+    pub(crate) tables: HashSet<String>,
+    pub(crate) size: usize,
+    /// Tables of the queries inside.
+    own: HashSet<String>,
+    depth: usize,
+}
+
+impl ExprProperties {
+    pub(crate) fn at<'e>(
+        exprs: impl IntoIterator<Item = &'e mut Expr>,
+        schema: &Schema,
+    ) -> Result<Self> {
+        let mut look = Self::default();
+        let scope = Scope::of(schema);
+        for expr in exprs {
+            visit::expr(expr, &scope, &mut look)?;
+        }
+        look.tables.retain(|table| !look.own.contains(table));
+        Ok(look)
+    }
+
+    /// What there is in a query; its tables are those around it.
+    pub(crate) fn inside(query: &mut Select, schema: &Schema) -> Result<Self> {
+        let mut look = Self::default();
+        visit::select(query, &Scope::of(schema), &mut look)?;
+        look.tables.retain(|table| !look.own.contains(table));
+        Ok(look)
+    }
+
+    /// Whether nothing that it depends on is in the statement.
+    pub(crate) fn is_constant(&self) -> bool {
+        self.tables.is_empty() && !self.queries && !self.aggregates && !self.volatile
+    }
+
+    fn call(&mut self, name: &Name, arguments: usize, tail: &FunctionTail, of: &HashSet<String>) {
+        let function = crate::dialect::Dialect.resolve_function(name.as_str(), arguments);
+        let is_outside = self.depth > 0 && of.iter().all(|table| !self.own.contains(table));
+        match function {
+            _ if tail.over_clause.is_some() => self.windows |= self.depth == 0,
+            Ok(Some(Func::Agg(_))) => self.aggregates |= self.depth == 0 || is_outside,
+            Ok(Some(Func::Window(_))) => self.windows |= self.depth == 0,
+            Ok(Some(Func::External(_)) | None) | Err(_) => self.volatile = true,
+            Ok(Some(_)) => {
+                let mut volatile = VOLATILE.iter();
+                self.volatile |= volatile.any(|one| one.eq_ignore_ascii_case(name.as_str()));
+            }
+        }
+    }
+}
+
+impl Visitor for ExprProperties {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        self.size += 1;
+        match expr {
+            Expr::Qualified(table, _) => {
+                self.tables.insert(table.as_str().to_owned());
+            }
+            Expr::Collate(..) => self.collates = true,
+            Expr::FunctionCall {
+                name,
+                args,
+                filter_over,
+                ..
+            } => {
+                let mut of = HashSet::new();
+                let function =
+                    || crate::dialect::Dialect.resolve_function(name.as_str(), args.len());
+                // Only an aggregate needs them, and each nested look doubles the work.
+                if self.depth > 0 && matches!(function(), Ok(Some(Func::Agg(_)))) {
+                    let args = args.iter_mut().map(|arg| &mut **arg);
+                    of = Self::at(args, scope.schema)?.tables;
+                }
+                self.call(name, args.len(), filter_over, &of);
+            }
+            // count(*) counts the rows of the query where it stands.
+            Expr::FunctionCallStar { name, filter_over } if self.depth == 0 => {
+                self.call(name, 0, filter_over, &HashSet::new());
+            }
+            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } | Expr::InTable { .. } => {
+                self.queries = true;
+            }
+            _ => {}
+        }
+        Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        self.defines |= select.with.is_some();
+        self.depth += 1;
+        self.size += 1;
+        for from in expand_views::froms(select) {
+            expand_views::tables(from, &mut |table| {
+                if let Some(name) = called(table) {
+                    self.own.insert(name.as_str().to_owned());
+                }
+            });
+        }
+        Ok(())
+    }
+
+    fn select_done(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
+        self.depth -= 1;
+        Ok(())
+    }
+}
+
+/// What the columns of a table in a FROM have in front.
+pub(crate) fn called(table: &SelectTable) -> Option<&Name> {
+    match table {
+        SelectTable::Table(name, alias, _) | SelectTable::TableCall(name, _, alias) => {
+            Some(alias.as_ref().map_or(&name.name, As::name))
+        }
+        SelectTable::Select { alias, .. } | SelectTable::Sub(_, alias) => {
+            alias.as_ref().map(As::name)
+        }
+    }
+}
+
+/// Whether a query takes rows as they come: it has no part in which rows are counted, grouped or left out because of others. ORDER BY
+/// it may have.
+pub(crate) fn is_plain(query: &mut Select, schema: &Schema) -> Result<bool> {
+    if query.with.is_some() || query.limit.is_some() || !query.body.compounds.is_empty() {
+        return Ok(false);
+    }
+    is_plain_part(&mut query.body.select, &mut query.order_by, schema)
+}
+
+/// The same of a part of a query.
+pub(crate) fn is_plain_part(
+    one: &mut OneSelect,
+    order_by: &mut [SortedColumn],
+    schema: &Schema,
+) -> Result<bool> {
+    let OneSelect::Select {
+        distinctness: None | Some(turso_parser::ast::Distinctness::All),
+        columns,
+        from: Some(from),
+        group_by: None,
+        window_clause,
+        ..
+    } = one
+    else {
+        return Ok(false);
+    };
+    if !window_clause.is_empty() || has_right(from) {
+        return Ok(false);
+    }
+    let sorted = order_by.iter_mut().map(|term| &mut *term.expr);
+    let look = ExprProperties::at(shown(columns).chain(sorted), schema)?;
+    Ok(!look.aggregates && !look.windows && !look.volatile)
+}
+
+/// The expressions that a result shows.
+pub(crate) fn shown(columns: &mut [ResultColumn]) -> impl Iterator<Item = &mut Expr> {
+    columns.iter_mut().filter_map(|column| match column {
+        ResultColumn::Expr(expr, _) => Some(&mut **expr),
+        ResultColumn::Star | ResultColumn::TableStar(_) => None,
+    })
+}
+
+/// Whether a join keeps rows of its right side that have no match.
+pub(crate) fn is_right(operator: JoinOperator) -> bool {
+    matches!(operator, JoinOperator::TypedJoin(Some(kind))
+        if kind.contains(JoinType::RIGHT) || kind.contains(JoinType::OUTER) && !kind.contains(JoinType::LEFT))
+}
+
+/// Whether a join keeps rows of its left side that have no match.
+pub(crate) fn is_left(operator: JoinOperator) -> bool {
+    matches!(operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::LEFT))
+}
+
+/// Whether a join says that its right side is asked after the left.
+pub(crate) fn is_cross(operator: JoinOperator) -> bool {
+    matches!(operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::CROSS))
+}
+
+/// Whether there is a RIGHT or FULL JOIN in a FROM.
+pub(crate) fn has_right(from: &FromClause) -> bool {
+    let is_it =
+        |table: &SelectTable| matches!(table, SelectTable::Sub(group, _) if has_right(group));
+    is_it(&from.select)
+        || from
+            .joins
+            .iter()
+            .any(|join| is_right(join.operator) || is_it(&join.table))
+}
+
+/// An expression without the COLLATE around it.
+pub(crate) fn without_collation(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::Collate(inner, _) => without_collation(inner),
+        expr => expr,
+    }
+}
+
+/// A condition that no row meets.
+pub(crate) fn nothing() -> Expr {
+    Expr::Literal(Literal::Numeric("0".to_owned()))
+}
+
+/// The same condition, for which no index is asked.
+pub(crate) fn not_indexed(condition: Expr) -> Expr {
+    Expr::Unary(UnaryOperator::Positive, bracketed(condition))
+}
+
+/// One condition of two.
+pub(crate) fn both(one: Option<Box<Expr>>, other: Option<Box<Expr>>) -> Option<Box<Expr>> {
+    match (one, other) {
+        (Some(one), Some(other)) => {
+            let mut terms = balance_and_or::terms(*one, Operator::And);
+            terms.extend(balance_and_or::terms(*other, Operator::And));
+            balance_and_or::chain(terms, Operator::And).map(Box::new)
+        }
+        (one, other) => one.or(other),
+    }
+}
+
+/// An expression as a part of another. The tree needs no brackets; but whoever writes it down does.
+pub(crate) fn bracketed(expr: Expr) -> Box<Expr> {
+    Box::new(match expr {
+        Expr::Binary(..)
+        | Expr::Unary(..)
+        | Expr::Between { .. }
+        | Expr::InList { .. }
+        | Expr::InSelect { .. }
+        | Expr::InTable { .. }
+        | Expr::IsNull(_)
+        | Expr::NotNull(_)
+        | Expr::Like { .. } => Expr::Parenthesized(vec![Box::new(expr)]),
+        expr => expr,
+    })
+}
+
+/// The tables of a FROM in a row, each with how it is joined to those on its left. The first is joined to nothing.
+pub(crate) fn in_a_row(from: FromClause) -> Vec<JoinedSelectTable> {
+    let first = JoinedSelectTable {
+        operator: JoinOperator::Comma,
+        table: from.select,
+        constraint: None,
+    };
+    std::iter::once(first).chain(from.joins).collect()
+}
+
+/// The tables of a FROM where they stand, each with how it is joined to those on its left.
+pub(crate) fn tables(
+    from: &mut FromClause,
+) -> impl Iterator<Item = (&mut SelectTable, JoinOperator)> {
+    let joined = from
+        .joins
+        .iter_mut()
+        .map(|join| (&mut *join.table, join.operator));
+    std::iter::once((&mut *from.select, JoinOperator::Comma)).chain(joined)
+}
+
+/// The parts of a compound, or the only one of another query.
+pub(crate) fn members(query: &mut Select) -> impl Iterator<Item = &mut OneSelect> {
+    let others = query.body.compounds.iter_mut().map(|part| &mut part.select);
+    std::iter::once(&mut query.body.select).chain(others)
+}
+
+/// The same, each with the ORDER BY that is about its tables. That of a compound names columns of the result, and belongs to no part.
+pub(crate) fn sorted_members(
+    query: &mut Select,
+) -> impl Iterator<Item = (&mut OneSelect, Option<&mut Vec<SortedColumn>>)> {
+    let SelectBody { select, compounds } = &mut query.body;
+    let order_by = compounds.is_empty().then_some(&mut query.order_by);
+    let others = compounds.iter_mut().map(|part| (&mut part.select, None));
+    std::iter::once((select, order_by)).chain(others)
+}
+
+/// A query of one part.
+pub(crate) fn alone(select: OneSelect) -> Select {
+    Select {
+        with: None,
+        body: SelectBody {
+            select,
+            compounds: Vec::new(),
+        },
+        order_by: Vec::new(),
+        limit: None,
+    }
+}
+
+/// The FROM that has these tables.
+pub(crate) fn joined(tables: Vec<JoinedSelectTable>) -> Option<FromClause> {
+    let mut tables = tables.into_iter();
+    Some(FromClause {
+        select: tables.next()?.table,
+        joins: tables.collect(),
+    })
+}
+
+/// ON, if a join has it.
+pub(crate) fn on(constraint: Option<JoinConstraint>) -> Option<Box<Expr>> {
+    match constraint {
+        Some(JoinConstraint::On(condition)) => Some(condition),
+        Some(JoinConstraint::Using(_)) | None => None,
+    }
+}
+
+/// Where an expression stands in its query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Clause {
+    Shown,
+    /// A whole term of GROUP BY, where a number is the place of a column.
+    Grouped,
+    Elsewhere,
+}
+
+/// Leads to all expressions of a query but ORDER BY and what subqueries in its FROM have.
+pub(crate) fn each(
+    one: &mut OneSelect,
+    act: &mut dyn FnMut(&mut Expr, Clause) -> Result,
+) -> Result {
+    let OneSelect::Select {
+        columns,
+        from,
+        where_clause,
+        group_by,
+        window_clause,
+        ..
+    } = one
+    else {
+        return Ok(());
+    };
+    for expr in shown(columns) {
+        act(expr, Clause::Shown)?;
+    }
+    if let Some(from) = from {
+        conditions(from, act)?;
+    }
+    if let Some(condition) = where_clause {
+        act(condition, Clause::Elsewhere)?;
+    }
+    if let Some(GroupBy { exprs, having }) = group_by {
+        for term in exprs {
+            act(term, Clause::Grouped)?;
+        }
+        if let Some(condition) = having {
+            act(condition, Clause::Elsewhere)?;
+        }
+    }
+    for definition in window_clause {
+        let window = &mut definition.window;
+        let parts = window.partition_by.iter_mut().map(|part| &mut **part);
+        let sorted = window.order_by.iter_mut().map(|term| &mut *term.expr);
+        for expr in parts.chain(sorted) {
+            act(expr, Clause::Elsewhere)?;
+        }
+    }
+    Ok(())
+}
+
+fn conditions(from: &mut FromClause, act: &mut dyn FnMut(&mut Expr, Clause) -> Result) -> Result {
+    let mut inside = |table: &mut SelectTable| match table {
+        SelectTable::TableCall(_, arguments, _) => arguments
+            .iter_mut()
+            .try_for_each(|argument| act(argument, Clause::Elsewhere)),
+        SelectTable::Sub(group, _) => conditions(group, act),
+        SelectTable::Table(..) | SelectTable::Select { .. } => Ok(()),
+    };
+    inside(&mut from.select)?;
+    for join in &mut from.joins {
+        inside(&mut join.table)?;
+    }
+    for join in &mut from.joins {
+        if let Some(JoinConstraint::On(condition)) = &mut join.constraint {
+            act(condition, Clause::Elsewhere)?;
+        }
+    }
+    Ok(())
+}
+
+/// The conditions that WHERE and ON of a query set, apart; none if a join has others, which USING and NATURAL say.
+pub(crate) fn all_parts<'e>(
+    from: &'e FromClause,
+    condition: Option<&'e Expr>,
+) -> Option<Vec<&'e Expr>> {
+    let mut found = Vec::new();
+    if let Some(condition) = condition {
+        parts(condition, &mut found);
+    }
+    for join in &from.joins {
+        match (&join.constraint, join.operator) {
+            (Some(JoinConstraint::Using(_)), _) => return None,
+            (_, JoinOperator::TypedJoin(Some(kind))) if kind.contains(JoinType::NATURAL) => {
+                return None;
+            }
+            (Some(JoinConstraint::On(on)), _) => parts(on, &mut found),
+            (None, _) => {}
+        }
+    }
+    Some(found)
+}
+
+/// The conditions that each row of a query meets: those of WHERE, and of the ON of inner joins.
+pub(crate) fn known(from: &FromClause, condition: Option<&Expr>) -> Vec<Expr> {
+    let mut known = Vec::new();
+    for join in &from.joins {
+        if let (Some(JoinConstraint::On(on)), false) = (&join.constraint, is_left(join.operator)) {
+            parts(on, &mut known);
+        }
+    }
+    if let Some(condition) = condition {
+        parts(condition, &mut known);
+    }
+    known.into_iter().cloned().collect()
+}
+
+/// The conditions that all have to hold for this one to hold.
+pub(crate) fn parts<'e>(condition: &'e Expr, all: &mut Vec<&'e Expr>) {
+    match condition {
+        Expr::Binary(left, Operator::And, right) => {
+            parts(left, all);
+            parts(right, all);
+        }
+        Expr::Parenthesized(inner) if inner.len() == 1 => {
+            inner.iter().for_each(|inner| parts(inner, all));
+        }
+        condition => all.push(condition),
+    }
+}
+
+/// What `=` stands between.
+pub(crate) fn sides(condition: &Expr) -> Option<(&Expr, &Expr)> {
+    match condition {
+        Expr::Binary(left, Operator::Equals, right) => Some((left, right)),
+        _ => None,
+    }
+}

@@ -1,0 +1,66 @@
+//! Limits the work of rewriting a statement, and stops it on an interrupt.
+//!
+//! Every [walk](super::visit) counts its steps here. Only the rewrites of a client's own statement are [`interruptible`]: the trees
+//! of triggers, indexes and tables are shared by all sessions, and one client's interrupt must not leave them half rewritten.
+
+use std::cell::Cell;
+
+use limbo_core::LimboError;
+
+use super::visit::Result;
+use crate::budget;
+
+#[derive(Clone, Copy)]
+struct Effort {
+    remaining: u64,
+    is_interruptible: bool,
+}
+
+thread_local! {
+    static EFFORT: Cell<Effort> = const {
+        Cell::new(Effort { remaining: u64::MAX, is_interruptible: false })
+    };
+}
+
+/// Restores the enclosing state, also after a panic.
+struct Restore(Effort);
+
+impl Drop for Restore {
+    fn drop(&mut self) {
+        EFFORT.set(self.0);
+    }
+}
+
+/// Runs `act` with walks that fail once the statement has to stop.
+pub(crate) fn interruptible<T>(act: impl FnOnce() -> T) -> T {
+    let _restore = Restore(EFFORT.replace(Effort {
+        is_interruptible: true,
+        ..EFFORT.get()
+    }));
+    act()
+}
+
+/// Runs `act` with walks that fail after `steps` steps in total. These do not count against an enclosing limit.
+pub(crate) fn limited<T>(steps: u64, act: impl FnOnce() -> T) -> T {
+    let _restore = Restore(EFFORT.replace(Effort {
+        remaining: steps,
+        ..EFFORT.get()
+    }));
+    act()
+}
+
+/// Counts one step.
+pub(crate) fn step() -> Result {
+    let mut effort = EFFORT.get();
+    let Some(remaining) = effort.remaining.checked_sub(1) else {
+        return Err(LimboError::ParseError(
+            "statement is too complex to compile".to_owned(),
+        ));
+    };
+    effort.remaining = remaining;
+    EFFORT.set(effort);
+    if effort.is_interruptible {
+        return budget::check_interrupt();
+    }
+    Ok(())
+}

@@ -1,0 +1,424 @@
+//! The budget of a running statement: why it stops, and the limits that stop it.
+//!
+//! Each session has a [`Budget`]. While the session compiles or steps a statement, the budget is [current](Budget::enter) on the
+//! thread, so that everything the engine calls back into can consult it without a reference to the session:
+//!
+//! | caller | when | checks |
+//! |---|---|---|
+//! | the engine's progress handler, [`tick`] | every 128 instructions | allowance, stack, interrupt, time, memory |
+//! | SQL functions, [`admit_value`] | before they allocate a result | value size, memory |
+//! | rewrites and long functions, [`check_interrupt`] | in their loops | interrupt, time, memory |
+//! | database files, [`note_page`] | for each page that is read | memory, if the page is part of a large value |
+//! | [temporary files](temp_files) | for each transfer | temporary space, memory |
+//!
+//! # Stopping
+//!
+//! The engine does not preserve the reason for a stop: inside a trigger, a foreign key action, VACUUM or a nested statement it
+//! reports an interrupt as `Busy`. The budget therefore records the reason, and the session reports that in place of whatever
+//! error the engine returns.
+//!
+//! A statement is stopped once. The statements that undo its work run afterwards under the same budget, and must complete.
+
+mod limits;
+mod memory;
+pub(crate) mod temp_files;
+mod value_copies;
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use limbo_core::{LimboError, PreparedProgram};
+use parking_lot::Mutex;
+
+use crate::error::Error;
+pub use limits::{Exceeded, Host, Limits, Memory, Resources};
+use memory::Meter;
+
+/// A query polls the session's interrupt callback once in this many ticks; a write, which does more in a tick, polls in each.
+const TICKS_PER_POLL: u64 = 32;
+/// Each level of a recursive cascade counts its instructions from zero, and only ticks if it executes this many.
+const RECURSION_TICK_INSTRUCTIONS: u64 = 8;
+/// Calls of [`check_interrupt`] that count as one tick.
+const CHECKS_PER_TICK: u32 = 32;
+/// Time between two memory measurements of a statement that handles no large values.
+const MEASURE_INTERVAL: Duration = Duration::from_millis(1);
+/// From this size on, memory is measured before a value is allocated. Between two ticks, smaller ones add up to 32 MiB at most.
+const LARGE_VALUE_BYTES: usize = 256 << 10;
+/// Memory is measured whenever a statement has transferred this much to or from temporary files.
+const MEASURE_TRANSFER_BYTES: usize = 4 << 20;
+/// A statement that makes more copies of a stored value is stopped in the middle of reading it, even if it writes.
+const MANY_COPIES: u64 = 8;
+
+thread_local! {
+    static CURRENT: RefCell<Option<Arc<Budget>>> = const { RefCell::new(None) };
+    /// The value limit of the current budget, where functions can read it without a lock.
+    static MAX_VALUE_BYTES: Cell<usize> = const { Cell::new(limits::MAX_VALUE_BYTES) };
+    /// The current budget does not apply; see [`unstoppable`].
+    static SUSPENDED: Cell<bool> = const { Cell::new(false) };
+    /// Bytes read so far of the current chain of overflow pages.
+    static CHAIN_BYTES: Cell<usize> = const { Cell::new(0) };
+    static CHECKS: Cell<u32> = const { Cell::new(0) };
+}
+
+type Callback = Box<dyn Fn() -> bool + Send + Sync>;
+
+/// A session's limits, and what its current statement has used.
+#[derive(Default)]
+pub(crate) struct Budget(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    limits: Limits,
+    interrupted: Option<Callback>,
+    /// Instructions that each following statement may execute.
+    allowance: Option<u64>,
+    /// The interval of the engine's progress handler.
+    tick_instructions: u64,
+    run: Run,
+}
+
+/// One compilation or execution of a statement.
+#[derive(Default)]
+struct Run {
+    kind: Stoppable,
+    program: Option<Arc<PreparedProgram>>,
+    allowance: Option<u64>,
+    /// The engine compiled something during the run, so the running program may lack a statement journal.
+    recompiled: bool,
+    ticks: u64,
+    tick_instructions: u64,
+    /// The position of the stack at the start of the run.
+    stack_start: usize,
+    /// The time of the first tick, and of the last memory measurement. Short statements never read the clock.
+    clock: Option<(Instant, Instant)>,
+    meter: Meter,
+    /// The result of [`value_copies::count`], once it is needed.
+    copies: Option<u64>,
+    transferred_bytes: usize,
+    stop: Option<Error>,
+}
+
+/// Where a run may be stopped.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Stoppable {
+    /// Anywhere: it changes nothing.
+    #[default]
+    Anywhere,
+    /// Between two instructions. It writes, and the engine rolls back its implicit transaction.
+    WithTransaction,
+    /// Between two instructions. It writes inside a transaction, and its statement journal undoes it if it has one.
+    WithJournal,
+    /// Only by the error of a function. It ends within a few instructions, or controls a transaction.
+    Never,
+}
+
+/// Keeps a budget current on this thread.
+pub(crate) struct Scope {
+    outer: Option<Arc<Budget>>,
+    outer_value_bytes: usize,
+}
+
+impl Drop for Scope {
+    fn drop(&mut self) {
+        CURRENT.set(self.outer.take());
+        MAX_VALUE_BYTES.set(self.outer_value_bytes);
+    }
+}
+
+impl Budget {
+    pub(crate) fn set_limits(&self, limits: Limits) {
+        self.0.lock().limits = limits;
+    }
+
+    pub(crate) fn limits(&self) -> Limits {
+        self.0.lock().limits.clone()
+    }
+
+    pub(crate) fn set_callback(&self, interrupted: Callback) {
+        self.0.lock().interrupted = Some(interrupted);
+    }
+
+    pub(crate) fn set_allowance(&self, instructions: Option<u64>) {
+        self.0.lock().allowance = instructions;
+    }
+
+    pub(crate) fn has_allowance(&self) -> bool {
+        self.0.lock().allowance.is_some()
+    }
+
+    /// Makes this budget current. `max_value_bytes` is its value limit.
+    pub(crate) fn enter(self: &Arc<Self>, max_value_bytes: usize) -> Scope {
+        Scope {
+            outer: CURRENT.replace(Some(Arc::clone(self))),
+            outer_value_bytes: MAX_VALUE_BYTES.replace(max_value_bytes),
+        }
+    }
+
+    /// Starts the compilation of a statement, which may take about as long as `allowance` instructions.
+    pub(crate) fn begin_compilation(&self, allowance: Option<u64>) {
+        let mut state = self.0.lock();
+        state.run = Run {
+            allowance,
+            tick_instructions: state.limits.tick_instructions,
+            ..Run::default()
+        };
+    }
+
+    /// Starts an execution of `program`. Returns the instructions between its ticks, if those of the last run were different.
+    pub(crate) fn begin_run(
+        &self,
+        program: &Arc<PreparedProgram>,
+        kind: Stoppable,
+        may_recurse: bool,
+    ) -> Option<u64> {
+        let mut state = self.0.lock();
+        let tick_instructions = match may_recurse {
+            true => RECURSION_TICK_INSTRUCTIONS,
+            false => state.limits.tick_instructions,
+        };
+        let before = std::mem::replace(&mut state.tick_instructions, tick_instructions);
+        state.run = Run {
+            kind,
+            tick_instructions,
+            stack_start: stack_position(),
+            program: Some(Arc::clone(program)),
+            allowance: state.allowance,
+            ..Run::default()
+        };
+        (before != tick_instructions).then_some(tick_instructions)
+    }
+
+    /// Releases the memory that the run has reserved.
+    pub(crate) fn end_run(&self) {
+        let run = &mut self.0.lock().run;
+        run.meter = Meter::default();
+        run.program = None;
+    }
+
+    /// Why the current run was stopped, if it was.
+    pub(crate) fn stop(&self) -> Option<Error> {
+        self.0.lock().run.stop.clone()
+    }
+
+    /// Whether the run involved other programs than the one that it began with, before it was stopped.
+    pub(crate) fn was_recompiled(&self) -> bool {
+        self.0.lock().run.recompiled
+    }
+
+    /// Whether the last run has reserved memory for a large value.
+    pub(crate) fn had_large_values(&self) -> bool {
+        self.0.lock().run.copies.is_some()
+    }
+
+    /// Approximate number of instructions of the last run, including triggers and nested statements.
+    pub(crate) fn instructions(&self) -> u64 {
+        self.0.lock().instructions()
+    }
+}
+
+impl State {
+    fn instructions(&self) -> u64 {
+        self.run.ticks * self.run.tick_instructions
+    }
+
+    /// Runs `check` unless the statement was stopped already. Records its error as the reason for the stop.
+    fn enforce(&mut self, check: impl FnOnce(&mut Self) -> Result<(), Error>) -> bool {
+        if self.run.stop.is_some() {
+            return false;
+        }
+        self.run.stop = check(self).err();
+        self.run.stop.is_some()
+    }
+
+    fn tick(&mut self) -> Result<(), Error> {
+        self.run.ticks += 1;
+        if self.run.kind == Stoppable::Never {
+            return Ok(());
+        }
+        let allowance = self.run.allowance;
+        if allowance.is_some_and(|allowance| self.instructions() > allowance) {
+            return Err(Error::AllowanceExceeded);
+        }
+        let is_writer = self.run.kind != Stoppable::Anywhere;
+        if is_writer && self.run.stack_start.abs_diff(stack_position()) > self.limits.stack_bytes {
+            return Err(Exceeded::Recursion.into());
+        }
+        let polls = is_writer || self.run.ticks.is_multiple_of(TICKS_PER_POLL);
+        if polls && self.interrupted.as_ref().is_some_and(|ask| ask()) {
+            return Err(Error::Interrupted);
+        }
+        if self.limits.time.is_none() && self.limits.resources.is_none() {
+            return Ok(());
+        }
+        let now = Instant::now();
+        let (began, measured) = self.run.clock.get_or_insert((now, now));
+        if let Some(limit) = self.limits.time
+            && now - *began > limit
+        {
+            return Err(Exceeded::Time { limit }.into());
+        }
+        if now - *measured < MEASURE_INTERVAL {
+            return Ok(());
+        }
+        *measured = now;
+        self.reserve(0)
+    }
+
+    /// Checks that the statement may allocate `bytes` more.
+    fn reserve(&mut self, bytes: u64) -> Result<(), Error> {
+        let Some(resources) = &self.limits.resources else {
+            return Ok(());
+        };
+        let limit = self.limits.memory_bytes;
+        Ok(self.run.meter.reserve(resources, limit, bytes)?)
+    }
+
+    /// How many copies of one value the program can make without a call to this module.
+    fn copies(&mut self) -> u64 {
+        let Run {
+            copies, program, ..
+        } = &mut self.run;
+        *copies.get_or_insert_with(|| program.as_deref().map_or(1, value_copies::count))
+    }
+
+    /// Checks that the statement may hold a value of `bytes`, and its copies.
+    fn reserve_value(&mut self, bytes: usize) -> Result<(), Error> {
+        if self.limits.resources.is_none() {
+            return Ok(());
+        }
+        let copies = self.copies();
+        self.reserve((bytes as u64).saturating_mul(copies))
+    }
+}
+
+fn stack_position() -> usize {
+    let marker = 0u8;
+    std::ptr::from_ref(std::hint::black_box(&marker)).addr()
+}
+
+fn with_current<T>(act: impl FnOnce(&mut State) -> T) -> Option<T> {
+    if SUSPENDED.get() {
+        return None;
+    }
+    CURRENT.with_borrow(|budget| Some(act(&mut budget.as_ref()?.0.lock())))
+}
+
+/// Runs `check` on the current budget, if there is one, and returns an engine error if that stops the statement.
+fn enforce(check: impl FnOnce(&mut State) -> Result<(), Error>) -> Result<(), LimboError> {
+    match with_current(|state| state.enforce(check)) {
+        Some(true) => Err(LimboError::Interrupt),
+        _ => Ok(()),
+    }
+}
+
+/// Runs `work` outside of any budget: it cannot be stopped.
+pub(crate) fn unstoppable<T>(work: impl FnOnce() -> T) -> T {
+    struct Resume(bool);
+
+    impl Drop for Resume {
+        fn drop(&mut self) {
+            SUSPENDED.set(self.0);
+        }
+    }
+
+    let _resume = Resume(SUSPENDED.replace(true));
+    work()
+}
+
+/// The engine's progress handler. Returns whether the statement has to stop.
+pub(crate) fn tick() -> bool {
+    enforce(State::tick).is_err()
+}
+
+/// The largest string or blob that the current statement may produce, in bytes.
+pub(crate) fn max_value_bytes() -> usize {
+    MAX_VALUE_BYTES.get()
+}
+
+/// Checks that the current statement may allocate a value of `bytes`. Call it before the allocation.
+pub(crate) fn admit_value(bytes: usize) -> Result<(), LimboError> {
+    if bytes > max_value_bytes() {
+        return Err(LimboError::TooBig);
+    }
+    if bytes < LARGE_VALUE_BYTES {
+        return Ok(());
+    }
+    enforce(|state| state.reserve_value(bytes))
+}
+
+/// Checks that the current statement may allocate `bytes` for something other than a value.
+pub(crate) fn admit_memory(bytes: u64) -> Result<(), LimboError> {
+    enforce(|state| state.reserve(bytes))
+}
+
+/// Fails once the current statement has to stop. Long loops outside of the engine's bytecode call it regularly.
+pub(crate) fn check_interrupt() -> Result<(), LimboError> {
+    let checks = CHECKS.get().wrapping_add(1);
+    CHECKS.set(checks);
+    if !checks.is_multiple_of(CHECKS_PER_TICK) {
+        return Ok(());
+    }
+    let stopped = with_current(|state| {
+        // Rewrites may recover from an error, so a compilation keeps failing. It has nothing to undo.
+        let is_compiling = state.run.program.is_none();
+        state.enforce(State::tick) || is_compiling && state.run.stop.is_some()
+    });
+    match stopped {
+        Some(true) => Err(LimboError::Interrupt),
+        _ => Ok(()),
+    }
+}
+
+/// Records that the engine compiles a statement. Inside a transaction, the current run can then no longer be restarted.
+pub(crate) fn note_compilation() {
+    with_current(|state| {
+        state.run.recompiled |= state.run.stop.is_none();
+        if state.run.kind == Stoppable::WithJournal {
+            state.run.allowance = None;
+        }
+    });
+}
+
+/// Stops a write that has an allowance at once, because it is about to read something that a restart could not restore.
+pub(crate) fn restart_now() -> Result<(), LimboError> {
+    enforce(|state| match state.run.kind {
+        Stoppable::WithTransaction | Stoppable::WithJournal if state.run.allowance.is_some() => {
+            Err(Error::AllowanceExceeded)
+        }
+        _ => Ok(()),
+    })
+}
+
+/// Accounts for a database page that was read. A long chain of overflow pages is a large value that the engine is assembling.
+pub(crate) fn note_page(page: &[u8]) -> Result<(), LimboError> {
+    // An overflow page starts with the number of the next one, which is zero at the end of the chain. A b-tree page starts with
+    // its type, which is at least 2.
+    let continues = matches!(page.first_chunk(), Some(next @ [0 | 1, _, _, _]) if *next != [0; 4]);
+    let before = CHAIN_BYTES.get();
+    let bytes = if continues { before + page.len() } else { 0 };
+    CHAIN_BYTES.set(bytes);
+    if bytes / LARGE_VALUE_BYTES <= before / LARGE_VALUE_BYTES {
+        return Ok(());
+    }
+    enforce(|state| {
+        // A failed read can cost a writer its transaction, so a writer is normally left to the next tick.
+        let may_fail = state.run.kind == Stoppable::Anywhere || state.copies() > MANY_COPIES;
+        if may_fail {
+            state.reserve_value(bytes.min(max_value_bytes()))?;
+        }
+        Ok(())
+    })
+}
+
+/// Accounts for a transfer to or from a temporary file. The engine's sorter allocates buffers in proportion to these.
+fn note_transfer(bytes: usize) -> Result<(), LimboError> {
+    enforce(|state| {
+        state.run.transferred_bytes += bytes;
+        if state.run.transferred_bytes < MEASURE_TRANSFER_BYTES {
+            return Ok(());
+        }
+        state.run.transferred_bytes = 0;
+        state.reserve(bytes as u64)
+    })
+}

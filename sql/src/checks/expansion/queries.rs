@@ -1,0 +1,301 @@
+//! The size of queries, and of the tables, views and common table expressions that they read.
+
+use std::cell::Cell;
+
+use turso_parser::ast::{
+    CommonTableExpr, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Literal, Name,
+    OneSelect, QualifiedName, ResultColumn, Select, SelectTable, SortedColumn, With,
+};
+
+use super::{Aliases, Defined, IN_FROM, MAX_COLUMNS, Measure, Place, QUERY, Size, TABLE, refuse};
+use crate::ast::properties;
+use crate::ast::visit::Result;
+use crate::schema::temporary;
+
+/// The size of the result column at a position of GROUP BY or ORDER BY. `sizes` omits columns of one term.
+fn at_position(position: &str, sizes: &[(usize, Size)]) -> Size {
+    let position = position.parse::<usize>().ok();
+    let found = sizes.iter().find(|(at, _)| Some(*at) == position);
+    found.map_or_else(Size::default, |(_, size)| *size)
+}
+
+/// What a FROM has besides its size.
+#[derive(Default)]
+pub(super) struct Sources<'f> {
+    /// The number of columns of each table.
+    widths: Vec<(&'f Name, usize)>,
+    /// The ON clauses, which can use the aliases of the result.
+    pub(super) conditions: Vec<&'f Expr>,
+}
+
+impl Measure<'_> {
+    /// Runs `act` with the tables of a WITH in scope.
+    pub(super) fn with(
+        &mut self,
+        with: Option<&With>,
+        outer: Place<'_>,
+        act: impl FnOnce(&mut Self, Place<'_>) -> Result<Size>,
+    ) -> Result<Size> {
+        let Some(with) = with else {
+            return act(self, outer);
+        };
+        let tables = with.ctes.iter().map(|table| (table, Cell::new(None)));
+        let defined = Defined {
+            tables: tables.collect(),
+            outer,
+        };
+        let place = Place {
+            defined: Some(&defined),
+            ..outer
+        };
+        let mut size = act(self, place)?;
+        // The rewrites also visit the tables that nothing uses.
+        for (table, known) in defined.tables.iter().rev() {
+            if known.get().is_none() {
+                size.add(self.defined(table, known, place)?);
+            }
+        }
+        Ok(size)
+    }
+
+    fn defined(
+        &mut self,
+        table: &CommonTableExpr,
+        known: &Cell<Option<Size>>,
+        place: Place<'_>,
+    ) -> Result<Size> {
+        if let Some(size) = known.get() {
+            return Ok(size);
+        }
+        known.set(Some(Size::default()));
+        let share = if self.original.is_some() { 1 } else { IN_FROM };
+        let size = self.select(&table.select, place)?.inside(share);
+        self.admit(size, Some(&table.tbl_name))?;
+        known.set(Some(size));
+        Ok(size)
+    }
+
+    pub(super) fn select(&mut self, query: &Select, outer: Place<'_>) -> Result<Size> {
+        let parts = |this: &mut Self, place: Place<'_>| {
+            let mut size = this.member(&query.body.select, &query.order_by, place)?;
+            for part in &query.body.compounds {
+                size.add(this.member(&part.select, &[], place)?);
+            }
+            if let Some(limit) = &query.limit {
+                let values = std::iter::once(&*limit.expr).chain(limit.offset.as_deref());
+                size.add(this.each(values, place)?);
+            }
+            Ok(size)
+        };
+        self.queries += 1;
+        let size = self.deeper(0, |this| this.with(query.with.as_ref(), outer, parts))?;
+        self.queries -= 1;
+        if size.columns > MAX_COLUMNS {
+            return refuse("too many columns in result set".to_owned());
+        }
+        Ok(Size {
+            queries: size.queries + 1,
+            names: 0,
+            extreme: 0,
+            ..size
+        })
+    }
+
+    /// A query without compound operators.
+    fn member(
+        &mut self,
+        one: &OneSelect,
+        order_by: &[SortedColumn],
+        place: Place<'_>,
+    ) -> Result<Size> {
+        self.written += QUERY;
+        let mut size = Size::of(QUERY);
+        let (columns, from, where_clause, group_by, window_clause) = match one {
+            OneSelect::Values(rows) => {
+                size.add(self.each(rows.iter().flatten().map(|value| &**value), place)?);
+                size.columns = rows.first().map_or(0, Vec::len);
+                return Ok(size);
+            }
+            OneSelect::Select {
+                columns,
+                from,
+                where_clause,
+                group_by,
+                window_clause,
+                ..
+            } => (columns, from, where_clause, group_by, window_clause),
+        };
+        let mut sources = Sources::default();
+        let mut all_columns = 0;
+        if let Some(from) = from {
+            let tables = self.from(from, place, &mut sources)?;
+            all_columns = tables.columns;
+            size.add(Size { names: 0, ..tables });
+        }
+        let mut aliases = Aliases {
+            sizes: Vec::new(),
+            outer: place.aliases,
+        };
+        let has_positions = group_by.is_some() || !order_by.is_empty();
+        let mut shown_sizes = Vec::new();
+        for column in columns {
+            let starred = match column {
+                ResultColumn::Expr(expr, alias) => {
+                    let shown = self.expr(expr, place)?;
+                    size.add(shown);
+                    size.columns += 1;
+                    if has_positions && shown.terms > 1 {
+                        shown_sizes.push((size.columns, shown));
+                    }
+                    if let Some(alias) = alias
+                        .as_ref()
+                        .filter(|it| it.is_explicit() && shown.terms > 1)
+                    {
+                        aliases.sizes.push((alias.name().as_str(), shown));
+                    }
+                    continue;
+                }
+                ResultColumn::Star => all_columns,
+                ResultColumn::TableStar(table) => {
+                    let is_it = |name: &Name| name.as_str().eq_ignore_ascii_case(table.as_str());
+                    let found = sources.widths.iter().find(|(name, _)| is_it(name));
+                    found.map_or(0, |(_, width)| *width)
+                }
+            };
+            size.columns = size.columns.saturating_add(starred);
+            size.add(Size {
+                names: starred as u64,
+                ..Size::of(starred as u64)
+            });
+        }
+        let place = Place {
+            aliases: Some(&aliases),
+            ..place
+        };
+        let filter = self.each(
+            sources
+                .conditions
+                .into_iter()
+                .chain(where_clause.as_deref()),
+            place,
+        )?;
+        size.add(Size { names: 0, ..filter });
+        let grouped = group_by.iter().flat_map(|group| &group.exprs);
+        for term in grouped.chain(order_by.iter().map(|term| &term.expr)) {
+            size.add(self.expr(term, place)?);
+            if let Expr::Literal(Literal::Numeric(position)) = properties::without_collation(term) {
+                size.add(at_position(position, &shown_sizes));
+            }
+        }
+        let having = group_by.as_ref().and_then(|group| group.having.as_deref());
+        size.add(self.each(having, place)?);
+        for definition in window_clause {
+            size.add(self.window(&definition.window, place)?);
+        }
+        // Each column beside a max() or min() gets a copy of its argument.
+        size.add_copies(size.extreme, size.names);
+        Ok(size)
+    }
+
+    /// The tables of a FROM, with the columns that `*` shows. Its conditions are left to the caller.
+    pub(super) fn from<'f>(
+        &mut self,
+        from: &'f FromClause,
+        place: Place<'_>,
+        sources: &mut Sources<'f>,
+    ) -> Result<Size> {
+        let mut size = self.source(&from.select, place, sources)?;
+        for join in &from.joins {
+            let right = self.source(&join.table, place, sources)?;
+            size.add(right);
+            let is_natural = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
+            let shared = match &join.constraint {
+                Some(JoinConstraint::On(condition)) => {
+                    sources.conditions.push(condition);
+                    0
+                }
+                Some(JoinConstraint::Using(columns)) => columns.len(),
+                // Without names only a lower bound of the width is known.
+                None if is_natural => right.columns.min(size.columns),
+                None => 0,
+            };
+            size.columns = (size.columns + right.columns).saturating_sub(shared);
+        }
+        Ok(size)
+    }
+
+    fn source<'f>(
+        &mut self,
+        table: &'f SelectTable,
+        place: Place<'_>,
+        sources: &mut Sources<'f>,
+    ) -> Result<Size> {
+        let size = match table {
+            SelectTable::Table(name, ..) => self.table(name, place)?,
+            SelectTable::TableCall(name, arguments, _) => {
+                let mut size = self.table(name, place)?;
+                size.add(self.each(arguments.iter().map(|it| &**it), place)?);
+                size
+            }
+            SelectTable::Select { select, .. } => self.select(select, place)?.inside(IN_FROM),
+            SelectTable::Sub(from, _) => self.deeper(0, |this| this.from(from, place, sources))?,
+        };
+        sources
+            .widths
+            .extend(properties::called(table).map(|name| (name, size.columns)));
+        Ok(size)
+    }
+
+    /// A table, view or common table expression, by its name.
+    pub(super) fn table(&mut self, name: &QualifiedName, place: Place<'_>) -> Result<Size> {
+        self.written += TABLE;
+        let mut size = self.named(name, place)?;
+        size.add(Size::of(TABLE + size.columns as u64));
+        Ok(size)
+    }
+
+    fn named(&mut self, name: &QualifiedName, place: Place<'_>) -> Result<Size> {
+        let called = name.name.as_str();
+        let mut next = place.defined.filter(|_| name.namespace.is_none());
+        while let Some(defined) = next {
+            let is_it =
+                |table: &CommonTableExpr| table.tbl_name.as_str().eq_ignore_ascii_case(called);
+            if let Some((table, known)) = defined.tables.iter().find(|(table, _)| is_it(table)) {
+                let place = Place {
+                    defined: Some(defined),
+                    ..defined.outer
+                };
+                return self.defined(table, known, place);
+            }
+            next = defined.outer.defined;
+        }
+        let with_columns = |columns| Size {
+            columns,
+            ..Size::default()
+        };
+        if let Some(table) = temporary::table(self.schema, name, place.main_only) {
+            let shown = table.columns().iter().filter(|column| !column.hidden());
+            return Ok(with_columns(shown.count()));
+        }
+        let Some((view, main_only)) = temporary::view(self.schema, name, place.main_only) else {
+            return Ok(Size::default());
+        };
+        if !self.expands_views {
+            return Ok(with_columns(view.columns.len()));
+        }
+        let key = (called.to_ascii_lowercase(), main_only);
+        if let Some(size) = self.views.get(&key) {
+            return Ok(*size);
+        }
+        // A circular view is refused when it is expanded.
+        self.views.insert(key.clone(), Size::default());
+        let place = Place {
+            main_only,
+            ..Place::default()
+        };
+        let size = self.select(&view.select_stmt, place)?.inside(IN_FROM);
+        self.admit(size, Some(&name.name))?;
+        self.views.insert(key, size);
+        Ok(size)
+    }
+}

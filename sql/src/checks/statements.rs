@@ -1,0 +1,232 @@
+//! What SQLite refuses, and the engine would take for something.
+//!
+//! ```sql
+//! SELECT a FROM t HAVING a > 1                    -- HAVING clause on a non-aggregate query
+//! CREATE INDEX IF NOT EXISTS i ON missing(a)      -- no such table, also where there is an index i; triggers are alike
+//! ALTER TABLE t ADD COLUMN a DEFAULT 1 REFERENCES p   -- Cannot add a REFERENCES column with non-NULL default value
+//! ```
+
+use limbo_core::schema::{Column, Schema};
+use limbo_core::{Connection, Dialect, Func, LimboError, NamespaceId, SqliteDialect};
+use std::sync::Arc;
+use turso_parser::ast::{
+    AlterTable, AlterTableBody, ColumnConstraint, Expr, GroupBy, Literal, OneSelect, ResultColumn,
+    Select, Stmt,
+};
+
+use crate::ast::properties;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ddl;
+use crate::functions::Collation;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// HAVING asks for groups: those of GROUP BY, or the one that an aggregate in the result makes of all rows.
+pub(crate) fn having(select: &mut Select, scope: &Scope<'_>) -> Result {
+    for part in properties::members(select) {
+        let OneSelect::Select {
+            columns,
+            group_by:
+                Some(GroupBy {
+                    exprs,
+                    having: Some(_),
+                }),
+            ..
+        } = part
+        else {
+            continue;
+        };
+        if !exprs.is_empty() {
+            continue;
+        }
+        let mut aggregates = Aggregates(false);
+        for column in columns {
+            if let ResultColumn::Expr(shown, _) = column {
+                visit::expr(shown, scope, &mut aggregates)?;
+            }
+        }
+        if !aggregates.0 {
+            return Err(LimboError::ParseError(
+                "HAVING clause on a non-aggregate query".to_owned(),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// What the engine shows of a deleted row is wrong where a generated column stands before another.
+pub(crate) fn deleted_row(stmt: &Stmt, schema: &Schema) -> Result {
+    let Stmt::Delete {
+        tbl_name,
+        returning,
+        ..
+    } = stmt
+    else {
+        return Ok(());
+    };
+    let Some(table) = schema.get_table(MAIN, tbl_name.name.as_str()) else {
+        return Ok(());
+    };
+    let mut columns = table.columns().iter();
+    let is_mixed = columns.any(Column::is_generated) && columns.any(|it| !it.is_generated());
+    if returning.is_empty() || !is_mixed {
+        return Ok(());
+    }
+    Err(LimboError::ParseError(format!(
+        "DELETE with RETURNING is not possible for {}, where a generated column stands before another: the SQL engine mixes them up; \
+         SELECT the rows before they are deleted",
+        tbl_name.name.as_str()
+    )))
+}
+
+/// The engine cannot build the index of a UNIQUE constraint on a generated column anew.
+pub(crate) fn reindexed(stmt: &Stmt, schema: &Schema) -> Result {
+    let Stmt::Reindex { name } = stmt else {
+        return Ok(());
+    };
+    let is_meant = |one: &str| {
+        let name = name.as_ref().map(|name| name.name.as_str());
+        name.is_none_or(|name| name.eq_ignore_ascii_case(one) || Collation::named(name).is_some())
+    };
+    for index in schema.indexes(MAIN) {
+        let table = schema.get_table(MAIN, &index.table_name);
+        let is_generated = |position: usize| {
+            let column = table.as_ref().and_then(|it| it.columns().get(position));
+            column.is_some_and(Column::is_generated)
+        };
+        let is_automatic = index.name.starts_with("sqlite_autoindex_");
+        let mut columns = index.columns.iter();
+        if is_automatic
+            && (is_meant(&index.name) || is_meant(&index.table_name))
+            && columns.any(|column| is_generated(column.pos_in_table))
+        {
+            return Err(LimboError::ParseError(format!(
+                "REINDEX is not possible for {}, where a generated column is UNIQUE; an index that CREATE UNIQUE INDEX makes can be built anew",
+                index.table_name
+            )));
+        }
+    }
+    Ok(())
+}
+
+struct Aggregates(bool);
+
+impl Visitor for Aggregates {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        let called = match expr {
+            Expr::FunctionCall {
+                name,
+                args,
+                filter_over,
+                ..
+            } => Some((name, args.len(), filter_over)),
+            Expr::FunctionCallStar { name, filter_over } => Some((name, 0, filter_over)),
+            _ => None,
+        };
+        self.0 |= called.is_some_and(|(name, arguments, tail)| {
+            let function = || SqliteDialect.resolve_function(name.as_str(), arguments);
+            tail.over_clause.is_none() && matches!(function(), Ok(Some(Func::Agg(_))))
+        });
+        let is_query = matches!(expr, Expr::Exists(_) | Expr::Subquery(_));
+        Ok(if is_query { Descend::No } else { Descend::Yes })
+    }
+}
+
+/// An index and a trigger need their table, whether or not there is one of their name already.
+pub(crate) fn table(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
+    let (name, table) = match stmt {
+        Stmt::CreateIndex {
+            if_not_exists: true,
+            idx_name,
+            tbl_name,
+            ..
+        } => (idx_name, tbl_name),
+        Stmt::CreateTrigger {
+            temporary: false,
+            if_not_exists: true,
+            trigger_name,
+            tbl_name,
+            ..
+        } => (trigger_name, &tbl_name.name),
+        _ => return Ok(()),
+    };
+    let is_temporary = || {
+        let sql = format!("SELECT 1 FROM temp.{}", table.as_ident());
+        connection.prepare(sql).is_ok()
+    };
+    let schema = connection.current_schema();
+    let is_main = name.namespace.as_ref();
+    let is_main = is_main.is_none_or(|name| name.as_str().eq_ignore_ascii_case("main"));
+    let table = table.as_str();
+    let is_known =
+        || schema.get_table(MAIN, table).is_some() || schema.get_view(MAIN, table).is_some();
+    if !is_main || is_known() || is_temporary() {
+        return Ok(());
+    }
+    Err(LimboError::ParseError(format!(
+        "no such table: main.{table}"
+    )))
+}
+
+/// The engine would panic on renaming a table-valued function, and leave the index of a redefined key column behind.
+pub(crate) fn altered(alter: &AlterTable, connection: &Arc<Connection>) -> Result {
+    let name = &alter.name;
+    let schema = connection.current_schema();
+    let Some(table) = schema.get_table(MAIN, name.name.as_str()) else {
+        return Ok(());
+    };
+    let refusal = match (table.btree(), &alter.body) {
+        (None, _) => format!("table {} may not be altered", table.get_name()),
+        (Some(table), AlterTableBody::AlterColumn { old, .. }) => {
+            let column = table.get_column(old.as_str());
+            if !column.is_some_and(|(_, column)| column.primary_key() || column.unique()) {
+                return Ok(());
+            }
+            format!(
+                "cannot alter column \"{}\": PRIMARY KEY or UNIQUE",
+                old.as_str()
+            )
+        }
+        _ => return Ok(()),
+    };
+    match ddl::temporary_table(connection, name.namespace.as_ref(), &name.name)? {
+        Some(_) => Ok(()),
+        None => Err(LimboError::ParseError(refusal)),
+    }
+}
+
+/// What a new column refers to has to be there for the rows that the table has already.
+pub(crate) fn added_reference(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
+    let Stmt::AlterTable(AlterTable {
+        name,
+        body: AlterTableBody::AddColumn(column),
+    }) = stmt
+    else {
+        return Ok(());
+    };
+    let mut constraints = column.constraints.iter().map(|it| &it.constraint);
+    let refers = constraints
+        .clone()
+        .any(|it| matches!(it, ColumnConstraint::ForeignKey { .. }));
+    let has_value = constraints.any(|it| match it {
+        ColumnConstraint::Default(value) => !matches!(**value, Expr::Literal(Literal::Null)),
+        _ => false,
+    });
+    if !(refers && has_value && connection.foreign_keys_enabled()) {
+        return Ok(());
+    }
+    let rows = connection.prepare(format!("SELECT 1 FROM {} LIMIT 1", name));
+    // A table that is not there is the engine's to report.
+    let Ok(mut rows) = rows else {
+        return Ok(());
+    };
+    if rows.run_collect_rows()?.is_empty() {
+        return Ok(());
+    }
+    Err(LimboError::ParseError(
+        "Cannot add a REFERENCES column with non-NULL default value".to_owned(),
+    ))
+}

@@ -1,0 +1,84 @@
+//! A table behind IN stands for its rows.
+//!
+//! ```sql
+//! SELECT a FROM t WHERE a IN u
+//! SELECT a FROM t WHERE a IN (SELECT * FROM u)
+//! ```
+
+use turso_parser::ast::{
+    Expr, FromClause, Literal, OneSelect, ResultColumn, Select, SelectBody, SelectTable,
+};
+
+use crate::ast::scope::Scope;
+use crate::ast::visit::{Descend, Result, Visitor};
+
+pub(crate) struct InTable;
+
+impl Visitor for InTable {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        if !matches!(expr, Expr::InTable { .. }) {
+            return Ok(Descend::Yes);
+        }
+        let found = std::mem::replace(expr, Expr::Literal(Literal::Null));
+        if let Expr::InTable {
+            lhs,
+            not,
+            rhs,
+            args,
+        } = found
+        {
+            let table = if args.is_empty() {
+                SelectTable::Table(*rhs, None, None)
+            } else {
+                SelectTable::TableCall(*rhs, args, None)
+            };
+            *expr = Expr::InSelect {
+                lhs,
+                not,
+                rhs: Box::new(all_of(table)),
+            };
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+/// `SELECT * FROM table`.
+pub(crate) fn all_of(table: SelectTable) -> Select {
+    Select {
+        with: None,
+        body: SelectBody {
+            select: OneSelect::Select {
+                distinctness: None,
+                columns: vec![ResultColumn::Star],
+                from: Some(FromClause {
+                    select: Box::new(table),
+                    joins: Vec::new(),
+                }),
+                where_clause: None,
+                group_by: None,
+                window_clause: Vec::new(),
+            },
+            compounds: Vec::new(),
+        },
+        order_by: Vec::new(),
+        limit: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::dialect::tests::check;
+
+    #[test]
+    fn a_table_is_its_rows() {
+        check(
+            &["CREATE TABLE t(a)", "CREATE TABLE u(b)"],
+            &[(
+                "DELETE FROM t WHERE a NOT IN main.u",
+                "DELETE FROM t WHERE a NOT IN (SELECT * FROM main.u)",
+            )],
+        );
+    }
+}

@@ -1,0 +1,388 @@
+//! A view is the query that it stands for.
+//!
+//! ```sql
+//! SELECT a FROM v
+//! SELECT a FROM (SELECT a, b FROM t) AS v
+//! ```
+//!
+//! So all other rewrites reach what a view says. Its words mean what they meant where it was made: a table that the statement's own
+//! WITH defines is not in its sight, and a permanent view reads no temporary table.
+//! A view that a statement changes stays a name; one that leads back to itself is refused.
+
+use limbo_core::schema::{Schema, View};
+use limbo_core::{Connection, Dialect, LimboError, NamespaceId, SqliteDialect};
+use std::collections::HashSet;
+use std::sync::Arc;
+use turso_parser::ast::{
+    As, Cmd, Expr, FromClause, Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable,
+    Stmt, Update,
+};
+
+use super::expand_in_table::{self, InTable};
+use super::subquery_column_names;
+use crate::ast::properties;
+use crate::ast::scope::{self, Scope};
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::checks::expansion;
+use crate::schema::temporary;
+
+#[derive(Default)]
+struct Views {
+    /// The views whose text is being read.
+    inside: Vec<Arc<View>>,
+}
+
+/// Whether a table in a FROM has the name of a view.
+pub(crate) fn is_view(table: &SelectTable, schema: &Schema) -> bool {
+    let has_views =
+        || schema.views(NamespaceId::ROOT).next().is_some() || temporary::has_any(schema);
+    matches!(table, SelectTable::Table(name, ..) if has_views() && temporary::view(schema, name, false).is_some())
+}
+
+/// Replaces the views of a statement with their queries.
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let mut views = Views::default();
+    visit::statement(stmt, scope, &mut views)?;
+    let Stmt::Update(Update {
+        with,
+        from: Some(from),
+        ..
+    }) = stmt
+    else {
+        return Ok(());
+    };
+    let mut scope = Scope::within(scope);
+    if let Some(with) = with {
+        scope.define(with);
+    }
+    views.expand_all(from, &scope)
+}
+
+/// Refuses a view that is too large to compile. Other names pass.
+pub(crate) fn check_size(
+    connection: &Arc<Connection>,
+    qualifier: Option<&str>,
+    view: &str,
+) -> Result {
+    let name = QualifiedName {
+        namespace: qualifier.map(|qualifier| Name::exact(qualifier.to_owned())),
+        ..QualifiedName::single(Name::exact(view.to_owned()))
+    };
+    let main = connection.current_schema();
+    match crate::dialect::running() {
+        Some(client) => expansion::check_view(client.temporary.over(main)?.visible(), &name),
+        None => expansion::check_view(&main, &name),
+    }
+}
+
+/// What the columns of a view are called in its rows.
+pub(crate) fn columns(schema: &Schema, view: &str) -> Option<Vec<String>> {
+    let name = QualifiedName::single(Name::exact(view.to_owned()));
+    expansion::check_view(schema, &name).ok()?;
+    let nothing = Scope::of(schema);
+    let mut table = SelectTable::Table(name, None, None);
+    Views::default().expand(&mut table, &nothing).ok()?;
+    let SelectTable::Select { select, .. } = table else {
+        return None;
+    };
+    let outputs = nothing.outputs(&select);
+    Some(outputs.iter().map(|output| output.name.clone()).collect())
+}
+
+/// What a FROM takes its rows from, also inside of brackets.
+pub(crate) fn tables(from: &mut FromClause, act: &mut impl FnMut(&mut SelectTable)) {
+    let joined = from.joins.iter_mut().map(|join| &mut join.table);
+    for table in std::iter::once(&mut from.select).chain(joined) {
+        match &mut **table {
+            SelectTable::Sub(inner, _) => tables(inner, act),
+            table => act(table),
+        }
+    }
+}
+
+/// The FROMs of a query, without those of the queries inside.
+pub(crate) fn froms(select: &mut Select) -> impl Iterator<Item = &mut FromClause> {
+    properties::members(select).filter_map(|part| match part {
+        OneSelect::Select { from, .. } => from.as_mut(),
+        OneSelect::Values(_) => None,
+    })
+}
+
+impl Visitor for Views {
+    const NEEDS_NAMES: bool = false;
+    const NEEDS_DEFINED: bool = true;
+
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        let mut scope = Scope::within(outer);
+        if let Some(with) = &select.with {
+            scope.define(with);
+        }
+        froms(select).try_for_each(|from| self.expand_all(from, &scope))
+    }
+
+    /// The table after an IN may be a view too.
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        InTable.expr(expr, scope)
+    }
+}
+
+impl Views {
+    fn expand_all(&mut self, from: &mut FromClause, scope: &Scope<'_>) -> Result {
+        let mut done = Ok(());
+        tables(from, &mut |table| {
+            if done.is_ok() {
+                done = self.expand(table, scope);
+            }
+        });
+        done
+    }
+
+    fn expand(&mut self, table: &mut SelectTable, scope: &Scope<'_>) -> Result {
+        let SelectTable::Table(name, alias, _) = table else {
+            return Ok(());
+        };
+        if name.namespace.is_none() && scope.is_defined(name.name.as_str()) {
+            return Ok(());
+        }
+        let Some((view, is_permanent)) = temporary::view(scope.schema, name, false) else {
+            return Ok(());
+        };
+        if self.inside.iter().any(|outer| Arc::ptr_eq(outer, &view)) {
+            let words = format!("view {} is circularly defined", view.name);
+            return Err(LimboError::ParseError(words));
+        }
+        let mut select = view.select_stmt.clone();
+        // Where the view was made there was nothing in sight but the schema.
+        let nothing = Scope::of(scope.schema);
+        if is_permanent && temporary::has_any(scope.schema) {
+            let is_taken = |table: &str| temporary::is_temporary(scope.schema, table);
+            visit::select(
+                &mut select,
+                &nothing,
+                &mut Qualified {
+                    is_taken,
+                    main_only: true,
+                },
+            )?;
+        }
+        self.inside.push(Arc::clone(&view));
+        let read = visit::select(&mut select, &nothing, self);
+        self.inside.pop();
+        read?;
+        if view.explicit_columns.is_empty() {
+            subquery_column_names::name_in_view(&mut select, &nothing);
+        } else {
+            let outputs = nothing.outputs(&select);
+            let (wanted, given) = (view.explicit_columns.len(), outputs.len());
+            if wanted != given && !outputs.iter().any(|output| output.is_unknown) {
+                let name = &view.name;
+                let message = format!("expected {wanted} columns for '{name}' but got {given}");
+                return Err(LimboError::ParseError(message));
+            }
+            name_columns(&mut select, &view.explicit_columns, &nothing);
+        }
+        if scope.defines() {
+            let is_taken = |table: &str| scope.is_defined(table);
+            visit::select(
+                &mut select,
+                &nothing,
+                &mut Qualified {
+                    is_taken,
+                    main_only: false,
+                },
+            )?;
+        }
+        let alias = alias.take().or_else(|| Some(As::As(name.name.clone())));
+        *table = SelectTable::Select {
+            select,
+            alias,
+            lateral: false,
+        };
+        Ok(())
+    }
+}
+
+/// Exchanges the queries of views in the schema that a connection has for those that these texts say, if they mean the same. The parser
+/// takes the names of columns from the text.
+pub(crate) fn remember(
+    connection: &Arc<Connection>,
+    texts: impl Iterator<Item = (String, String)>,
+) -> Result {
+    let schema = connection.current_schema();
+    let mut queries = Vec::new();
+    for (name, text) in texts {
+        let known = schema.get_view(NamespaceId::ROOT, &name);
+        let parsed = SqliteDialect.parse(&text).map(|(cmd, _)| cmd);
+        if let Some(known) = known
+            && let Ok(Some(Cmd::Stmt(Stmt::CreateView { select, .. }))) = parsed
+            && select != known.select_stmt
+            && select.to_string() == known.select_stmt.to_string()
+        {
+            queries.push((name, select));
+        }
+    }
+    drop(schema);
+    if queries.is_empty() {
+        return Ok(());
+    }
+    connection.with_schema_mut(|schema| {
+        for (name, select) in queries {
+            if let Some(view) = schema.view_mut(NamespaceId::ROOT, &name) {
+                let view = Arc::make_mut(view);
+                name_unnamed(view, &select);
+                view.select_stmt = select;
+            }
+        }
+    })
+}
+
+/// Calls the columns of a view what stands there, where they have no name.
+fn name_unnamed(view: &mut View, select: &Select) {
+    let OneSelect::Select { columns, .. } = &select.body.select else {
+        return;
+    };
+    // A `*` stands for some of them.
+    if !view.explicit_columns.is_empty() || columns.len() != view.columns.len() {
+        return;
+    }
+    for (column, shown) in view.columns.iter_mut().zip(columns) {
+        if let ResultColumn::Expr(expr, Some(alias)) = shown
+            && !alias.is_explicit()
+            && !matches!(**expr, Expr::Id(_) | Expr::Qualified(..))
+        {
+            column.name = Some(alias.name().as_str().to_owned());
+        }
+    }
+}
+
+/// Qualifies the tables of the schema whose names mean something else where the query will stand.
+pub(crate) struct Qualified<F> {
+    pub(crate) is_taken: F,
+    /// The query reads the main schema only.
+    pub(crate) main_only: bool,
+}
+
+impl<F: Fn(&str) -> bool> Visitor for Qualified<F> {
+    const NEEDS_NAMES: bool = false;
+    const NEEDS_DEFINED: bool = true;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        InTable.expr(expr, scope)
+    }
+
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        let mut scope = Scope::within(outer);
+        if let Some(with) = &select.with {
+            scope.define(with);
+        }
+        for from in froms(select) {
+            tables(from, &mut |table| {
+                if let SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) = table
+                    && let called = name.name.as_str()
+                    && name.namespace.is_none()
+                    && !scope.is_defined(called)
+                    && (self.is_taken)(called)
+                {
+                    let is_temporary =
+                        !self.main_only && temporary::is_temporary(scope.schema, called);
+                    let qualifier = if is_temporary { "temp" } else { "main" };
+                    name.namespace = Some(Name::exact(qualifier.to_owned()));
+                }
+            });
+        }
+        Ok(())
+    }
+}
+
+/// Gives the columns of a result these names. `outer` is what is in sight where the query stands.
+pub(crate) fn name_columns(select: &mut Select, names: &[String], outer: &Scope<'_>) {
+    // The columns of VALUES cannot have aliases, and ORDER BY and other clauses may use the aliases that a query has.
+    let is_distinct = || {
+        let mut seen = HashSet::new();
+        let outputs = outer.outputs(select);
+        outputs
+            .iter()
+            .all(|output| seen.insert(output.name.to_ascii_lowercase()))
+    };
+    if matches!(select.body.select, OneSelect::Values(_)) || uses_own_names(select) && is_distinct()
+    {
+        let inner = std::mem::replace(select, properties::alone(OneSelect::Values(Vec::new())));
+        *select = expand_in_table::all_of(SelectTable::Select {
+            select: inner,
+            alias: None,
+            lateral: false,
+        });
+    }
+    let mut scope = Scope::within(outer);
+    if let Some(with) = &select.with {
+        scope.define(with);
+    }
+    let OneSelect::Select { columns, from, .. } = &mut select.body.select else {
+        return;
+    };
+    if let Some(from) = from {
+        scope.add_from(from);
+    }
+    let shown = std::mem::take(columns)
+        .into_iter()
+        .flat_map(|column| match column {
+            ResultColumn::Expr(..) => vec![column],
+            ResultColumn::Star => scope.starred(None),
+            ResultColumn::TableStar(table) => scope.starred(Some(&table)),
+        });
+    let names = names.iter().map(|name| Some(Name::exact(name.clone())));
+    let named = shown.zip(names.chain(std::iter::repeat(None)));
+    *columns = named
+        .map(|(column, name)| match (column, name) {
+            (ResultColumn::Expr(expr, _), Some(name)) => {
+                ResultColumn::Expr(expr, Some(As::As(name)))
+            }
+            (column, _) => column,
+        })
+        .collect();
+}
+
+/// Whether a query may refer to its result columns by name.
+fn uses_own_names(select: &Select) -> bool {
+    let is_sorted_compound = !select.body.compounds.is_empty() && !select.order_by.is_empty();
+    let OneSelect::Select {
+        where_clause,
+        group_by,
+        ..
+    } = &select.body.select
+    else {
+        return false;
+    };
+    let has_clause = where_clause.is_some() || group_by.is_some() || !select.order_by.is_empty();
+    is_sorted_compound || has_clause && scope::has_aliases(&select.body.select)
+}
+
+impl Scope<'_> {
+    /// The columns that `*`, or `*` of one table, stands for.
+    pub(crate) fn starred(&self, table: Option<&Name>) -> Vec<ResultColumn> {
+        let is_asked =
+            |name: &str| table.is_none_or(|table| table.as_str().eq_ignore_ascii_case(name));
+        let sources = self.sources.iter().filter(|source| is_asked(&source.name));
+        if sources.clone().next().is_none() || sources.clone().any(scope::Source::is_unknown) {
+            let star = table
+                .cloned()
+                .map_or(ResultColumn::Star, ResultColumn::TableStar);
+            return vec![star];
+        }
+        let columns = sources.flat_map(|source| {
+            let outputs = source.outputs(table.is_none()).into_iter();
+            outputs.map(|output| (Name::exact(source.name.clone()), Name::exact(output.name)))
+        });
+        columns
+            .map(|(table, column)| {
+                // A query in FROM need not have a name.
+                let column = if table.as_str().is_empty() {
+                    Expr::Id(column)
+                } else {
+                    Expr::Qualified(table, column)
+                };
+                ResultColumn::Expr(Box::new(column), None)
+            })
+            .collect()
+    }
+}

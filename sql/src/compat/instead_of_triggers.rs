@@ -1,0 +1,320 @@
+//! A statement that changes a view runs the triggers that the schema has INSTEAD OF it.
+//!
+//! ```sql
+//! UPDATE v SET b = 9 WHERE a = 1
+//! INSERT INTO "v instead of update" SELECT 1, v.a, v.b, v.a, 9 FROM v WHERE a = 1
+//! ```
+//!
+//! SQLite collects the rows that the statement is about, runs the triggers for each, with what the row was as OLD and what it would
+//! be as NEW, and changes nothing else. The engine runs triggers for rows of tables only. So it is shown a table for each event of
+//! such a view, which is in memory and never has a row. What a row of the statement was and would be are its columns `o0`, `o1` … and
+//! `n0`, `n1` …; before them an UPDATE has one for each trigger, which says whether that is set off (`UPDATE OF`). The triggers run
+//! before a row is inserted, and a last one keeps it from being inserted.
+//!
+//! These tables are there while the engine compiles an INSERT, UPDATE or DELETE. Everything else, which may ask for all tables, does
+//! not see them. What triggers say is changed in the engine's trees alone: `sqlite_schema` keeps the triggers as they were written.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use limbo_core::schema::{BTreeTable, Schema, Table, Trigger, View};
+use limbo_core::{LimboError, NamespaceId};
+use turso_parser::ast::{
+    Expr, Literal, Name, OneSelect, Operator, ResolveType, ResultColumn, Select, SelectBody, Stmt,
+    TriggerCmd, TriggerEvent, TriggerTime,
+};
+
+use crate::ast::scope::{Scope, is_rowid};
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::dialect::context::SessionContext;
+use crate::dialect::trigger_bodies::as_statement;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// What stands in the name of a table that is none.
+const INSTEAD: &str = " instead of ";
+
+/// What a statement does to a view.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Event {
+    Insert,
+    Update,
+    Delete,
+}
+
+impl Event {
+    const ALL: [Self; 3] = [Self::Insert, Self::Update, Self::Delete];
+
+    fn of(trigger: &Trigger) -> Self {
+        match trigger.event {
+            TriggerEvent::Insert => Self::Insert,
+            TriggerEvent::Update | TriggerEvent::UpdateOf(_) => Self::Update,
+            TriggerEvent::Delete => Self::Delete,
+        }
+    }
+
+    fn has_old(self) -> bool {
+        self != Self::Insert
+    }
+
+    fn has_new(self) -> bool {
+        self != Self::Delete
+    }
+
+    /// What the table is called that stands for a view in such statements. Nobody else has a table with such a name: a view of
+    /// the same schema has its beginning.
+    pub(crate) fn stand_in(self, view: &str) -> String {
+        let event = match self {
+            Self::Insert => "insert",
+            Self::Update => "update",
+            Self::Delete => "delete",
+        };
+        format!("{}{INSTEAD}{event}", view.to_lowercase())
+    }
+}
+
+/// The triggers that the schema has instead of an event of a view, in the order in which they run.
+pub(crate) fn triggers(schema: &Schema, view: &View, event: Event) -> Vec<Arc<Trigger>> {
+    let all = schema.get_triggers_for_table(MAIN, &view.name);
+    all.filter(|trigger| trigger.time == TriggerTime::InsteadOf && Event::of(trigger) == event)
+        .cloned()
+        .collect()
+}
+
+/// The names of a view's columns.
+pub(crate) fn columns(view: &View) -> Vec<&str> {
+    let columns = view.columns.iter();
+    columns
+        .map(|column| column.name.as_deref().unwrap_or_default())
+        .collect()
+}
+
+/// The views that have INSTEAD OF triggers.
+pub(crate) fn viewed(schema: &Schema) -> Vec<Arc<View>> {
+    let mut names: Vec<&str> = schema
+        .triggers(MAIN)
+        .filter(|trigger| trigger.time == TriggerTime::InsteadOf)
+        .map(|trigger| trigger.table_name.as_str())
+        .collect();
+    names.sort_unstable();
+    names.dedup();
+    names
+        .into_iter()
+        .filter_map(|name| schema.get_view(MAIN, name))
+        .collect()
+}
+
+/// Sees to it that the engine knows the tables that stand for views exactly when a statement may change rows.
+pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
+    let changes = match stmt {
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => true,
+        Stmt::Select(_) => return Ok(()),
+        _ => false,
+    };
+    let schema = client.connection.current_schema();
+    let views = viewed(&schema);
+    let Some(first) = views.first() else {
+        return Ok(());
+    };
+    let is_there = schema.has_table(MAIN, &Event::Insert.stand_in(&first.name));
+    if is_there == changes {
+        return Ok(());
+    }
+    drop(schema);
+    client.connection.with_schema_mut(|schema| {
+        for view in views {
+            if changes {
+                add_stand_ins(schema, &view)?;
+                continue;
+            }
+            for name in stand_ins(&view.name) {
+                schema.take_table(MAIN, &name);
+                schema.take_triggers(MAIN, &name);
+            }
+        }
+        Ok::<_, LimboError>(())
+    })??;
+    if changes {
+        client.has_understood(&client.connection.current_schema());
+    }
+    Ok(())
+}
+
+/// The names of the tables that stand for a view.
+pub(crate) fn stand_ins(view: &str) -> impl Iterator<Item = String> {
+    Event::ALL.into_iter().map(|event| event.stand_in(view))
+}
+
+/// Adds those tables.
+pub(crate) fn add_stand_ins(schema: &mut Schema, view: &View) -> Result {
+    let mut events = Event::ALL.into_iter();
+    events.try_for_each(|event| stand_in(schema, view, event))
+}
+
+/// Adds the table that stands for a view in statements of one kind, with its triggers.
+fn stand_in(schema: &mut Schema, view: &View, event: Event) -> Result {
+    let name = event.stand_in(&view.name);
+    let originals = triggers(schema, view, event);
+    let mut columns = Vec::new();
+    for (letter, count) in [
+        (
+            "t",
+            if event == Event::Update {
+                originals.len()
+            } else {
+                0
+            },
+        ),
+        (
+            "o",
+            if event.has_old() {
+                view.columns.len()
+            } else {
+                0
+            },
+        ),
+        (
+            "n",
+            if event.has_new() {
+                view.columns.len()
+            } else {
+                0
+            },
+        ),
+    ] {
+        columns.extend((0..count).map(|nth| format!("{letter}{nth}")));
+    }
+    // Its page is never read. Should a row ever get past the triggers, the table still takes none.
+    let sql = format!(
+        "CREATE TABLE {}({}, CHECK (0))",
+        Name::exact(name.clone()).as_ident(),
+        columns.join(", ")
+    );
+    let table = BTreeTable::from_sql(&sql, 1)?;
+    let mut converted = VecDeque::new();
+    for (nth, original) in originals.iter().enumerate() {
+        converted.push_back(Arc::new(convert(schema, original, view, nth, &name)?));
+    }
+    converted.push_back(Arc::new(keep_out(&name)));
+    schema.insert_table(MAIN, name.clone(), Arc::new(Table::BTree(Arc::new(table))));
+    schema.take_triggers(MAIN, &name);
+    schema.insert_triggers(MAIN, name, converted);
+    Ok(())
+}
+
+/// What a trigger of a view is to the engine.
+fn convert(
+    schema: &Schema,
+    trigger: &Trigger,
+    view: &View,
+    nth: usize,
+    table: &str,
+) -> Result<Trigger> {
+    let mut converted = trigger.clone();
+    let mut scope = Scope::of(schema);
+    for row in ["old", "new"] {
+        scope.add_made(row, columns(view).into_iter().map(str::to_owned));
+    }
+    let mut rows = Rows;
+    let commands = std::mem::take(&mut converted.commands).into_iter();
+    let commands = commands.map(|command| {
+        let converted = as_statement(command, |stmt| visit::statement(stmt, &scope, &mut rows));
+        converted.ok_or_else(|| LimboError::ParseError(format!("trigger {}", trigger.name)))
+    });
+    converted.commands = commands.collect::<Result<_>>()?;
+    if let Some(when) = &mut converted.when_clause {
+        visit::expr(when, &scope, &mut rows)?;
+    }
+    if Event::of(trigger) == Event::Update {
+        let is_set_off = new(format!("t{nth}"));
+        converted.when_clause = Some(match converted.when_clause.take() {
+            None => is_set_off,
+            Some(when) => {
+                let when = Expr::Parenthesized(vec![Box::new(when)]);
+                Expr::Binary(Box::new(is_set_off), Operator::And, Box::new(when))
+            }
+        });
+    }
+    converted.name = format!("{} of {table}", trigger.name);
+    // There is no text that these trees are made from.
+    converted.sql.clear();
+    table.clone_into(&mut converted.table_name);
+    converted.time = TriggerTime::Before;
+    converted.event = TriggerEvent::Insert;
+    Ok(converted)
+}
+
+fn new(column: String) -> Expr {
+    Expr::Qualified(Name::exact("new".to_owned()), Name::exact(column))
+}
+
+/// Puts the columns of the table that stands for the view in place of those of OLD and NEW.
+struct Rows;
+
+impl Visitor for Rows {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let Expr::Qualified(row, column) = expr else {
+            return Ok(Descend::Yes);
+        };
+        let is = |name: &str| row.as_str().eq_ignore_ascii_case(name);
+        let short = match (is("old"), is("new")) {
+            (true, _) => "o",
+            (_, true) => "n",
+            _ => return Ok(Descend::Yes),
+        };
+        if let Some(found) = scope.find(Some(row.as_str()), column.as_str()) {
+            if found.source.table().is_none()
+                && let Some(nth) = found.column
+            {
+                *expr = new(format!("{short}{nth}"));
+            }
+        } else if is_rowid(column.as_str()) {
+            *expr = Expr::Literal(Literal::Null);
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+/// The trigger that keeps rows out of a table that is none.
+fn keep_out(table: &str) -> Trigger {
+    let ignore = Expr::Raise(ResolveType::Ignore, None);
+    Trigger::new(
+        format!("end of {table}"),
+        String::new(),
+        table.to_owned(),
+        Some(TriggerTime::Before),
+        TriggerEvent::Insert,
+        true,
+        None,
+        vec![TriggerCmd::Select(select(vec![ignore], None, None))],
+        false,
+        None,
+    )
+}
+
+/// A query that shows these values.
+pub(crate) fn select(
+    shown: Vec<Expr>,
+    from: Option<turso_parser::ast::FromClause>,
+    where_clause: Option<Box<Expr>>,
+) -> Select {
+    let columns = shown
+        .into_iter()
+        .map(|value| ResultColumn::Expr(Box::new(value), None));
+    Select {
+        with: None,
+        body: SelectBody {
+            select: OneSelect::Select {
+                distinctness: None,
+                columns: columns.collect(),
+                from,
+                where_clause,
+                group_by: None,
+                window_clause: Vec::new(),
+            },
+            compounds: Vec::new(),
+        },
+        order_by: Vec::new(),
+        limit: None,
+    }
+}

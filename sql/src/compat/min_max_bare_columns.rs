@@ -1,0 +1,497 @@
+//! Columns beside a `max()` or `min()` come from the row that has the maximum or minimum.
+//!
+//! ```sql
+//! SELECT max(at), v FROM t GROUP BY dev
+//! SELECT max(at), ferrolite_beside(max(ferrolite_max(at, v))) FROM t GROUP BY dev
+//! ```
+//!
+//! SQLite's rule concerns columns that are neither inside of an aggregate nor what the query groups by, wherever they stand: in the
+//! result, in HAVING, in ORDER BY, in queries inside of these. Where there are several such aggregates, one of them decides. `max(a, b)` is
+//! no aggregate, and `max(a) OVER (…)` looks at a window: neither has columns beside it.
+
+use limbo_core::Func;
+use turso_parser::ast::{
+    As, Expr, GroupBy, Literal, Name, OneSelect, Operator, ResultColumn, Select, SortedColumn,
+    UnaryOperator,
+};
+
+use super::split_aggregate;
+use crate::ast::properties;
+use crate::ast::scope::{Found, Origin, Scope, Source};
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::functions::{self, Collation, Extreme};
+
+pub(crate) struct Extremes;
+
+/// A `max()` or `min()` that is an aggregate.
+struct Aggregate {
+    extreme: Extreme,
+    argument: Expr,
+    filter: Option<Box<Expr>>,
+}
+
+/// Whether an expression may be an aggregate `max()` or `min()`.
+pub(crate) fn extreme(expr: &Expr) -> Option<Extreme> {
+    match expr {
+        Expr::FunctionCall {
+            name,
+            args,
+            filter_over,
+            ..
+        } if args.len() == 1 && filter_over.over_clause.is_none() => Extreme::named(name.as_str()),
+        _ => None,
+    }
+}
+
+impl Visitor for Extremes {
+    const CHANGES_COLUMNS: bool = true;
+
+    /// Subqueries have been rewritten when the query around them is looked at.
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        convert(expr, |column| {
+            let found = scope.column(column).filter(Found::is_beside)?;
+            let Origin { table, column } = found.origin()?;
+            functions::conversion(table.columns().get(column?)?)
+        });
+        Ok(Descend::Yes)
+    }
+
+    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        let mut scope = Scope::within(outer);
+        if let Some(with) = &select.with {
+            scope.define(with);
+        }
+        properties::sorted_members(select).try_for_each(|(part, order_by)| {
+            one_select(part, order_by.unwrap_or(&mut Vec::new()), &scope)
+        })
+    }
+}
+
+fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) -> Result {
+    let OneSelect::Select {
+        columns,
+        from: Some(from),
+        group_by,
+        window_clause,
+        ..
+    } = one
+    else {
+        return Ok(());
+    };
+    let nothing = Scope::of(outer.schema);
+    let mut last = Last(None);
+    for column in &mut *columns {
+        if let ResultColumn::Expr(shown, _) = column {
+            visit::expr(shown, &nothing, &mut last)?;
+        }
+    }
+    for term in &mut *order_by {
+        visit::expr(&mut term.expr, &nothing, &mut last)?;
+    }
+    if let Some(having) = group_by.as_mut().and_then(|group| group.having.as_mut()) {
+        visit::expr(having, &nothing, &mut last)?;
+    }
+    let Some(aggregate) = last.0 else {
+        return Ok(());
+    };
+
+    let mut scope = Scope::within(outer);
+    scope.add_from(from);
+    let Some(collation) = collation(&aggregate.argument, &scope) else {
+        return Ok(());
+    };
+    show_each(columns, &scope);
+    let mut beside = Beside {
+        extreme: aggregate.extreme,
+        key: aggregate.argument,
+        filter: aggregate.filter,
+        collation,
+        grouped: Vec::new(),
+        scope: &scope,
+        is_further_in: false,
+    };
+    if let Some(GroupBy { exprs, .. }) = group_by {
+        for term in exprs {
+            spell_out(term, columns, &scope);
+            beside.grouped.push((**term).clone());
+        }
+    }
+    for column in &mut *columns {
+        if let ResultColumn::Expr(shown, _) = column {
+            visit::expr(shown, &scope, &mut beside)?;
+        }
+    }
+    for term in &mut *order_by {
+        if !is_of_result(&term.expr, columns) {
+            visit::expr(&mut term.expr, &scope, &mut beside)?;
+        }
+    }
+    if let Some(having) = group_by.as_mut().and_then(|group| group.having.as_mut()) {
+        visit::expr(having, &scope, &mut beside)?;
+    }
+    for definition in window_clause {
+        let window = &mut definition.window;
+        let parts = window.partition_by.iter_mut().map(|part| &mut **part);
+        let order = window.order_by.iter_mut().map(|term| &mut *term.expr);
+        for term in parts.chain(order) {
+            visit::expr(term, &scope, &mut beside)?;
+        }
+    }
+    if beside.is_further_in {
+        split_aggregate::split(one, order_by, &scope, |expr, scope| {
+            beside.of_group(expr, scope)
+        })?;
+    }
+    Ok(())
+}
+
+/// Finds the aggregate that decides.
+struct Last(Option<Aggregate>);
+
+impl Visitor for Last {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Expr::InSelect { lhs, .. } = expr {
+            visit::expr(lhs, scope, self)?;
+            return Ok(Descend::No);
+        }
+        let is_other = match expr {
+            Expr::Subquery(_) | Expr::Exists(_) => true,
+            Expr::FunctionCall { name, .. } => name.as_str() == functions::BESIDE,
+            _ => false,
+        };
+        if is_other {
+            return Ok(Descend::No);
+        }
+        if let Some(extreme) = extreme(expr)
+            && let Expr::FunctionCall {
+                args, filter_over, ..
+            } = expr
+            && let [argument] = args.as_slice()
+        {
+            self.0 = Some(Aggregate {
+                extreme,
+                argument: (**argument).clone(),
+                filter: filter_over.filter_clause.clone(),
+            });
+            return Ok(Descend::No);
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+/// How the values of an expression compare; none if it is in a way that is not SQLite's.
+fn collation(expr: &Expr, scope: &Scope<'_>) -> Option<Collation> {
+    match expr {
+        Expr::Collate(_, name) => Collation::named(name.as_str()),
+        Expr::Cast { expr: inner, .. } | Expr::Unary(UnaryOperator::Positive, inner) => {
+            collation(inner, scope)
+        }
+        Expr::Parenthesized(inner) if inner.len() == 1 => collation(inner.first()?, scope),
+        _ => match scope.column(expr) {
+            Some(found) => found.collation(),
+            None => Some(Collation::Binary),
+        },
+    }
+}
+
+/// Puts the columns that `*` stands for in its place, and has all keep the names that the result gives them.
+pub(crate) fn show_each(columns: &mut Vec<ResultColumn>, scope: &Scope<'_>) {
+    let shown = std::mem::take(columns).into_iter();
+    *columns = shown
+        .flat_map(|column| match column {
+            ResultColumn::Expr(..) => vec![column],
+            ResultColumn::Star => scope.starred(None),
+            ResultColumn::TableStar(table) => scope.starred(Some(&table)),
+        })
+        .collect();
+    for column in columns {
+        if let ResultColumn::Expr(shown, alias) = column
+            && !alias.as_ref().is_some_and(As::is_explicit)
+            && let Some(found) = scope.column(shown)
+        {
+            *alias = Some(As::ImplicitColumnName(Name::exact(found.shown_name())));
+        }
+    }
+}
+
+/// A term of GROUP BY that is the number or the name of a result column becomes what that column is.
+pub(crate) fn spell_out(term: &mut Expr, columns: &[ResultColumn], scope: &Scope<'_>) {
+    let column = match term {
+        Expr::Literal(Literal::Numeric(number)) => number
+            .parse::<usize>()
+            .ok()
+            .and_then(|number| columns.get(number.checked_sub(1)?)),
+        Expr::Id(name) | Expr::Name(name) => {
+            let found = scope.find(None, name.as_str());
+            let is_here = found.is_some_and(|found| found.depth == 0);
+            let mut columns = columns.iter().filter(|_| !is_here);
+            columns.find(|column| is_called(column, name))
+        }
+        _ => None,
+    };
+    if let Some(ResultColumn::Expr(shown, _)) = column {
+        *term = (**shown).clone();
+    }
+}
+
+/// Whether a result column was given this name.
+fn is_called(column: &ResultColumn, name: &Name) -> bool {
+    let ResultColumn::Expr(_, Some(alias)) = column else {
+        return false;
+    };
+    alias.is_explicit() && alias.name().as_str().eq_ignore_ascii_case(name.as_str())
+}
+
+/// Whether a term of ORDER BY is the number or the name of a result column.
+fn is_of_result(term: &Expr, columns: &[ResultColumn]) -> bool {
+    match term {
+        Expr::Literal(_) => true,
+        Expr::Id(name) | Expr::Name(name) => columns.iter().any(|column| is_called(column, name)),
+        _ => false,
+    }
+}
+
+impl Found<'_> {
+    /// How the column's texts compare; none if they do in a way that is not SQLite's.
+    fn collation(&self) -> Option<Collation> {
+        let Some(Origin { table, column }) = self.origin() else {
+            return Some(Collation::Binary);
+        };
+        let column = column.and_then(|column| table.columns().get(column));
+        column.map_or(Some(Collation::Binary), |column| {
+            Collation::named(&column.collation().name())
+        })
+    }
+
+    /// What a result calls the column.
+    pub(crate) fn shown_name(&self) -> String {
+        let alias = if self.column.is_none() {
+            self.source.rowid_alias()
+        } else {
+            None
+        };
+        alias.unwrap_or_else(|| self.name().to_owned())
+    }
+}
+
+/// Puts the value of the row that has the extreme in place of a column.
+struct Beside<'s> {
+    extreme: Extreme,
+    key: Expr,
+    /// Which rows count.
+    filter: Option<Box<Expr>>,
+    /// How keys compare.
+    collation: Collation,
+    grouped: Vec<Expr>,
+    scope: &'s Scope<'s>,
+    /// A column stood in a query inside of this one.
+    is_further_in: bool,
+}
+
+impl Visitor for Beside<'_> {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let is_here = std::ptr::eq(scope, self.scope);
+        if is_here && self.grouped.contains(expr)
+            || is_aggregate(expr) && (is_here || self.owns(expr, scope)?)
+        {
+            return Ok(Descend::No);
+        }
+        convert(expr, |column| self.conversion(column, scope));
+        if !is_column(expr) {
+            return Ok(Descend::Yes);
+        }
+        let Some(found) = scope.column(expr).filter(|found| self.has(found.source)) else {
+            return Ok(Descend::Yes);
+        };
+        let Some(collation) = found.collation() else {
+            return Ok(Descend::Yes);
+        };
+        let is_grouped = |term: &Expr| {
+            let term = self.scope.column(term);
+            term.is_some_and(|term| {
+                std::ptr::eq(term.source, found.source) && term.column == found.column
+            })
+        };
+        // Texts that are equal to a group need not be the same.
+        if collation == Collation::Binary && self.grouped.iter().any(is_grouped) {
+            return Ok(Descend::No);
+        }
+        if !is_here {
+            // The names of the key may mean something else there.
+            self.is_further_in = true;
+            return Ok(Descend::No);
+        }
+        let value = std::mem::replace(expr, Expr::Literal(Literal::Null));
+        let call = self.call(value);
+        *expr = match collation {
+            Collation::Binary => call,
+            _ => Expr::Collate(Box::new(call), Name::exact(collation.name().to_owned())),
+        };
+        Ok(Descend::No)
+    }
+}
+
+/// Where a column is compared with a value, the value is converted as the column wants it. What takes the column's place cannot ask
+/// for that any more. `conversion` says what does it.
+fn convert(comparison: &mut Expr, conversion: impl Fn(&Expr) -> Option<&'static str>) {
+    use Operator::{Equals, Greater, GreaterEquals, Is, IsNot, Less, LessEquals, NotEquals};
+    let (one, others): (&Expr, Vec<&mut Expr>) = match comparison {
+        Expr::Binary(
+            left,
+            Equals | NotEquals | Greater | GreaterEquals | Less | LessEquals | Is | IsNot,
+            right,
+        ) => {
+            if conversion(left).is_some() {
+                (left, vec![right])
+            } else {
+                (right, vec![left])
+            }
+        }
+        Expr::Between {
+            lhs, start, end, ..
+        } => (lhs, vec![start, end]),
+        Expr::InList { lhs, rhs, .. } => (lhs, rhs.iter_mut().map(|one| &mut **one).collect()),
+        Expr::Case {
+            base: Some(base),
+            when_then_pairs,
+            ..
+        } => (
+            base,
+            when_then_pairs
+                .iter_mut()
+                .map(|(when, _)| &mut **when)
+                .collect(),
+        ),
+        _ => return,
+    };
+    let Some(conversion) = conversion(one) else {
+        return;
+    };
+    for other in others {
+        // What has a type of its own is converted by that.
+        if matches!(
+            other,
+            Expr::Literal(_) | Expr::Variable(_) | Expr::FunctionCall { .. }
+        ) {
+            let value = std::mem::replace(other, Expr::Literal(Literal::Null));
+            *other = functions::expr(conversion, vec![value]);
+        }
+    }
+}
+
+impl Beside<'_> {
+    fn call(&self, value: Expr) -> Expr {
+        let mut packed = vec![self.key.clone(), value];
+        if self.collation != Collation::Binary {
+            let name = Name::exact(self.collation.name().to_owned());
+            packed.push(Expr::Literal(Literal::String(name.as_literal())));
+        }
+        let packed = functions::expr(self.extreme.packing(), packed);
+        let mut found = functions::expr(self.extreme.name(), vec![packed]);
+        if let Expr::FunctionCall { filter_over, .. } = &mut found {
+            filter_over.filter_clause.clone_from(&self.filter);
+        }
+        functions::expr(functions::BESIDE, vec![found])
+    }
+
+    fn conversion(&self, expr: &Expr, scope: &Scope<'_>) -> Option<&'static str> {
+        let found = scope.column(expr).filter(|found| self.has(found.source))?;
+        let Origin { table, column } = found.origin()?;
+        functions::conversion(table.columns().get(column?)?)
+    }
+
+    /// What an expression is where the groups are made, if it is about the rows of a group.
+    fn of_group(&mut self, expr: &Expr, scope: &Scope<'_>) -> Result<Option<Expr>> {
+        let is_here = std::ptr::eq(scope, self.scope);
+        let is_beside =
+            matches!(expr, Expr::FunctionCall { name, .. } if name.as_str() == functions::BESIDE);
+        if is_beside || is_aggregate(expr) {
+            let is_own = is_here || self.owns(expr, scope)?;
+            return Ok(is_own.then(|| expr.clone()));
+        }
+        let is_own = is_own_column(self.scope, expr, scope);
+        if !(is_own || is_here && self.grouped.contains(expr)) {
+            return Ok(None);
+        }
+        let mut value = expr.clone();
+        visit::expr(&mut value, self.scope, self)?;
+        Ok(Some(value))
+    }
+
+    fn has(&self, source: &Source) -> bool {
+        is_of(self.scope, source)
+    }
+
+    fn owns(&self, aggregate: &Expr, scope: &Scope<'_>) -> Result<bool> {
+        owns(self.scope, aggregate, scope)
+    }
+}
+
+/// Whether it is a table of the query itself.
+fn is_of(query: &Scope<'_>, source: &Source) -> bool {
+    let mut own = query.sources.iter();
+    own.any(|own| std::ptr::eq(own, source))
+}
+
+/// Whether an aggregate in a query further in is one of this query: it is about nothing but columns of this.
+pub(crate) fn owns(query: &Scope<'_>, aggregate: &Expr, scope: &Scope<'_>) -> Result<bool> {
+    let mut columns = Columns {
+        query,
+        own: false,
+        others: false,
+    };
+    visit::expr(&mut aggregate.clone(), scope, &mut columns)?;
+    Ok(columns.own && !columns.others)
+}
+
+/// Whether an expression is a column of the query itself.
+pub(crate) fn is_own_column(query: &Scope<'_>, expr: &Expr, scope: &Scope<'_>) -> bool {
+    let found = is_column(expr).then(|| scope.column(expr)).flatten();
+    found.is_some_and(|found| is_of(query, found.source))
+}
+
+/// Whose columns an expression is about.
+struct Columns<'b> {
+    query: &'b Scope<'b>,
+    own: bool,
+    others: bool,
+}
+
+impl Visitor for Columns<'_> {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Some(Found { source, .. }) = scope.column(expr) {
+            let is_own = is_of(self.query, source);
+            self.own |= is_own;
+            self.others |= !is_own;
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+fn is_column(expr: &Expr) -> bool {
+    matches!(
+        expr,
+        Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..)
+    )
+}
+
+pub(crate) fn is_aggregate(expr: &Expr) -> bool {
+    let (name, arguments, tail) = match expr {
+        Expr::FunctionCall {
+            name,
+            args,
+            filter_over,
+            ..
+        } => (name, args.len(), filter_over),
+        Expr::FunctionCallStar { name, filter_over } => (name, 0, filter_over),
+        _ => return false,
+    };
+    let name = name.as_str();
+    tail.over_clause.is_none()
+        && matches!(
+            Func::resolve_function(name, arguments),
+            Ok(Some(Func::Agg(_)))
+        )
+}

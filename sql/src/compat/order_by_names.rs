@@ -1,0 +1,148 @@
+//! In HAVING, and in an expression of ORDER BY, a name is that of a column first.
+//!
+//! ```sql
+//! SELECT upper(a) AS a FROM t ORDER BY length(a)
+//! SELECT upper(a) AS a FROM t ORDER BY length(t.a)
+//! ```
+//!
+//! A whole term of ORDER BY, with or without COLLATE, is what the result calls so; there the engine does as SQLite does.
+
+use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
+
+use super::expand_views;
+use crate::ast::properties;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+
+#[derive(Default)]
+pub(crate) struct SortedBy {
+    /// How many subqueries it has given a name.
+    named: usize,
+}
+
+/// Whether a query gives a column a name, and has HAVING or sorts by an expression.
+pub(crate) fn may_concern(select: &Select) -> bool {
+    let is_name =
+        |expr: &Expr| matches!(expr, Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_));
+    let OneSelect::Select {
+        columns,
+        from: Some(_),
+        group_by,
+        ..
+    } = &select.body.select
+    else {
+        return false;
+    };
+    let has_having = group_by.as_ref().is_some_and(|it| it.having.is_some());
+    let is_simple = select.body.compounds.is_empty();
+    let mut terms = select.order_by.iter().filter(|_| is_simple);
+    (has_having || terms.any(|term| !is_name(properties::without_collation(&term.expr))))
+        && columns.iter().any(|column| alias(column).is_some())
+}
+
+fn alias(column: &ResultColumn) -> Option<&Name> {
+    match column {
+        ResultColumn::Expr(_, Some(alias)) if alias.is_explicit() => Some(As::name(alias)),
+        _ => None,
+    }
+}
+
+impl Visitor for SortedBy {
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        if !may_concern(select) {
+            return Ok(());
+        }
+        let mut around = Scope::within(outer);
+        if let Some(with) = &select.with {
+            around.define(with);
+        }
+        let OneSelect::Select {
+            columns,
+            from: Some(from),
+            group_by,
+            ..
+        } = &mut select.body.select
+        else {
+            return Ok(());
+        };
+        // A column can only be qualified if its subquery has a name.
+        expand_views::tables(from, &mut |table| {
+            if let SelectTable::Select {
+                alias: alias @ None,
+                ..
+            } = table
+            {
+                self.named += 1;
+                *alias = Some(As::As(Name::exact(format!(
+                    "ferrolite_sorted_{}",
+                    self.named
+                ))));
+            }
+        });
+        let mut scope = Scope::within(&around);
+        scope.add_from(from);
+        let names = columns.iter().filter_map(alias).cloned().collect();
+        let mut qualify = Qualify { names, depth: 0 };
+        let having = group_by.as_mut().and_then(|it| it.having.as_mut());
+        if let Some(having) = having {
+            visit::expr(having, &scope, &mut qualify)?;
+        }
+        if !select.body.compounds.is_empty() {
+            return Ok(());
+        }
+        for term in &mut select.order_by {
+            if !matches!(properties::without_collation(&term.expr), Expr::Id(_)) {
+                visit::expr(&mut term.expr, &scope, &mut qualify)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+struct Qualify {
+    names: Vec<Name>,
+    /// How many queries further in.
+    depth: usize,
+}
+
+impl Visitor for Qualify {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Expr::Id(name) = expr
+            && let mut names = self.names.iter()
+            && names.any(|alias| alias.as_str().eq_ignore_ascii_case(name.as_str()))
+            && let Some(found) = scope.find(None, name.as_str())
+            && found.depth == self.depth
+            && !found.source.name.is_empty()
+        {
+            let table = Name::exact(found.source.name.clone());
+            *expr = Expr::Qualified(table, name.clone());
+        }
+        Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
+        self.depth += 1;
+        Ok(())
+    }
+
+    fn select_done(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
+        self.depth -= 1;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::dialect::tests::check;
+
+    #[test]
+    fn a_name_in_an_expression_is_a_columns_first() {
+        check(
+            &["CREATE TABLE t(a, b)"],
+            &[(
+                "SELECT upper(a) AS a, b AS c FROM t ORDER BY length(a), a, c + 1, a COLLATE nocase",
+                "SELECT upper (a) AS a, b AS c FROM t ORDER BY length (t.a), a, c + 1, a COLLATE nocase",
+            )],
+        );
+    }
+}

@@ -1,0 +1,195 @@
+//! The names of a result are known to its conditions, and to the queries within these.
+//!
+//! ```sql
+//! SELECT id, a + b AS total FROM t WHERE EXISTS (SELECT 1 FROM u WHERE u.x < total)
+//! SELECT id, a + b AS total FROM t WHERE EXISTS (SELECT 1 FROM u WHERE u.x < (t.a + t.b))
+//! ```
+//!
+//! In ON, WHERE, GROUP BY, HAVING and ORDER BY a name that no table's column has is one of the result, in SQLite also in subqueries there.
+//! The engine knows it in the query itself alone, and not in ON. There it has to be what the result was before a `max()` beside it makes
+//! [something else](super::min_max_bare_columns) of that, so WHERE gets the expression, too. A name stays as it is where what it stands for would mean something else in its place:
+//! an aggregate would be one of the subquery, and so would a column whose table is called like one there.
+
+use turso_parser::ast::{Expr, JoinConstraint, Name, OneSelect, ResultColumn, Select};
+
+use super::min_max_bare_columns::is_aggregate;
+use crate::ast::properties;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+
+pub(crate) struct Aliased;
+
+/// Whether an ON of a query has a name that is also an alias of its result.
+pub(crate) fn may_be_in_on(select: &mut Select, scope: &Scope<'_>) -> Result<bool> {
+    for member in properties::members(select) {
+        let OneSelect::Select {
+            columns,
+            from: Some(from),
+            ..
+        } = member
+        else {
+            continue;
+        };
+        let mut uses = UsesAlias {
+            columns,
+            found: false,
+        };
+        for join in &mut from.joins {
+            if let Some(JoinConstraint::On(condition)) = &mut join.constraint {
+                visit::expr(condition, scope, &mut uses)?;
+            }
+        }
+        if uses.found {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+struct UsesAlias<'c> {
+    columns: &'c [ResultColumn],
+    found: bool,
+}
+
+impl Visitor for UsesAlias<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        if let Expr::Id(name) | Expr::Name(name) = expr {
+            self.found |= self.columns.iter().any(|column| {
+                matches!(column, ResultColumn::Expr(_, Some(alias))
+                    if alias.is_explicit() && alias.name().as_str().eq_ignore_ascii_case(name.as_str()))
+            });
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+impl Visitor for Aliased {
+    const ALIASES_IN_ON: bool = true;
+
+    fn filter(&mut self, condition: &mut Expr, scope: &Scope<'_>) -> Result {
+        visit::expr(condition, scope, &mut Own(scope))
+    }
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let (Expr::Id(name) | Expr::Name(name)) = &*expr else {
+            return Ok(Descend::Yes);
+        };
+        if !scope.lacks(name.as_str()) {
+            return Ok(Descend::No);
+        }
+        if let Some((around, named)) = scope.aliased(name.as_str())
+            && !std::ptr::eq(around, scope)
+        {
+            put(expr, named, around, scope)?;
+        }
+        Ok(Descend::No)
+    }
+}
+
+/// Puts what a name of the result of `around` stands for in its place, in the query `to`, and says so; unless it would mean something
+/// else there.
+fn put(expr: &mut Expr, named: &Expr, around: &Scope<'_>, to: &Scope<'_>) -> Result<bool> {
+    let mut named = named.clone();
+    let mut moved = Moved {
+        around,
+        to,
+        keeps_its_sense: true,
+    };
+    visit::expr(&mut named, around, &mut moved)?;
+    if moved.keeps_its_sense {
+        *expr = in_place(named);
+    }
+    Ok(moved.keeps_its_sense)
+}
+
+/// What stands where a name was.
+fn in_place(named: Expr) -> Expr {
+    match named {
+        // An index may answer that.
+        Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_) | Expr::Variable(_) => named,
+        _ => Expr::Parenthesized(vec![Box::new(named)]),
+    }
+}
+
+/// Puts into a query's own condition what its names stand for.
+struct Own<'s>(&'s Scope<'s>);
+
+impl Visitor for Own<'_> {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Expr::Id(name) | Expr::Name(name) = &*expr
+            && std::ptr::eq(scope, self.0)
+            && scope.lacks(name.as_str())
+            && let Some((around, named)) = scope.aliased(name.as_str())
+            && std::ptr::eq(around, scope)
+            && put(expr, named, around, scope)?
+        {
+            return Ok(Descend::No);
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+fn has_window(expr: &Expr) -> bool {
+    match expr {
+        Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. } => {
+            filter_over.over_clause.is_some()
+        }
+        _ => false,
+    }
+}
+
+/// An expression that is to stand in a query further in.
+struct Moved<'s> {
+    around: &'s Scope<'s>,
+    to: &'s Scope<'s>,
+    keeps_its_sense: bool,
+}
+
+impl Visitor for Moved<'_> {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        self.keeps_its_sense &= !is_aggregate(expr) && !has_window(expr);
+        let Some(found) = scope.column(expr) else {
+            return Ok(Descend::Yes);
+        };
+        // In a query of its own it may have tables of its own.
+        if self.around.has(found.source) {
+            let (table, column) = (found.source.name.as_str(), found.name());
+            let there = self.to.find(Some(table), column);
+            self.keeps_its_sense &=
+                there.is_some_and(|there| std::ptr::eq(there.source, found.source));
+            *expr = Expr::Qualified(
+                Name::exact(table.to_owned()),
+                Name::exact(column.to_owned()),
+            );
+        }
+        Ok(Descend::No)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::dialect::tests::check;
+
+    #[test]
+    fn names_of_a_result_are_known_further_in() {
+        check(
+            &["CREATE TABLE t(a, b)", "CREATE TABLE u(x, b)"],
+            &[
+                (
+                    "SELECT a + b AS c FROM t WHERE EXISTS (SELECT 1 FROM u WHERE x < c)",
+                    "SELECT a + b AS c FROM t WHERE EXISTS (SELECT 1 FROM u WHERE x < (t.a + t.b))",
+                ),
+                (
+                    "SELECT a AS x FROM t WHERE x IN (SELECT x FROM u)",
+                    "SELECT a AS x FROM t WHERE t.a IN (SELECT x FROM u)",
+                ),
+                (
+                    "SELECT a + 1 AS c FROM t WHERE EXISTS (SELECT 1 FROM t WHERE c)",
+                    "SELECT a + 1 AS c FROM t WHERE EXISTS (SELECT 1 FROM t WHERE c)",
+                ),
+            ],
+        );
+    }
+}

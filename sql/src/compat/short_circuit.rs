@@ -1,0 +1,422 @@
+//! In a condition, AND and OR stop at the operand that decides.
+//!
+//! ```sql
+//! CASE WHEN json_valid(x) AND json_type(x) = 'array' THEN …
+//! CASE WHEN CASE WHEN (json_valid(x)) IS NOT TRUE THEN 0 ELSE json_type(x) = 'array' END THEN …
+//! ```
+//!
+//! So programs guard what fails with an error for some values. That is so in WHEN of a CASE without a base, in iif(), FILTER, CHECK,
+//! WHERE of an index, and in WHERE, ON and HAVING. A value like `SELECT a AND b` takes both operands, in SQLite too.
+//!
+//! To a condition NULL is as good as false, which makes the rewrite simple; below a NOT it is not, so NOT goes to the operands first:
+//! `NOT (a AND b)` is `NOT a OR NOT b`. Operands that cannot fail stay as they are. So do the ANDs and ORs of WHERE, ON and HAVING
+//! themselves: there the engine stops by itself, and looks for what an index answers. It does not stop where it computes beforehand what
+//! is the same for all rows; so such operands are put together, as a condition of their own.
+
+use turso_parser::ast::{
+    Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, Literal, OneSelect, Operator, Select,
+    Stmt, UnaryOperator, Update,
+};
+
+use crate::ast::properties;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::parser::balance_and_or::{chain, terms};
+
+/// Whether an expression by itself, without its parts, fails with an error for some values.
+pub(crate) fn can_fail(expr: &Expr) -> bool {
+    match expr {
+        Expr::FunctionCall { name, .. } => {
+            let name = name.as_str().as_bytes();
+            let starts = |with: &[u8]| {
+                let start = name.get(..with.len());
+                start.is_some_and(|start| start.eq_ignore_ascii_case(with))
+            };
+            let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
+            starts(b"json") && !is(b"json_valid") && !is(b"json_error_position")
+                || is(b"abs")
+                || is(b"zeroblob")
+                || is(b"randomblob")
+        }
+        Expr::Binary(_, Operator::ArrowRight | Operator::ArrowRightShift, _) => true,
+        Expr::Like { escape, .. } => escape
+            .as_ref()
+            .is_some_and(|escape| !matches!(**escape, Expr::Literal(_))),
+        _ => false,
+    }
+}
+
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    match stmt {
+        Stmt::Update(Update {
+            from, where_clause, ..
+        }) => {
+            conditions(from.as_mut(), where_clause.as_deref_mut(), scope)?;
+        }
+        Stmt::Delete { where_clause, .. } => {
+            conditions(None, where_clause.as_deref_mut(), scope)?;
+        }
+        Stmt::CreateIndex {
+            where_clause: Some(condition),
+            ..
+        } => guard(condition, scope)?,
+        _ => {}
+    }
+    visit::statement(stmt, scope, &mut Guarded)
+}
+
+struct Guarded;
+
+impl Visitor for Guarded {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        match expr {
+            Expr::Case {
+                base: None,
+                when_then_pairs,
+                ..
+            } => {
+                for (when, _) in when_then_pairs {
+                    guard(when, scope)?;
+                }
+            }
+            Expr::FunctionCall {
+                name,
+                args,
+                filter_over,
+                ..
+            } => {
+                let is = |other: &str| name.as_str().eq_ignore_ascii_case(other);
+                if let [condition, ..] = args.as_mut_slice()
+                    && (is("iif") || is("if"))
+                {
+                    guard(condition, scope)?;
+                }
+                filter(filter_over, scope)?;
+            }
+            Expr::FunctionCallStar { filter_over, .. } => filter(filter_over, scope)?,
+            _ => {}
+        }
+        Ok(Descend::Yes)
+    }
+
+    fn check(&mut self, condition: &mut Expr, scope: &Scope<'_>) -> Result {
+        guard(condition, scope)
+    }
+
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        for part in properties::members(select) {
+            let OneSelect::Select {
+                from,
+                where_clause,
+                group_by,
+                ..
+            } = part
+            else {
+                continue;
+            };
+            conditions(from.as_mut(), where_clause.as_deref_mut(), outer)?;
+            if let Some(GroupBy {
+                having: Some(having),
+                ..
+            }) = group_by
+            {
+                below_not(having, outer)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn filter(tail: &mut FunctionTail, scope: &Scope<'_>) -> Result {
+    match &mut tail.filter_clause {
+        Some(condition) => guard(condition, scope),
+        None => Ok(()),
+    }
+}
+
+fn conditions(
+    from: Option<&mut FromClause>,
+    where_clause: Option<&mut Expr>,
+    scope: &Scope<'_>,
+) -> Result {
+    let joins = from.into_iter().flat_map(|from| &mut from.joins);
+    let on = joins.filter_map(|join| match &mut join.constraint {
+        Some(JoinConstraint::On(condition)) => Some(&mut **condition),
+        _ => None,
+    });
+    on.chain(where_clause).try_for_each(|condition| {
+        same_for_all(condition, scope)?;
+        below_not(condition, scope)
+    })
+}
+
+/// Guards what is the same for all rows. The engine computes each such operand of AND by itself, before it looks at any row.
+fn same_for_all(condition: &mut Expr, scope: &Scope<'_>) -> Result {
+    if operator(condition) != Some(Operator::And) || !fails(condition, scope)? {
+        return Ok(());
+    }
+    let whole = std::mem::replace(condition, Expr::Literal(Literal::Null));
+    let (mut same, mut others) = (Vec::new(), Vec::new());
+    for mut term in terms(whole, Operator::And) {
+        let is_same = !reads(&mut term, scope)?;
+        if is_same { &mut same } else { &mut others }.push(term);
+    }
+    let mut same = chain(same, Operator::And);
+    if let Some(same) = &mut same {
+        guard(same, scope)?;
+    }
+    if let Some(all) = chain(same.into_iter().chain(others).collect(), Operator::And) {
+        *condition = all;
+    }
+    Ok(())
+}
+
+/// Guards what stands below a NOT in a condition whose own ANDs and ORs the engine takes one by one.
+fn below_not(condition: &mut Expr, scope: &Scope<'_>) -> Result {
+    let mut rest = vec![condition];
+    while let Some(next) = rest.pop() {
+        if matches!(next, Expr::Unary(UnaryOperator::Not, _)) {
+            guard(next, scope)?;
+            continue;
+        }
+        match next {
+            Expr::Binary(left, Operator::And | Operator::Or, right) => {
+                rest.extend([&mut **left, right]);
+            }
+            Expr::Parenthesized(list) => rest.extend(list.iter_mut().map(|one| &mut **one)),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Has the operands of a condition evaluated one by one, where one behind the first can fail.
+fn guard(condition: &mut Expr, scope: &Scope<'_>) -> Result {
+    match condition {
+        Expr::Parenthesized(list) => match list.as_mut_slice() {
+            [one] => guard(one, scope),
+            _ => Ok(()),
+        },
+        Expr::Unary(UnaryOperator::Not, negated) => {
+            let Some(operator) = operator(negated) else {
+                return Ok(());
+            };
+            if !fails(negated, scope)? {
+                return Ok(());
+            }
+            let negated = std::mem::replace(&mut **negated, Expr::Literal(Literal::Null));
+            let not = |term| Expr::Unary(UnaryOperator::Not, Box::new(bracketed(term)));
+            let terms = terms(negated, operator).into_iter().map(not).collect();
+            let other = match operator {
+                Operator::And => Operator::Or,
+                _ => Operator::And,
+            };
+            if let Some(turned) = chain(terms, other) {
+                *condition = turned;
+            }
+            guard(condition, scope)
+        }
+        Expr::Binary(_, Operator::And | Operator::Or, _) => in_order(condition, scope),
+        _ => Ok(()),
+    }
+}
+
+/// AND or OR, if it is one that joins the operands.
+fn operator(expr: &Expr) -> Option<Operator> {
+    match expr {
+        Expr::Binary(_, operator @ (Operator::And | Operator::Or), _) => Some(*operator),
+        Expr::Parenthesized(list) => match list.as_slice() {
+            [one] => operator(one),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+fn in_order(condition: &mut Expr, scope: &Scope<'_>) -> Result {
+    let Some(operator) = operator(condition) else {
+        return Ok(());
+    };
+    if !fails(condition, scope)? {
+        return Ok(());
+    }
+    let whole = std::mem::replace(condition, Expr::Literal(Literal::Null));
+    // Operands that may be evaluated together.
+    let mut together: Vec<Vec<Expr>> = Vec::new();
+    for mut term in terms(whole, operator) {
+        guard(&mut term, scope)?;
+        let is_guarded = fails(&mut term, scope)?;
+        match together.last_mut() {
+            Some(last) if !is_guarded => last.push(term),
+            _ => together.push(vec![term]),
+        }
+    }
+    let mut steps = together
+        .into_iter()
+        .filter_map(|terms| chain(terms, operator));
+    let last = steps.next_back();
+    let number = |number: &str| Box::new(Expr::Literal(Literal::Numeric(number.to_owned())));
+    let step = |step| match operator {
+        Operator::And => {
+            let truth = Box::new(Expr::Literal(Literal::True));
+            let is_not = Expr::Binary(Box::new(bracketed(step)), Operator::IsNot, truth);
+            (Box::new(is_not), number("0"))
+        }
+        _ => (Box::new(step), number("1")),
+    };
+    let when_then_pairs: Vec<_> = steps.map(step).collect();
+    *condition = match (when_then_pairs.is_empty(), last) {
+        (true, Some(only)) => only,
+        (_, last) => Expr::Case {
+            base: None,
+            when_then_pairs,
+            else_expr: last.map(Box::new),
+        },
+    };
+    Ok(())
+}
+
+fn bracketed(expr: Expr) -> Expr {
+    match expr {
+        Expr::Parenthesized(_) | Expr::Literal(_) | Expr::Case { .. } => expr,
+        _ => Expr::Parenthesized(vec![Box::new(expr)]),
+    }
+}
+
+/// Whether something in it fails for some values. Queries in it are run beforehand, whatever stands around them.
+fn fails(expr: &mut Expr, scope: &Scope<'_>) -> Result<bool> {
+    let mut found = Fails(false);
+    visit::expr(expr, scope, &mut found)?;
+    Ok(found.0)
+}
+
+/// Whether it reads rows, or may.
+fn reads(expr: &mut Expr, scope: &Scope<'_>) -> Result<bool> {
+    let mut found = Reads(false);
+    visit::expr(expr, scope, &mut found)?;
+    Ok(found.0)
+}
+
+struct Reads(bool);
+
+impl Visitor for Reads {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        self.0 |= matches!(
+            expr,
+            Expr::Id(_)
+                | Expr::Name(_)
+                | Expr::Qualified(..)
+                | Expr::DoublyQualified(..)
+                | Expr::Exists(_)
+                | Expr::Subquery(_)
+                | Expr::InSelect { .. }
+                | Expr::InTable { .. }
+        );
+        Ok(if self.0 { Descend::No } else { Descend::Yes })
+    }
+}
+
+struct Fails(bool);
+
+impl Visitor for Fails {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        self.0 |= can_fail(expr);
+        let is_query = matches!(expr, Expr::Exists(_) | Expr::Subquery(_));
+        Ok(if self.0 || is_query {
+            Descend::No
+        } else {
+            Descend::Yes
+        })
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
+mod tests {
+    use std::sync::Arc;
+
+    use crate::dialect::SessionContext;
+    use crate::dialect::tests::{check, database};
+
+    #[test]
+    fn operands_are_taken_one_by_one() {
+        check(
+            &["CREATE TABLE t(a, b)"],
+            &[
+                (
+                    "SELECT CASE WHEN json_valid(a) AND json_type(a) = 'array' THEN 1 END FROM t",
+                    "SELECT CASE WHEN CASE WHEN (json_valid (a)) IS NOT TRUE THEN 0 ELSE json_type (a) = 'array' END THEN 1 END FROM t",
+                ),
+                (
+                    "SELECT a FROM t WHERE a = 1 AND abs(b) = 1 OR NOT (b OR abs(a))",
+                    "SELECT a FROM t WHERE a = 1 AND abs (b) = 1 OR CASE WHEN (NOT (b)) IS NOT TRUE THEN 0 ELSE NOT (abs (a)) END",
+                ),
+                (
+                    "SELECT a AND abs(b), CASE WHEN a AND b = 1 THEN abs(b) END FROM t",
+                    "SELECT a AND abs (b), CASE WHEN a AND b = 1 THEN abs (b) END FROM t",
+                ),
+            ],
+        );
+    }
+
+    /// A condition of three columns. What abs() is called for could fail, but does not.
+    fn condition(rng: &mut fastrand::Rng, depth: u32) -> String {
+        if depth == 0 || rng.u8(..4) == 0 {
+            let leaves = [
+                "a",
+                "b",
+                "c",
+                "abs(a)",
+                "abs(b)",
+                "abs(c) = 1",
+                "NULL",
+                "abs(1)",
+                "0",
+            ];
+            return leaves[rng.usize(..leaves.len())].to_owned();
+        }
+        let mut part = || condition(rng, depth - 1);
+        let parts = [part(), part(), part()];
+        match rng.u8(..6) {
+            0 | 1 => format!("({})", parts.join(" AND ")),
+            2 | 3 => format!("({})", parts.join(" OR ")),
+            4 => format!("NOT ({} AND {})", parts[0], parts[1]),
+            _ => format!("NOT {} OR {}", parts[0], parts[1]),
+        }
+    }
+
+    /// Protects: true, false and NULL mean the same after a rewrite, wherever conditions stand.
+    #[test]
+    fn conditions_keep_their_truth() {
+        let connection = database(&[
+            "CREATE TABLE v(x)",
+            "INSERT INTO v VALUES (0), (1), (NULL)",
+            "CREATE TABLE t AS SELECT a.x AS a, b.x AS b, c.x AS c FROM v AS a, v AS b, v AS c",
+        ]);
+        let client = SessionContext::new(Arc::clone(&connection), Arc::default());
+        let mut rng = fastrand::Rng::with_seed(7);
+        for round in 0..300 {
+            let it = condition(&mut rng, 3);
+            let sql = match round % 5 {
+                0 => format!("SELECT rowid FROM t WHERE {it}"),
+                1 => format!("SELECT CASE WHEN {it} THEN 1 ELSE 2 END FROM t"),
+                2 => format!("SELECT a, count(*) FILTER (WHERE {it}) FROM t GROUP BY a"),
+                3 => format!("SELECT a, b, c FROM t GROUP BY a, b, c HAVING {it}"),
+                _ => format!("SELECT t.rowid, v.x FROM t LEFT JOIN v ON v.x = a AND {it}"),
+            };
+            let rows = || {
+                connection
+                    .prepare(&sql)
+                    .and_then(|mut it| it.run_collect_rows())
+            };
+            let (understood, _) = client.with_context(sql.as_ptr().addr(), rows);
+            assert_eq!(understood.unwrap(), rows().unwrap(), "{sql}");
+        }
+    }
+}

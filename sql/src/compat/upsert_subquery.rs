@@ -1,0 +1,262 @@
+//! DO UPDATE may ask queries.
+//!
+//! ```sql
+//! INSERT INTO t(k) VALUES (?) ON CONFLICT(k) DO UPDATE SET v = (SELECT max(w) FROM u WHERE u.k = excluded.k)
+//! INSERT INTO t(k) VALUES (?) ON CONFLICT(k) DO UPDATE SET v = ferrolite_query('SELECT max (w) FROM u WHERE u.k = ?1', excluded.k)
+//! ```
+//!
+//! The engine has no place for a query there, but takes functions. Ours runs the query on the same connection, and so sees what the
+//! statement has done so far, like SQLite's. Columns from outside of the query become its parameters. This comes last of all rewrites:
+//! nobody looks into the text any more.
+
+use std::cell::Cell;
+use std::num::NonZero;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use limbo_core::{
+    Connection, Dialect, Func, LimboError, SqliteDialect, Statement, StepResult, Value,
+};
+use turso_parser::ast::{
+    Cmd, Expr, FunctionTail, InsertBody, Literal, Name, OneSelect, ResultColumn, Select,
+    SelectBody, Stmt, Upsert, UpsertDo, Variable,
+};
+
+use super::expand_views::Qualified;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::checks::expansion;
+use crate::dialect::context;
+
+const FUNCTION: &str = "ferrolite_query";
+
+thread_local! {
+    /// A query runs for the function. None of these calls it again.
+    static IS_ASKING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether a statement changes rows by an upsert.
+pub(crate) fn may_concern(stmt: &Stmt) -> bool {
+    matches!(
+        stmt,
+        Stmt::Insert {
+            body: InsertBody::Select(_, Some(_)),
+            ..
+        }
+    )
+}
+
+/// With `main_only` the statement belongs to a permanent trigger, and its queries must not read temporary tables.
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Result {
+    let Stmt::Insert {
+        tbl_name,
+        body: InsertBody::Select(_, upsert),
+        ..
+    } = stmt
+    else {
+        return Ok(());
+    };
+    let mut row = Scope::within(scope);
+    row.add_target(tbl_name);
+    if let Some(table) = row.sources.first().and_then(|source| source.table()) {
+        let table = Arc::clone(table);
+        row.add_row("excluded", table);
+    }
+    let mut next = upsert.as_deref_mut();
+    while let Some(Upsert {
+        do_clause,
+        next: further,
+        ..
+    }) = next
+    {
+        if let UpsertDo::Set { sets, where_clause } = do_clause {
+            let sets = sets.iter_mut().map(|set| &mut *set.expr);
+            for expr in sets.chain(where_clause.as_deref_mut()) {
+                if main_only {
+                    let is_taken = |_: &str| true;
+                    visit::expr(
+                        expr,
+                        &row,
+                        &mut Qualified {
+                            is_taken,
+                            main_only,
+                        },
+                    )?;
+                }
+                visit::expr(expr, &row, &mut Queries)?;
+            }
+        }
+        next = further.as_deref_mut();
+    }
+    Ok(())
+}
+
+struct Queries;
+
+impl Visitor for Queries {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        match expr {
+            Expr::Subquery(query) => {
+                *expr = call((**query).clone(), scope)?;
+                Ok(Descend::No)
+            }
+            Expr::Exists(_) | Expr::InSelect { .. } | Expr::InTable { .. } => {
+                let asked = std::mem::replace(expr, Expr::Literal(Literal::Null));
+                *expr = call(select(asked), scope)?;
+                Ok(Descend::No)
+            }
+            _ => Ok(Descend::Yes),
+        }
+    }
+}
+
+/// `SELECT` of this.
+fn select(expr: Expr) -> Select {
+    Select {
+        with: None,
+        body: SelectBody {
+            select: OneSelect::Select {
+                distinctness: None,
+                columns: vec![ResultColumn::Expr(Box::new(expr), None)],
+                from: None,
+                where_clause: None,
+                group_by: None,
+                window_clause: Vec::new(),
+            },
+            compounds: Vec::new(),
+        },
+        order_by: Vec::new(),
+        limit: None,
+    }
+}
+
+fn call(mut query: Select, scope: &Scope<'_>) -> Result<Expr> {
+    let mut given = Given {
+        around: scope,
+        arguments: Vec::new(),
+    };
+    visit::select(&mut query, scope, &mut given)?;
+    let text = query.to_string().replace('\'', "''");
+    let text = Expr::Literal(Literal::String(format!("'{text}'")));
+    let arguments = std::iter::once(text).chain(given.arguments);
+    Ok(Expr::FunctionCall {
+        name: Name::exact(FUNCTION.to_owned()),
+        distinctness: None,
+        args: arguments.map(Box::new).collect(),
+        order_by: Vec::new(),
+        within_group: Vec::new(),
+        filter_over: FunctionTail {
+            filter_clause: None,
+            over_clause: None,
+        },
+    })
+}
+
+/// What is given to the query: columns that are in sight around it, and the statement's parameters.
+struct Given<'s> {
+    around: &'s Scope<'s>,
+    arguments: Vec<Expr>,
+}
+
+impl Visitor for Given<'_> {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let is_given = match expr {
+            Expr::Variable(_) => true,
+            Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..) => scope
+                .column(expr)
+                .is_some_and(|column| self.around.has(column.source)),
+            _ => false,
+        };
+        if !is_given {
+            return Ok(Descend::Yes);
+        }
+        let known = self.arguments.iter().position(|known| known == expr);
+        let position = known.unwrap_or_else(|| {
+            self.arguments.push(expr.clone());
+            self.arguments.len() - 1
+        });
+        if let Some(number) = u32::try_from(position + 1).ok().and_then(NonZero::new) {
+            *expr = Expr::Variable(Variable::numbered(number));
+        }
+        Ok(Descend::No)
+    }
+}
+
+/// The function, if it is called by this name.
+pub(crate) fn function(name: &str) -> Option<Func> {
+    let is_it = name.eq_ignore_ascii_case(FUNCTION) && !IS_ASKING.get();
+    is_it.then(|| Func::Dialect(FUNCTION.to_owned()))
+}
+
+/// Ends the query also when the engine panics.
+struct Asking;
+
+impl Drop for Asking {
+    fn drop(&mut self) {
+        IS_ASKING.set(false);
+    }
+}
+
+/// Runs the query for the function. None if it is another that is called.
+pub(crate) fn answer(
+    connection: &Connection,
+    name: &str,
+    arguments: &[Value],
+) -> Option<Result<Value>> {
+    (name == FUNCTION).then(|| first_value(connection, arguments))
+}
+
+/// A query that runs while a statement does, as a part of that.
+pub(crate) fn part(connection: &Arc<Connection>, query: &str) -> Result<Statement> {
+    let statement = connection.prepare_internal(query)?;
+    let journal = &statement
+        .get_program()
+        .prepared()
+        .needs_stmt_subtransactions;
+    // It only reads, and has nothing of its own to undo.
+    journal.store(false, Ordering::Relaxed);
+    Ok(statement)
+}
+
+fn first_value(connection: &Connection, arguments: &[Value]) -> Result<Value> {
+    let unknown = || LimboError::ParseError(format!("no such function: {FUNCTION}"));
+    let Some((Value::Text(query), given)) = arguments.split_first() else {
+        return Err(unknown());
+    };
+    let client = context::running().filter(|client| std::ptr::eq(&*client.connection, connection));
+    let client = client.ok_or_else(unknown)?;
+    // Programs could call it, too. A query by itself can do no harm; one in a query in a query might never end.
+    let (parsed, _) = SqliteDialect.parse(query.as_str())?;
+    let Some(Cmd::Stmt(stmt @ Stmt::Select(_))) = parsed else {
+        return Err(unknown());
+    };
+    let schemas = client.temporary.over(connection.current_schema())?;
+    let measured = expansion::check(&stmt, schemas.visible())?;
+    measured.check_rewritten(&stmt, schemas.visible())?;
+    if IS_ASKING.replace(true) {
+        return Err(unknown());
+    }
+    let _asking = Asking;
+    let _nested = crate::transaction::Nested::part(connection);
+    let mut statement = crate::dialect::guard_functions(part(&client.connection, query.as_str())?)?;
+    for (nth, value) in given.iter().enumerate() {
+        if let Some(index) = NonZero::new(nth + 1) {
+            statement.bind_at(index, value.clone())?;
+        }
+    }
+    loop {
+        match statement.step()? {
+            StepResult::Row => {
+                let row = statement.row();
+                let value = row.and_then(|row| row.get_values().next().cloned());
+                return Ok(value.unwrap_or(Value::Null));
+            }
+            StepResult::Done => return Ok(Value::Null),
+            StepResult::Interrupt => return Err(LimboError::Interrupt),
+            StepResult::Busy => return Err(LimboError::Busy),
+            StepResult::IO | StepResult::Yield | StepResult::Sleep { .. } => {
+                statement._io().step()?;
+            }
+        }
+    }
+}

@@ -1,0 +1,436 @@
+//! The trees of the new file.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::fs::File;
+use std::io::{Seek, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::sync::Arc;
+
+use ferrolite_pager::content::{
+    Builder, Content, Encoding, Kind, Sorter, Tree, TreeBuilder, Value, compare_keys, encode,
+    values,
+};
+
+use super::layout::Layout;
+use super::plan::{Object, Order, Plan, Rows};
+use super::{ConversionOptions, Progress, Stop, Target};
+use crate::apply::NEWEST_SCHEMA_FORMAT;
+use crate::error::Error;
+use crate::import_check::{Unsupported, by_dump, quoted};
+
+/// A row that is not copied as it is lies in memory as a whole.
+const MAX_ROW_BYTES: u64 = 256 << 20;
+/// Records of an index that are sorted in memory at a time.
+const SORT_BYTES: usize = 64 << 20;
+/// Rows with texts that are none, of which is said where they are.
+const MOST_NAMED: usize = 5;
+
+/// Writes trees without any rows, and returns their roots.
+pub(super) fn empty<W: Write + Seek>(
+    plan: &Plan,
+    builder: &mut Builder<W>,
+) -> Result<Vec<u32>, Stop> {
+    let mut roots = Vec::with_capacity(plan.objects.len());
+    for object in &plan.objects {
+        roots.push(match object.rows {
+            Rows::None => 0,
+            _ => builder.tree(object.tree()).finish()?,
+        });
+    }
+    Ok(roots)
+}
+
+/// Writes all trees with their rows.
+pub(super) struct Filling<'a> {
+    pub(super) content: &'a Content<'a>,
+    pub(super) plan: &'a Plan,
+    /// Whether descending indexes may be ascending ones.
+    is_old: bool,
+    watch: &'a Progress,
+    /// For sorters, of which there may be two at a time.
+    pub(super) spill: (Arc<File>, Arc<File>),
+    pub(super) texts: Texts,
+    /// The indexes that are left to the engine.
+    pub(super) remade: Vec<String>,
+}
+
+impl<'a> Filling<'a> {
+    /// `spill` is a path at which a file may be for a moment.
+    pub(super) fn new(
+        content: &'a Content<'a>,
+        plan: &'a Plan,
+        target: &Target,
+        concessions: &ConversionOptions,
+        spill: &Path,
+        watch: &'a Progress,
+    ) -> Result<Self, Stop> {
+        let file = || -> std::io::Result<_> {
+            let mut options = File::options();
+            let options = options.read(true).write(true).create_new(true);
+            let file = options.mode(0o600).open(spill)?;
+            std::fs::remove_file(spill)?;
+            Ok(Arc::new(file))
+        };
+        Ok(Self {
+            content,
+            plan,
+            is_old: target.schema_format < NEWEST_SCHEMA_FORMAT,
+            watch,
+            spill: (file()?, file()?),
+            texts: Texts {
+                encoding: content.encoding(),
+                lossy: concessions.lossy,
+                lost: 0,
+                named: Vec::new(),
+                index: None,
+            },
+            remade: Vec::new(),
+        })
+    }
+
+    /// Writes the trees of all objects, and returns their roots.
+    pub(super) fn all<W: Write + Seek>(
+        &mut self,
+        builder: &mut Builder<W>,
+    ) -> Result<Vec<u32>, Stop> {
+        let plan = self.plan;
+        let mut roots = Vec::with_capacity(plan.objects.len());
+        for object in &plan.objects {
+            roots.push(match object.rows {
+                Rows::None => 0,
+                _ => {
+                    let mut tree = builder.tree(object.tree());
+                    self.fill(object, &mut tree)?;
+                    tree.finish()?
+                }
+            });
+        }
+        self.texts.verdict()?;
+        Ok(roots)
+    }
+
+    fn fill<W: Write + Seek>(
+        &mut self,
+        object: &Object,
+        to: &mut TreeBuilder<'_, W>,
+    ) -> Result<(), Stop> {
+        let order = self.plan.order(object).cloned().unwrap_or_default();
+        // The engine cannot do so with that of a constraint.
+        if self.texts.change() && order.is_worked_out && object.sql.is_some() {
+            self.remade.push(object.name.clone());
+            return Ok(());
+        }
+        match &object.rows {
+            Rows::None | Rows::Empty => Ok(()),
+            Rows::Tree(root) if object.tree() == Kind::Index && self.is_reordered(&order) => {
+                self.sort(object, &order, *root, to)
+            }
+            Rows::Tree(root) if self.texts.change() => self.rewrite(object, *root, to),
+            Rows::Tree(root) => self.copy(*root, to),
+            Rows::Table(layout) => self.lay_out(object, layout, to),
+            Rows::Index(layout, None) => self.index(object, &order, layout, to),
+            Rows::Index(layout, Some(root)) => self.join(object, &order, layout, *root, to),
+        }
+    }
+
+    /// Whether an index of the old file may be in another order than the engine expects.
+    fn is_reordered(&self, order: &Order) -> bool {
+        self.texts.change() || self.is_old && order.columns.iter().any(|column| column.descending)
+    }
+
+    /// Copies records as they are.
+    fn copy<W: Write + Seek>(&self, root: u32, to: &mut TreeBuilder<'_, W>) -> Result<(), Stop> {
+        let mut tree = self.content.tree(root);
+        while tree.advance()? {
+            self.watch.step(self.content)?;
+            to.begin(tree.row_id(), tree.record_bytes())?;
+            tree.read_record(|part| to.part(part))?;
+            to.end()?;
+        }
+        Ok(())
+    }
+
+    /// Copies the rows of a table with other texts.
+    fn rewrite<W: Write + Seek>(
+        &mut self,
+        object: &Object,
+        root: u32,
+        to: &mut TreeBuilder<'_, W>,
+    ) -> Result<(), Stop> {
+        let content = self.content;
+        let mut tree = content.tree(root);
+        let (mut old, mut new) = (Vec::new(), Vec::new());
+        while self.next(object, &mut tree, &mut old)? {
+            let values = values(&old).map_err(damaged)?;
+            self.texts.encode(object, tree.row_id(), &values, &mut new);
+            to.push(tree.row_id(), &new)?;
+        }
+        Ok(())
+    }
+
+    /// Writes rows of another layout.
+    fn lay_out<W: Write + Seek>(
+        &mut self,
+        object: &Object,
+        layout: &Layout,
+        to: &mut TreeBuilder<'_, W>,
+    ) -> Result<(), Stop> {
+        let content = self.content;
+        let mut tree = content.tree(layout.root);
+        let (mut old, mut new) = (Vec::new(), Vec::new());
+        let mut number = 0;
+        while self.next(object, &mut tree, &mut old)? {
+            number += 1;
+            let values = values(&old).map_err(damaged)?;
+            // A row from before a column was added has no value for it, nor for those behind.
+            let kept: Vec<Value<'_>> = layout
+                .stored
+                .iter()
+                .map_while(|column| values.get((*layout.old.get(*column)?)?).copied())
+                .collect();
+            let row_id = tree.row_id().filter(|_| layout.keeps_row_ids);
+            self.texts.encode(object, row_id, &kept, &mut new);
+            to.push(Some(row_id.unwrap_or(number)), &new)?;
+        }
+        Ok(())
+    }
+
+    /// Writes the records of an index in the order that it has for the engine.
+    fn sort<W: Write + Seek>(
+        &mut self,
+        object: &Object,
+        order: &Order,
+        root: u32,
+        to: &mut TreeBuilder<'_, W>,
+    ) -> Result<(), Stop> {
+        let content = self.content;
+        let mut sorter = self.sorter(object, order, &self.spill.0)?;
+        let mut tree = content.tree(root);
+        let (mut old, mut new) = (Vec::new(), Vec::new());
+        while self.next(object, &mut tree, &mut old)? {
+            let values = values(&old).map_err(damaged)?;
+            self.texts.encode(object, None, &values, &mut new);
+            sorter.push(&new)?;
+        }
+        self.write_sorted(object, order, sorter, to)
+    }
+
+    /// Makes the index of a constraint of a table whose rows get row ids.
+    fn index<W: Write + Seek>(
+        &mut self,
+        object: &Object,
+        order: &Order,
+        layout: &Layout,
+        to: &mut TreeBuilder<'_, W>,
+    ) -> Result<(), Stop> {
+        let columns: Option<Vec<usize>> = order
+            .places
+            .iter()
+            .map(|place| *layout.old.get((*place)?)?)
+            .collect();
+        let Some(columns) = columns else {
+            return Err(Stop::Unsupported(Unsupported {
+                object: format!("table {}", object.table),
+                reason:
+                    "a UNIQUE constraint of this table WITHOUT ROWID is over a generated column"
+                        .to_owned(),
+                remedy: by_dump("that constraint (CREATE UNIQUE INDEX does the same)"),
+            }));
+        };
+        let content = self.content;
+        let mut sorter = self.sorter(object, order, &self.spill.0)?;
+        let mut tree = content.tree(layout.root);
+        let (mut old, mut new) = (Vec::new(), Vec::new());
+        let mut number = 0;
+        while self.next(object, &mut tree, &mut old)? {
+            number += 1;
+            let values = values(&old).map_err(damaged)?;
+            let mut entry: Vec<Value<'_>> = Vec::with_capacity(columns.len() + 1);
+            for column in &columns {
+                entry.push(values.get(*column).copied().unwrap_or(Value::Null));
+            }
+            entry.push(Value::Integer(number));
+            self.texts.encode(object, None, &entry, &mut new);
+            sorter.push(&new)?;
+        }
+        self.write_sorted(object, order, sorter, to)
+    }
+
+    pub(super) fn sorter(
+        &self,
+        object: &Object,
+        order: &Order,
+        spill: &Arc<File>,
+    ) -> Result<Sorter, Stop> {
+        if order.is_foreign {
+            return Err(Stop::Unsupported(crate::import_check::index_obstacle(
+                &object.name,
+                "its texts have an order that only an application knows",
+            )));
+        }
+        Ok(Sorter::new(&order.columns, SORT_BYTES, Arc::clone(spill)))
+    }
+
+    pub(super) fn write_sorted<W: Write + Seek>(
+        &self,
+        object: &Object,
+        order: &Order,
+        sorter: Sorter,
+        to: &mut TreeBuilder<'_, W>,
+    ) -> Result<(), Stop> {
+        let mut last: Option<Vec<u8>> = None;
+        let mut has_twice = false;
+        sorter.finish(|record| {
+            // Texts that were different may have become the same.
+            if order.is_unique && self.texts.lossy {
+                let is_same = |last: &Vec<u8>| compare_keys(&order.columns, last, record);
+                has_twice |= last.as_ref().and_then(is_same) == Some(Ordering::Equal);
+                last = Some(record.to_vec());
+            }
+            to.push(None, record)
+        })?;
+        if !has_twice {
+            return Ok(());
+        }
+        Err(Stop::Unsupported(Unsupported {
+            object: format!("table {}", object.table),
+            reason:
+                "texts that have to be different become the same without the bytes that are no text"
+                    .to_owned(),
+            remedy: by_dump("these texts"),
+        }))
+    }
+
+    /// Reads the next record of a tree.
+    pub(super) fn next(
+        &mut self,
+        object: &Object,
+        tree: &mut Tree<'_>,
+        record: &mut Vec<u8>,
+    ) -> Result<bool, Stop> {
+        self.watch.step(self.content)?;
+        if !tree.advance()? {
+            return Ok(false);
+        }
+        if tree.record_bytes() > MAX_ROW_BYTES {
+            return Err(Stop::Unsupported(Unsupported {
+                object: format!("table {}{}", object.table, row(tree.row_id())),
+                reason: format!(
+                    "this row has {} MiB, and at most {} MiB can be converted",
+                    tree.record_bytes() >> 20,
+                    MAX_ROW_BYTES >> 20
+                ),
+                remedy: "in a copy of the file, make it shorter or delete it".to_owned(),
+            }));
+        }
+        tree.gather_into(MAX_ROW_BYTES, record)?;
+        Ok(true)
+    }
+}
+
+pub(super) fn damaged(why: &'static str) -> Stop {
+    Stop::Error(Error::io(why))
+}
+
+fn row(row_id: Option<i64>) -> String {
+    row_id.map_or_else(String::new, |row| format!(", row {row}"))
+}
+
+/// Makes texts what they are in a cluster.
+pub(super) struct Texts {
+    encoding: Encoding,
+    lossy: bool,
+    /// How many were none.
+    lost: u64,
+    /// Where the first of them are.
+    named: Vec<String>,
+    /// The first index with one.
+    index: Option<String>,
+}
+
+impl Texts {
+    /// Whether texts become others, so that records cannot be copied.
+    fn change(&self) -> bool {
+        self.lossy || self.encoding != Encoding::Utf8
+    }
+
+    /// Makes the record of these values.
+    pub(super) fn encode(
+        &mut self,
+        object: &Object,
+        row_id: Option<i64>,
+        old: &[Value<'_>],
+        record: &mut Vec<u8>,
+    ) {
+        record.clear();
+        if !self.change() {
+            encode(old, record);
+            return;
+        }
+        let mut texts = Vec::new();
+        for (place, value) in old.iter().enumerate() {
+            if let Value::Text(bytes) = value {
+                texts.push(self.read(object, row_id, place, bytes));
+            }
+        }
+        let mut texts = texts.iter();
+        let new = old.iter().map(|value| match value {
+            Value::Text(_) => Value::Text(texts.next().map_or(&[], |text| text.as_bytes())),
+            other => *other,
+        });
+        encode(&new.collect::<Vec<_>>(), record);
+    }
+
+    fn read<'t>(
+        &mut self,
+        object: &Object,
+        row_id: Option<i64>,
+        place: usize,
+        bytes: &'t [u8],
+    ) -> Cow<'t, str> {
+        if let Some(text) = self.encoding.read(bytes) {
+            return text;
+        }
+        // An index has the same texts as its table, if nothing is damaged.
+        if object.tree() == Kind::Index {
+            self.index.get_or_insert_with(|| object.name.clone());
+        } else {
+            self.lost += 1;
+            if self.named.len() < MOST_NAMED {
+                let (table, row) = (&object.name, row(row_id));
+                self.named
+                    .push(format!("table {table}{row}, column {}", place + 1));
+            }
+        }
+        self.encoding.read_lossy(bytes)
+    }
+
+    fn verdict(&self) -> Result<(), Stop> {
+        if let (0, Some(index)) = (self.lost, &self.index) {
+            return Err(Stop::Unsupported(Unsupported {
+                object: format!("index {index}"),
+                reason: "it has texts that its table does not have".to_owned(),
+                remedy: format!("in a copy of the file, run: REINDEX {}", quoted(index)),
+            }));
+        }
+        if self.lossy || self.lost == 0 {
+            return Ok(());
+        }
+        let more = self.lost - self.named.len() as u64;
+        let more = if more > 0 {
+            format!("; and {more} more")
+        } else {
+            String::new()
+        };
+        Err(Stop::Unsupported(Unsupported {
+            object: format!("{}{more}", self.named.join("; ")),
+            reason: "what stands there as a text is none in the encoding of the database"
+                .to_owned(),
+            remedy:
+                "import the file with --lossy, which puts U+FFFD in the place of what is no text"
+                    .to_owned(),
+        }))
+    }
+}

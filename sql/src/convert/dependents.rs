@@ -1,0 +1,52 @@
+//! Views and triggers that ask of an ordinary table what only a virtual one can do.
+//!
+//! ```sql
+//! CREATE VIEW found AS SELECT * FROM docs WHERE docs MATCH 'word'
+//! CREATE TRIGGER gone AFTER DELETE ON t BEGIN INSERT INTO docs(docs, rowid) VALUES ('delete', old.id); END
+//! ```
+//!
+//! They would fail when somebody reads the view or changes the table, which is too late to be told.
+
+use std::sync::Arc;
+
+use ferrolite_pager::validate::SchemaEntry;
+use limbo_core::{Connection, NamespaceId};
+
+use super::Stop;
+use crate::import_check::{obstacle, plain, quoted};
+
+/// Refuses the first of these views and triggers that the engine cannot compile.
+pub(super) fn check(users: &[SchemaEntry], connection: &Arc<Connection>) -> Result<(), Stop> {
+    for user in users {
+        for sql in statements(user, connection) {
+            if let Err(error) = connection.prepare(sql) {
+                return Err(Stop::Unsupported(obstacle(user, plain(error))));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Statements that have the engine compile a view or a trigger.
+fn statements(user: &SchemaEntry, connection: &Connection) -> Vec<String> {
+    if user.kind == "view" {
+        return vec![format!("SELECT * FROM {}", quoted(&user.name))];
+    }
+    let schema = connection.current_schema();
+    let table = schema.get_btree_table(NamespaceId::ROOT, &user.table.to_ascii_lowercase());
+    let Some(table) = table else {
+        return Vec::new();
+    };
+    let columns = table.columns().iter();
+    let columns = columns.filter(|column| !column.is_generated());
+    let set: Vec<String> = columns
+        .filter_map(|column| column.name.as_deref().map(quoted))
+        .map(|column| format!("{column} = {column}"))
+        .collect();
+    let name = quoted(&user.table);
+    vec![
+        format!("INSERT INTO {name} DEFAULT VALUES"),
+        format!("UPDATE {name} SET {}", set.join(", ")),
+        format!("DELETE FROM {name}"),
+    ]
+}

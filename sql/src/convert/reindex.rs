@@ -1,0 +1,64 @@
+//! Indexes that only the engine can make.
+//!
+//! What an index has of a row may depend on the bytes of its texts: `hex(name)`, or a condition that compares. When these become others, the
+//! entries of the old index are no longer right. Such an index is left empty, and the engine fills it once the rows are there.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use ferrolite_pager::{PageFile, write_transaction};
+use ferrolite_wal::view::{NoPages, WalView};
+
+use super::Stop;
+use crate::database::Database;
+use crate::error::Error;
+use crate::import_check::{index_obstacle, quoted, says_nothing_of_schema};
+use crate::session::Step;
+
+/// Most bytes of such indexes together. They are in memory until all are made.
+const MOST_BYTES: u64 = 256 << 20;
+
+/// Makes these indexes of the database at `path` anew.
+pub(super) fn remake(path: &Path, page_size: u32, indexes: &[String]) -> Result<(), Stop> {
+    if indexes.is_empty() {
+        return Ok(());
+    }
+    let file = Arc::new(PageFile::open(path)?);
+    let view = Arc::new(WalView::new(page_size, MOST_BYTES, Box::new(NoPages)));
+    let database = Database::open(&path.display().to_string(), Arc::clone(&file), view)?;
+    let mut transactions = Vec::new();
+    for index in indexes {
+        let made = make(&database, index, |transaction| {
+            transactions.push(transaction)
+        });
+        match made {
+            Err(error) if says_nothing_of_schema(&error) && !error.is_full() => {
+                return Err(Stop::Error(error));
+            }
+            Err(error) => return Err(Stop::Unsupported(index_obstacle(index, &error.to_string()))),
+            Ok(()) => {}
+        }
+    }
+    for transaction in &transactions {
+        let pages: Result<Vec<_>, _> = database.view().pages_of(transaction).collect();
+        let pages = pages.map_err(|error| Error::io(&error.to_string()))?;
+        let pages = pages.iter().map(|page| (page.page_no, page.image.as_ref()));
+        write_transaction(&file, page_size, pages, transaction.db_size)?;
+    }
+    database.close();
+    Ok(())
+}
+
+fn make(
+    database: &Arc<Database>,
+    index: &str,
+    taken: impl FnMut(ferrolite_wal::view::TakenTransaction),
+) -> Result<(), Error> {
+    let mut session = database.connect()?;
+    session.take_write_lock(database.write_queue().try_take().ok_or(Error::Busy)?);
+    if let Some(mut statement) = session.prepare(&format!("REINDEX {}", quoted(index)))? {
+        while session.step(&mut statement)? == Step::Row {}
+    }
+    session.settle(taken);
+    Ok(())
+}

@@ -1,0 +1,128 @@
+//! The indexes of a table WITHOUT ROWID, whose rows get row ids.
+//!
+//! An index of such a table names rows by their key: behind the columns that it is over stand those of the key that are not among them.
+//! A new one names them by row id. What it has of each row, be it a column, an expression or a default, is in the old one, and so is which rows it
+//! has. So the old index is read, the row id is found that belongs to each key, and the result is put into order.
+
+use std::cmp::Ordering;
+use std::io::{Seek, Write};
+
+use ferrolite_pager::content::{Column, TreeBuilder, Value, compare, encode, values};
+
+use super::Stop;
+use super::copy_btrees::{Filling, damaged};
+use super::layout::Layout;
+use super::plan::{Object, Order};
+use crate::import_check::{Unsupported, quoted};
+
+/// What stands between a key and what belongs to it: rows come before the entries of the index.
+const ROW: Value<'static> = Value::Integer(0);
+const ENTRY: Value<'static> = Value::Integer(1);
+
+/// Where in an entry of the old index the columns of the key are. One that is indexed with another collation is there once more.
+fn places(layout: &Layout, index: &Order) -> Vec<usize> {
+    let mut beyond = index.columns.len()..;
+    let columns = layout.key.iter();
+    columns
+        .filter_map(|(column, collation)| {
+            let mut indexed = index.places.iter().zip(&index.columns);
+            let is_it = |(place, indexed): (&Option<usize>, &Column)| {
+                *place == Some(*column) && indexed.collation == *collation
+            };
+            indexed.position(is_it).or_else(|| beyond.next())
+        })
+        .collect()
+}
+
+impl Filling<'_> {
+    /// Writes an index with the entries of the old one, whose root this is.
+    pub(super) fn join<W: Write + Seek>(
+        &mut self,
+        object: &Object,
+        order: &Order,
+        layout: &Layout,
+        root: u32,
+        to: &mut TreeBuilder<'_, W>,
+    ) -> Result<(), Stop> {
+        let content = self.content;
+        let key = layout.key.len();
+        let places = places(layout, order);
+        let last = places.iter().map(|place| place + 1).max();
+        let len = last.unwrap_or(0).max(order.columns.len());
+        let mut by_key = self.sorter(object, &Order::default(), &self.spill.1)?;
+        let (mut old, mut new) = (Vec::new(), Vec::new());
+
+        let mut tree = content.tree(layout.root);
+        let mut number = 0;
+        while self.next(object, &mut tree, &mut old)? {
+            number += 1;
+            let values = values(&old).map_err(damaged)?;
+            let mut row: Vec<Value<'_>> = values.iter().take(key).copied().collect();
+            row.extend([ROW, Value::Integer(number)]);
+            self.texts.encode(object, None, &row, &mut new);
+            by_key.push(&new)?;
+        }
+        let mut tree = content.tree(root);
+        while self.next(object, &mut tree, &mut old)? {
+            let values = values(&old).map_err(damaged)?;
+            if values.len() != len {
+                return Err(strange(object));
+            }
+            let named = places.iter().filter_map(|place| values.get(*place));
+            let mut entry: Vec<Value<'_>> = named.copied().collect();
+            entry.push(ENTRY);
+            entry.extend(values.iter().take(order.columns.len()));
+            self.texts.encode(object, None, &entry, &mut new);
+            by_key.push(&new)?;
+        }
+
+        let mut sorter = self.sorter(object, order, &self.spill.0)?;
+        let mut row: Option<(Vec<u8>, i64)> = None;
+        let mut strays = false;
+        by_key.finish(|record| {
+            let values = values(record).unwrap_or_default();
+            let (Some(named), Some(rest)) = (values.get(..key), values.get(key + 1..)) else {
+                return Ok(());
+            };
+            new.clear();
+            encode(named, &mut new);
+            if values.get(key) == Some(&ROW) {
+                if let Some(Value::Integer(number)) = rest.first() {
+                    row = Some((new.clone(), *number));
+                }
+                return Ok(());
+            }
+            match &row {
+                Some((key, number)) if compare(&[], key, &new) == Ordering::Equal => {
+                    let entry: Vec<Value<'_>> = rest
+                        .iter()
+                        .copied()
+                        .chain([Value::Integer(*number)])
+                        .collect();
+                    new.clear();
+                    encode(&entry, &mut new);
+                    sorter.push(&new)
+                }
+                _ => {
+                    strays = true;
+                    Ok(())
+                }
+            }
+        })?;
+        if strays {
+            return Err(strange(object));
+        }
+        self.write_sorted(object, order, sorter, to)
+    }
+}
+
+fn strange(index: &Object) -> Stop {
+    Stop::Unsupported(Unsupported {
+        object: format!("index {}", index.name),
+        reason: format!("it names rows that table {} does not have", index.table),
+        remedy: format!(
+            "in a copy of the file, run: REINDEX {}",
+            quoted(&index.name)
+        ),
+    })
+}

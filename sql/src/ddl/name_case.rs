@@ -1,0 +1,50 @@
+//! Names in a schema that was written by, or for, nodes that know small letters alone; see the [crate](crate#names).
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use limbo_core::Connection;
+
+use super::schema_rows::{Row, nested, put, read_again, rows, text_value};
+use super::{Result, automatic_name, begun};
+use crate::error::Error;
+use crate::parser::schema_text;
+
+/// Whether names in the schema are not those in its texts.
+pub(crate) fn are_small(connection: &Arc<Connection>) -> Result<bool> {
+    let rows = rows(connection, 0)?;
+    Ok(rows.iter().any(|row| written(row).is_some()))
+}
+
+/// Gives all that has a name the one that was written.
+pub(crate) fn put_right(connection: &Arc<Connection>) -> std::result::Result<(), Error> {
+    begun(connection, "BEGIN IMMEDIATE", || {
+        let rows = rows(connection, 0)?;
+        let tables = rows.iter();
+        let tables = tables.filter(|row| matches!(row.kind.as_str(), "table" | "view"));
+        let tables: HashMap<&str, String> = tables
+            .filter_map(|row| Some((row.name.as_str(), written(row)?)))
+            .collect();
+        for row in &rows {
+            let mut wanted = row.clone();
+            if let Some(table) = tables.get(row.table.as_str()) {
+                wanted.table.clone_from(table);
+            }
+            wanted.name = written(row).unwrap_or_else(|| automatic_name(&row.name, &wanted.table));
+            put(connection, row, &wanted)?;
+        }
+        if rows.iter().any(|row| row.name == "sqlite_sequence") {
+            let rename = "UPDATE sqlite_sequence SET name = ?1 WHERE name = ?2";
+            for (small, name) in &tables {
+                nested(connection, rename, &[text_value(name), text_value(small)])?;
+            }
+        }
+        Ok(read_again(connection)?)
+    })
+}
+
+/// The name in the text of a row, if it has other letters.
+fn written(row: &Row) -> Option<String> {
+    let name = schema_text::name(row.sql.as_deref()?)?;
+    (name != row.name && name.eq_ignore_ascii_case(&row.name)).then_some(name)
+}

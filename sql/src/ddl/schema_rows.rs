@@ -1,0 +1,211 @@
+//! The rows of `sqlite_schema`, read and written as a part of a transaction.
+
+use std::num::NonZero;
+use std::sync::Arc;
+
+use limbo_core::{Connection, NamespaceId, Numeric, Value};
+
+use super::Result;
+use crate::dialect::SessionContext;
+use crate::parser::schema_text;
+use crate::transaction::Nested;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// A row of `sqlite_schema`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Row {
+    /// It is a row of `sqlite_temp_schema`.
+    pub(super) is_temporary: bool,
+    pub(super) rowid: i64,
+    pub(super) kind: String,
+    pub(super) name: String,
+    pub(super) table: String,
+    pub(super) sql: Option<String>,
+}
+
+impl Row {
+    pub(super) fn database(&self) -> &'static str {
+        database(self.is_temporary)
+    }
+
+    /// A name as it is written into this row's schema table. No other node reads the temporary one.
+    pub(super) fn spelled(&self, client: &SessionContext, name: &str) -> String {
+        match self.is_temporary {
+            true => name.to_owned(),
+            false => client.spelled(name),
+        }
+    }
+
+    /// Whether the text contains this name or word.
+    pub(super) fn mentions(&self, name: &str) -> bool {
+        self.sql
+            .as_deref()
+            .is_some_and(|sql| schema_text::mentions(sql, name))
+    }
+}
+
+fn database(is_temporary: bool) -> &'static str {
+    if is_temporary { "temp" } else { "main" }
+}
+
+/// Whether the connection has a temporary database. Querying its schema would create one.
+pub(crate) fn has_temporary_schema(connection: &Connection) -> bool {
+    let mut databases = connection.list_all_databases().into_iter();
+    databases.any(|(_, name, _)| name == database(true))
+}
+
+pub(super) fn text_value(text: &str) -> Value {
+    Value::build_text(text.to_owned())
+}
+
+/// Runs a statement as a part of the open transaction, which may change what clients may not, and counts for nothing.
+pub(crate) fn nested(connection: &Arc<Connection>, sql: &str, values: &[Value]) -> Result {
+    let _nested = Nested::part(connection);
+    let mut statement = connection.prepare(sql)?;
+    for (index, value) in (1..).zip(values) {
+        if let Some(index) = NonZero::new(index) {
+            statement.bind_at(index, value.clone())?;
+        }
+    }
+    statement.run_ignore_rows()
+}
+
+/// The last rowid of the main or the temporary schema.
+pub(super) fn last_row(connection: &Arc<Connection>, is_temporary: bool) -> Result<i64> {
+    if is_temporary && !has_temporary_schema(connection) {
+        return Ok(0);
+    }
+    let select = format!(
+        "SELECT max(rowid) FROM {}.sqlite_schema",
+        database(is_temporary)
+    );
+    let rows = connection.prepare(select)?.run_collect_rows()?;
+    Ok(rows
+        .first()
+        .and_then(|row| row.first()?.as_int())
+        .unwrap_or(0))
+}
+
+/// The rows of the schema behind `last`.
+pub(super) fn rows(connection: &Arc<Connection>, last: i64) -> Result<Vec<Row>> {
+    read(connection, false, last)
+}
+
+/// The same for the temporary schema.
+pub(super) fn temporary_rows(connection: &Arc<Connection>, last: i64) -> Result<Vec<Row>> {
+    match has_temporary_schema(connection) {
+        true => read(connection, true, last),
+        false => Ok(Vec::new()),
+    }
+}
+
+/// The rows of both schemas.
+pub(super) fn all_rows(connection: &Arc<Connection>) -> Result<Vec<Row>> {
+    Ok([rows(connection, 0)?, temporary_rows(connection, 0)?].concat())
+}
+
+fn read(connection: &Arc<Connection>, is_temporary: bool, last: i64) -> Result<Vec<Row>> {
+    // The engine can scan a temporary database that has no page yet, but it cannot seek in it.
+    let rowid = if is_temporary { "+rowid" } else { "rowid" };
+    let select = format!(
+        "SELECT rowid, type, name, tbl_name, sql FROM {}.sqlite_schema WHERE {rowid} > {last} ORDER BY rowid",
+        database(is_temporary)
+    );
+    let rows = connection.prepare(select)?.run_collect_rows()?;
+    let text = |value: &Value| match value {
+        Value::Text(text) => Some(text.as_str().to_owned()),
+        _ => None,
+    };
+    let rows = rows.iter().filter_map(|row| match row.as_slice() {
+        [
+            Value::Numeric(Numeric::Integer(rowid)),
+            kind,
+            name,
+            table,
+            sql,
+        ] => Some(Row {
+            is_temporary,
+            rowid: *rowid,
+            kind: text(kind)?,
+            name: text(name)?,
+            table: text(table)?,
+            sql: text(sql),
+        }),
+        _ => None,
+    });
+    Ok(rows.collect())
+}
+
+/// Whether the main or the temporary schema has the table `sqlite_sequence`.
+pub(super) fn has_counters(connection: &Arc<Connection>, is_temporary: bool) -> Result<bool> {
+    const NAME: &str = "sqlite_sequence";
+    Ok(match is_temporary {
+        true => temporary_rows(connection, 0)?
+            .iter()
+            .any(|row| row.name == NAME),
+        false => connection.current_schema().has_table(MAIN, NAME),
+    })
+}
+
+/// The name of an index's table as it was written.
+pub(super) fn table_name(connection: &Arc<Connection>, index: &Row) -> Result<Option<String>> {
+    let select = format!(
+        "SELECT name FROM {}.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE",
+        index.database()
+    );
+    let mut statement = connection.prepare(select)?;
+    statement.bind_at(NonZero::<usize>::MIN, text_value(&index.table))?;
+    let rows = statement.run_collect_rows()?;
+    Ok(rows.first().and_then(|row| match row.first()? {
+        Value::Text(name) => Some(name.as_str().to_owned()),
+        _ => None,
+    }))
+}
+
+/// Gives a row of the schema its names and text.
+pub(super) fn put(connection: &Arc<Connection>, now: &Row, wanted: &Row) -> Result {
+    if (&now.name, &now.table, &now.sql) == (&wanted.name, &wanted.table, &wanted.sql) {
+        return Ok(());
+    }
+    let sql = wanted.sql.as_deref().map_or(Value::Null, text_value);
+    let update = format!(
+        "UPDATE {}.sqlite_schema SET name = ?1, tbl_name = ?2, sql = ?3 WHERE rowid = ?4",
+        now.database()
+    );
+    let values = [
+        text_value(&wanted.name),
+        text_value(&wanted.table),
+        sql,
+        Value::from_i64(now.rowid),
+    ];
+    nested(connection, &update, &values)
+}
+
+/// Removes the row of a view or trigger that is no more. The engine looks for its name in lower case.
+pub(crate) fn remove(
+    connection: &Arc<Connection>,
+    kind: &str,
+    name: &str,
+    is_temporary: bool,
+) -> Result {
+    let schema = connection.current_schema();
+    let is_there = match kind {
+        "view" => schema.get_view(MAIN, name).is_some(),
+        _ => schema.get_trigger(MAIN, name).is_some(),
+    };
+    if is_there && !is_temporary {
+        return Ok(());
+    }
+    let delete = format!(
+        "DELETE FROM {}.sqlite_schema WHERE type = ?1 AND name = ?2 COLLATE NOCASE",
+        database(is_temporary)
+    );
+    nested(connection, &delete, &[text_value(kind), text_value(name)])
+}
+
+/// Has the engine read the schema anew, in the open transaction, which has written.
+pub(super) fn read_again(connection: &Arc<Connection>) -> Result {
+    let version = connection.read_schema_version()?;
+    connection.write_schema_version(version.wrapping_add(1))
+}

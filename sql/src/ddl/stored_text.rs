@@ -1,0 +1,209 @@
+//! The text of a row after a change of the schema: as written, with no more changed than has to be.
+
+use limbo_core::SqliteDialect;
+use limbo_core::schema::Schema;
+use turso_parser::ast::{
+    AlterTableBody, Cmd, ColumnConstraint, CreateTableBody, Name, Stmt, TableConstraint,
+};
+
+use crate::dialect::{self, RenamedColumn};
+use crate::parser::schema_text;
+
+/// The text of a new row: as written, unless the engine could not read that again.
+pub(super) fn of_new(written: &str, engines: &str, schema: &Schema) -> String {
+    let readable = || {
+        let stmt = parsed(written)?;
+        match stmt {
+            Stmt::CreateIndex { .. } => with_texts(written, schema),
+            _ => Some(written.to_owned()),
+        }
+    };
+    readable().unwrap_or_else(|| engines.to_owned())
+}
+
+/// The text in which words in double quotes stand in single ones if they name nothing.
+///
+/// Before SQLite changes a column, it writes the whole schema so. Of an index the engine reads nothing else.
+pub(super) fn with_texts(written: &str, schema: &Schema) -> Option<String> {
+    if !written.contains('"') {
+        return Some(written.to_owned());
+    }
+    let mut stmt = parsed(written)?;
+    dialect::with_texts(&mut stmt, schema).ok()?;
+    with_texts_of(written, &stmt.to_string())
+}
+
+/// The text with the strings that `engines` has in place of words in double quotes. None if the two differ in more than single words.
+pub(super) fn with_texts_of(written: &str, engines: &str) -> Option<String> {
+    let is_other = |old: &schema_text::Token<'_>, new: &schema_text::Token<'_>| {
+        old.text != new.text && new.text.starts_with('\'')
+    };
+    let word = |_: &schema_text::Token<'_>, new: &schema_text::Token<'_>| new.text.to_owned();
+    let (before, after) = (in_engines_words(written)?, in_engines_words(engines)?);
+    schema_text::carried(written, &before, &after, is_other, word)
+}
+
+/// The text of a view after a table of the main schema has been renamed; see [`dialect::rename_table`].
+pub(super) fn of_view(written: &str, old: &str, new: &Name, is_hidden: bool) -> Option<String> {
+    let mut stmt = parsed(written)?;
+    if let Stmt::CreateView { select, .. } = &mut stmt {
+        dialect::rename_table(select, old, new, is_hidden).ok()?;
+    }
+    let change = AlterTableBody::RenameTo(new.clone());
+    Some(altered(written, &stmt.to_string(), "", &change))
+}
+
+/// The text of a temporary trigger after a column has been renamed.
+pub(super) fn of_trigger(
+    written: &str,
+    renamed: &RenamedColumn<'_>,
+    is_on_table: bool,
+) -> Option<String> {
+    let mut stmt = parsed(written)?;
+    renamed.in_trigger(&mut stmt, is_on_table).ok()?;
+    let change = AlterTableBody::RenameColumn {
+        old: Name::exact(renamed.old.to_owned()),
+        new: renamed.new.clone(),
+    };
+    Some(altered(written, &stmt.to_string(), "", &change))
+}
+
+/// The text after a change that the engine has made to it in its own words; `sql` is the ALTER TABLE.
+pub(super) fn altered(written: &str, engines: &str, sql: &str, change: &AlterTableBody) -> String {
+    let text = edited(written, engines, sql, change);
+    let text = text.filter(|text| means_the_same(text, engines));
+    text.unwrap_or_else(|| engines.to_owned())
+}
+
+fn edited(written: &str, engines: &str, sql: &str, change: &AlterTableBody) -> Option<String> {
+    let quoted = |name: &Name| schema_text::quoted(name.as_str());
+    let renamed = |name: &Name, word: &dyn Fn(&schema_text::Token<'_>) -> String| {
+        let (before, after) = (in_engines_words(written)?, in_engines_words(engines)?);
+        // The engine writes some names in small letters, and not all with the same quotes.
+        let is_other = |old: &schema_text::Token<'_>, new: &schema_text::Token<'_>| {
+            let (old, new) = (old.value(), new.value());
+            !old.eq_ignore_ascii_case(&new) || old != new && new == name.as_str()
+        };
+        schema_text::carried(written, &before, &after, is_other, |old, _| word(old))
+    };
+    match change {
+        AlterTableBody::AddColumn(_) => {
+            schema_text::Columns::of(written)?.with(schema_text::added_column(sql)?)
+        }
+        AlterTableBody::DropColumn(name) => {
+            schema_text::Columns::of(written)?.without(name.as_str())
+        }
+        AlterTableBody::RenameTo(new) => renamed(new, &|_| quoted(new)),
+        AlterTableBody::RenameColumn { new, .. } => {
+            renamed(new, &|old| match new.quoted() || old.is_quoted() {
+                true => quoted(new),
+                false => new.as_str().to_owned(),
+            })
+        }
+        AlterTableBody::AlterColumn { .. } => None,
+    }
+}
+
+/// The statement that a text says, without what the parser remembers of the text itself.
+fn parsed(text: &str) -> Option<Stmt> {
+    let (cmd, _) = limbo_core::Dialect::parse(&SqliteDialect, text).ok()?;
+    let Some(Cmd::Stmt(mut stmt)) = cmd else {
+        return None;
+    };
+    // The engine keeps these words, and SQLite does not.
+    let (if_not_exists, name) = match &mut stmt {
+        Stmt::CreateTable {
+            temporary,
+            if_not_exists,
+            tbl_name,
+            body,
+        } => {
+            without_sources(body);
+            *temporary = false;
+            (if_not_exists, tbl_name)
+        }
+        Stmt::CreateIndex {
+            if_not_exists,
+            idx_name,
+            ..
+        } => (if_not_exists, idx_name),
+        Stmt::CreateView {
+            temporary,
+            if_not_exists,
+            view_name: name,
+            ..
+        }
+        | Stmt::CreateTrigger {
+            temporary,
+            if_not_exists,
+            trigger_name: name,
+            ..
+        } => {
+            *temporary = false;
+            (if_not_exists, name)
+        }
+        _ => return None,
+    };
+    *if_not_exists = false;
+    name.namespace = None;
+    Some(stmt)
+}
+
+fn without_sources(body: &mut CreateTableBody) {
+    let CreateTableBody::ColumnsAndConstraints {
+        columns,
+        constraints,
+        ..
+    } = body
+    else {
+        return;
+    };
+    let of_columns = columns.iter_mut();
+    for own in of_columns.flat_map(|column| &mut column.constraints) {
+        if let ColumnConstraint::Check { source, .. } = &mut own.constraint {
+            *source = None;
+        }
+    }
+    for own in constraints {
+        if let TableConstraint::Check { source, .. } = &mut own.constraint {
+            *source = None;
+        }
+    }
+}
+
+fn in_engines_words(text: &str) -> Option<String> {
+    Some(parsed(text)?.to_string())
+}
+
+/// Whether two texts define the same.
+fn means_the_same(one: &str, other: &str) -> bool {
+    means_the_same_but(one, other, |_, _| false)
+}
+
+/// Whether two texts define the same, but for names that have become others.
+pub(crate) fn means_the_same_but(
+    one: &str,
+    other: &str,
+    is_renamed: impl Fn(&str, &str) -> bool,
+) -> bool {
+    let meaning = |text: &str| match parsed(text)? {
+        stmt @ Stmt::CreateTable { .. } => Some(dialect::understood_table(stmt, 1).ok()?.to_sql()),
+        stmt => Some(stmt.to_string()),
+    };
+    let (Some(one), Some(other)) = (meaning(one), meaning(other)) else {
+        return false;
+    };
+    let (mut one, mut other) = (schema_text::tokens(&one), schema_text::tokens(&other));
+    loop {
+        match (one.next(), other.next()) {
+            (None, None) => return true,
+            (Some(one), Some(other)) => {
+                let (one, other) = (one.value(), other.value());
+                if !one.eq_ignore_ascii_case(&other) && !is_renamed(&one, &other) {
+                    return false;
+                }
+            }
+            _ => return false,
+        }
+    }
+}

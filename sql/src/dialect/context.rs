@@ -1,0 +1,247 @@
+//! On whose behalf the engine parses.
+//!
+//! The engine gives a [dialect](limbo_core::Dialect) the text of a statement, and not the session that sent it. What a statement
+//! means depends on the session, which may have changed the schema in a transaction that nobody else sees. So the session says
+//! so beforehand, for the thread and the text in question, and learns afterwards what was found out. What the engine parses for
+//! itself meanwhile is none of ours.
+
+use std::cell::RefCell;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use limbo_core::Connection;
+use limbo_core::schema::Schema;
+use turso_parser::ast::Stmt;
+
+use super::stored_ast::RewrittenSchemas;
+use crate::compat::declared_types::Shown;
+use crate::compat::instead_of_ddl::ViewTriggers;
+use crate::ddl::Definition;
+use crate::foreign_keys::deferred_violations::PendingKeys;
+use crate::foreign_keys::mismatch;
+use crate::foreign_keys::self_referencing::Tree;
+use crate::functions::last_insert_rowid::LastRowid;
+use crate::functions::total_changes::TotalChanges;
+use crate::optimizer::top_n_sort::First;
+use crate::pragma::{Change, Settings, catalog};
+use crate::schema::sqlite_sequence::Counter;
+use crate::schema::temporary::Temporary;
+
+thread_local! {
+    static ASKED: RefCell<Option<Asked>> = const { RefCell::new(None) };
+}
+
+/// A session, as far as the meaning of its statements depends on it.
+pub(crate) struct SessionContext {
+    pub(crate) connection: Arc<Connection>,
+    understood: Arc<RewrittenSchemas>,
+    /// The last schema of which the session knows that it is one of them.
+    last: Mutex<Weak<Schema>>,
+    pub(crate) last_rowid: LastRowid,
+    pub(crate) temporary: Temporary,
+    pub(crate) total_changes: TotalChanges,
+    settings: Mutex<Settings>,
+    /// Statements do something else for what it has set.
+    settings_matter: AtomicBool,
+    /// The last schema whose foreign keys were [deferred](crate::foreign_keys::defer_pragma).
+    pub(crate) deferred: LastSchema,
+    pub(crate) mismatches: mismatch::Found,
+    /// Of the open transaction.
+    pub(crate) owed: PendingKeys,
+    /// Of the row that a statement writes.
+    pub(crate) left: PendingKeys,
+}
+
+/// Remembers a schema that something was done for.
+#[derive(Default)]
+pub(crate) struct LastSchema(Mutex<Weak<Schema>>);
+
+/// What was found out about a statement while it was parsed.
+#[derive(Debug, Default)]
+pub(crate) struct StatementInfo {
+    /// The columns of the schema that its result shows, where the engine does not know them.
+    pub(crate) declared: Option<Vec<Option<Shown>>>,
+    /// It inserts into a table without rowid, so that the session's last rowid stays as it is.
+    pub(crate) keeps_rowid: bool,
+    /// A change that the session is to make itself. Then the statement is not for the engine.
+    pub(crate) triggers: Option<ViewTriggers>,
+    /// What it does to the schema.
+    pub(crate) definition: Option<Arc<Definition>>,
+    /// Foreign keys that are deferred may act because of it.
+    pub(crate) acts: bool,
+    /// It deletes rows that refer to others of their table.
+    pub(crate) tree: Option<Arc<Tree>>,
+    /// The counter that it leaves, if [its name is to be seen to](crate::schema::sqlite_sequence).
+    pub(crate) counter: Option<Counter>,
+    /// It changes counters by itself.
+    pub(crate) changes_counters: bool,
+}
+
+struct Asked {
+    client: Arc<SessionContext>,
+    /// Where the text stands in memory. It is only compared.
+    text: usize,
+    /// None before the text was parsed.
+    findings: Option<StatementInfo>,
+    /// Of the run that begins.
+    first: First,
+}
+
+/// Ends the wish, also when the engine panics.
+struct Until(Option<Asked>);
+
+impl Drop for Until {
+    fn drop(&mut self) {
+        ASKED.set(self.0.take());
+    }
+}
+
+impl SessionContext {
+    pub(crate) fn new(connection: Arc<Connection>, understood: Arc<RewrittenSchemas>) -> Arc<Self> {
+        Arc::new(Self {
+            connection,
+            understood,
+            last: Mutex::default(),
+            last_rowid: LastRowid::default(),
+            temporary: Temporary::default(),
+            total_changes: TotalChanges::default(),
+            settings: Mutex::default(),
+            settings_matter: AtomicBool::new(false),
+            deferred: LastSchema::default(),
+            mismatches: mismatch::Found::default(),
+            owed: PendingKeys::default(),
+            left: PendingKeys::default(),
+        })
+    }
+
+    /// A name as it is written into the schema now.
+    pub(crate) fn spelled(&self, name: &str) -> String {
+        if self.understood.has_small_names() {
+            name.to_ascii_lowercase()
+        } else {
+            name.to_owned()
+        }
+    }
+
+    /// What the client has set.
+    pub(crate) fn settings(&self) -> MutexGuard<'_, Settings> {
+        self.settings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set(&self, change: Change) {
+        let mut settings = self.settings();
+        settings.set(change);
+        self.settings_matter
+            .store(settings.matter(), Ordering::Relaxed);
+    }
+
+    /// Whether the client has switched something on that is off for others, and matters.
+    pub(crate) fn is_on(&self, setting: &str) -> bool {
+        self.settings_matter.load(Ordering::Relaxed) && self.settings().is_on(setting)
+    }
+
+    /// Whether all foreign keys are deferred at the moment.
+    pub(crate) fn defers_keys(&self) -> bool {
+        !self.connection.get_auto_commit() && self.is_on(catalog::DEFER_FOREIGN_KEYS)
+    }
+
+    /// Makes the engine compile each prepared statement again, which it does after any change of a setting.
+    pub(crate) fn recompile_statements(&self) {
+        let enforced = self.connection.foreign_keys_enabled();
+        self.connection.set_foreign_keys_enabled(enforced);
+    }
+
+    /// The schema that holds the table which a statement changes.
+    pub(crate) fn schema_of_target(&self, stmt: &Stmt) -> Arc<Schema> {
+        let temporary = self.temporary.of_target(stmt);
+        temporary.unwrap_or_else(|| self.connection.current_schema())
+    }
+
+    /// Whether the rewrites that only save time are applied to the client's statements.
+    pub(crate) fn optimizes(&self) -> bool {
+        !self.settings_matter.load(Ordering::Relaxed) || self.settings().is_on(catalog::OPTIMIZER)
+    }
+
+    /// Does something during which the engine may parse the text at address `text` for this client. If it has, what was found out
+    /// comes with it.
+    pub(crate) fn with_context<T>(
+        self: &Arc<Self>,
+        text: usize,
+        act: impl FnOnce() -> T,
+    ) -> (T, Option<StatementInfo>) {
+        let asked = Asked {
+            client: Arc::clone(self),
+            text,
+            findings: None,
+            first: First::default(),
+        };
+        let _until = Until(ASKED.replace(Some(asked)));
+        let result = act();
+        let findings = ASKED.with_borrow_mut(|asked| asked.as_mut()?.findings.take());
+        (result, findings)
+    }
+
+    /// Whether the trees of this schema are known to be exchanged; see [`kept`](super::stored_ast).
+    pub(crate) fn understands(&self, schema: &Arc<Schema>) -> bool {
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        if Weak::as_ptr(&last) == Arc::as_ptr(schema) {
+            return true;
+        }
+        let is_known = self.understood.has(schema);
+        if is_known {
+            *last = Arc::downgrade(schema);
+        }
+        is_known
+    }
+
+    /// Says so, also to other sessions.
+    pub(crate) fn has_understood(&self, schema: &Arc<Schema>) {
+        self.understood.add(schema);
+    }
+}
+
+impl LastSchema {
+    /// Whether the schema is another than the last time.
+    pub(crate) fn is_replaced_by(&self, schema: &Arc<Schema>) -> bool {
+        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_new = Weak::as_ptr(&seen) != Arc::as_ptr(schema);
+        if is_new {
+            // As long as somebody remembers where it stands, no other can stand there.
+            *seen = Arc::downgrade(schema);
+        }
+        is_new
+    }
+
+    /// Has the next one be another.
+    pub(crate) fn forget(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Weak::new();
+    }
+}
+
+/// For whom this text is to be understood as SQLite does.
+pub(crate) fn client(text: &str) -> Option<Arc<SessionContext>> {
+    ASKED.with_borrow(|asked| {
+        let asked = asked.as_ref()?;
+        (asked.text == text.as_ptr().addr()).then(|| Arc::clone(&asked.client))
+    })
+}
+
+/// For whom the engine is at work on this thread.
+pub(crate) fn running() -> Option<Arc<SessionContext>> {
+    ASKED.with_borrow(|asked| Some(Arc::clone(&asked.as_ref()?.client)))
+}
+
+/// Leaves what was found out for the session.
+pub(crate) fn tell(findings: StatementInfo) {
+    ASKED.with_borrow_mut(|asked| {
+        if let Some(asked) = asked {
+            asked.findings = Some(findings);
+            asked.first = First::default();
+        }
+    });
+}
+
+/// Does something with what the query that runs has noted of its first rows. There is nothing once it has given one.
+pub(crate) fn with_first<T>(act: impl FnOnce(&mut First) -> T) -> Option<T> {
+    ASKED.with_borrow_mut(|asked| Some(act(&mut asked.as_mut()?.first)))
+}

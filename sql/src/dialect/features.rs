@@ -1,0 +1,139 @@
+//! What there is in a statement at all. One look at it spares most statements the rewrites, which ask what names mean.
+
+use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
+
+use crate::ast::scope::{self, Scope};
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::checks::statements;
+use crate::compat::{
+    expand_views, min_max_bare_columns, on_forward_reference, order_by_names,
+    result_alias_in_subquery, short_circuit, subquery_column_names,
+};
+use crate::optimizer::{keep_correlated_subquery, prefer_filter_index};
+use crate::workarounds::{blob_concat, case_affinity, expression_column_names, having_subquery};
+
+/// What a statement has that may need a rewrite.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct Features {
+    /// A word in double quotes where a column or a value stands.
+    pub(super) quoted: bool,
+    /// A view in a FROM.
+    pub(super) views: bool,
+    /// An ON that may name a table further to the right.
+    pub(super) later: bool,
+    /// A function that fails for some values.
+    pub(super) fails: bool,
+    /// Columns whose declared types the engine may not know: there is a query inside of another.
+    pub(super) indirect: bool,
+    /// A name of the rowid.
+    pub(super) rowid: bool,
+    /// A `max()` or `min()` that may have columns beside it.
+    pub(super) extremes: bool,
+    /// A subquery in a FROM or behind an IN, one that works out a value, or a WITH.
+    pub(super) subqueries: bool,
+    /// A `*` in a result.
+    pub(super) starred: bool,
+    /// An `||` of what may be blobs.
+    pub(super) joins_blobs: bool,
+    /// Rows that a condition chooses, and that are sorted or grouped.
+    pub(super) sorted: bool,
+    /// A column of a result that may need a name.
+    pub(super) unnamed: bool,
+    /// A table behind an IN.
+    pub(super) in_table: bool,
+    /// An ORDER BY with an expression where the result gives names.
+    pub(super) sorted_by: bool,
+    /// A query in an expression, or a `max()` or `min()`, and names that a result gives; or such a name in ON.
+    pub(super) aliased: bool,
+    /// Groups that a condition chooses, beside another query.
+    pub(super) having: bool,
+    /// A WITH, and a query in an expression.
+    pub(super) carried: bool,
+    /// A CASE that compares its value with columns.
+    pub(super) cases: bool,
+    queries: usize,
+    /// A WITH.
+    pub(super) has_with: bool,
+    has_having: bool,
+    has_aliases: bool,
+    has_queries: bool,
+}
+
+impl Features {
+    pub(super) fn of(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Self> {
+        let mut found = Self {
+            has_with: matches!(
+                stmt,
+                Stmt::Insert { with: Some(_), .. }
+                    | Stmt::Delete { with: Some(_), .. }
+                    | Stmt::Update(Update { with: Some(_), .. })
+            ),
+            ..Self::default()
+        };
+        if let Stmt::Update(Update {
+            from: Some(from), ..
+        }) = stmt
+        {
+            found.later = on_forward_reference::may_concern(from, scope)?;
+            expand_views::tables(from, &mut |table| {
+                found.views |= expand_views::is_view(table, scope.schema)
+            });
+        }
+        visit::statement(stmt, scope, &mut found)?;
+        Ok(found)
+    }
+}
+
+impl Visitor for Features {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        if let Expr::Id(name) | Expr::Name(name) = expr {
+            self.quoted |= name.quoted_with('"');
+        }
+        if let Expr::Id(name) | Expr::Qualified(_, name) = expr {
+            self.rowid |= scope::is_rowid(name.as_str());
+            self.indirect |= self.rowid;
+        }
+        self.fails |= short_circuit::can_fail(expr);
+        self.joins_blobs |= blob_concat::may_concern(expr);
+        self.extremes |= min_max_bare_columns::extreme(expr).is_some();
+        self.cases |= case_affinity::may_concern(expr);
+        self.unnamed |= expression_column_names::may_concern(expr);
+        self.in_table |= matches!(expr, Expr::InTable { .. });
+        self.subqueries |= self.in_table
+            || matches!(expr, Expr::InSelect { .. })
+            || keep_correlated_subquery::may_concern(expr);
+        self.sorted |= prefer_filter_index::has_part(expr);
+        self.has_queries |= matches!(
+            expr,
+            Expr::Exists(_) | Expr::InSelect { .. } | Expr::Subquery(_)
+        );
+        self.carried = self.has_with && self.has_queries;
+        self.having = self.has_having && self.has_queries;
+        self.aliased |= self.has_aliases && (self.has_queries || self.extremes);
+        Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        self.indirect |= self.queries > 0;
+        self.queries += 1;
+        self.has_having |= having_subquery::may_concern(select);
+        self.has_aliases |= scope::has_aliases(&select.body.select);
+        self.aliased |= result_alias_in_subquery::may_be_in_on(select, outer)?;
+        self.has_with |= select.with.is_some();
+        self.starred |= subquery_column_names::may_concern(select);
+        self.subqueries |= self.has_with;
+        self.sorted_by |= order_by_names::may_concern(select);
+        self.sorted |= prefer_filter_index::may_concern(select);
+        statements::having(select, outer)?;
+        for from in expand_views::froms(select) {
+            self.later |= on_forward_reference::may_concern(from, outer)?;
+            expand_views::tables(from, &mut |table| {
+                self.views |= expand_views::is_view(table, outer.schema);
+                self.subqueries |= matches!(table, SelectTable::Select { .. });
+            });
+        }
+        Ok(())
+    }
+}

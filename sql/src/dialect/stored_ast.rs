@@ -1,0 +1,318 @@
+//! Trees that the engine keeps: those of tables, triggers and indexes.
+//!
+//! The engine reads the schema by itself. For a table it asks the dialect, and its tree goes the way of all statements. Triggers and
+//! indexes it parses alone; so their trees are exchanged in the schema that it has in memory:
+//!
+//! - when the database is opened, and
+//! - after each change of the schema, before it commits.
+//!
+//! What is committed is what all sessions get, so there is one copy for all. A session that finds a schema of which nobody knows
+//! whether that was done, sees to it before it writes.
+//!
+//! ALTER TABLE makes the text of some triggers from the trees in memory. It finds them as they are written.
+
+mod rename_column;
+mod rename_table;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
+
+use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
+use limbo_core::{Connection, Dialect, NamespaceId, SqliteDialect};
+use turso_parser::ast::{CreateTableBody, Name, QualifiedName, SortedColumn, Stmt};
+
+use super::context::SessionContext;
+use super::trigger_bodies;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Result};
+use crate::checks::statements;
+use crate::compat::double_quoted_strings::QuotedText;
+use crate::foreign_keys::{hazards, parent_affinity, partial_indexes};
+
+pub(crate) use rename_column::RenamedColumn;
+pub(crate) use rename_table::rename_table;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// What the sessions of one database know of its schema.
+#[derive(Debug, Default)]
+pub(crate) struct RewrittenSchemas {
+    /// The schemas whose trees are exchanged.
+    schemas: Mutex<Vec<Weak<Schema>>>,
+    /// New names are written in small letters; see [`names`](crate::ddl::name_case).
+    small_names: AtomicBool,
+}
+
+impl RewrittenSchemas {
+    fn schemas(&self) -> MutexGuard<'_, Vec<Weak<Schema>>> {
+        self.schemas.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn write_small_names(&self, small: bool) {
+        self.small_names.store(small, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_small_names(&self) -> bool {
+        self.small_names.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn has(&self, schema: &Arc<Schema>) -> bool {
+        let known = self.schemas();
+        known
+            .iter()
+            .any(|known| Weak::as_ptr(known) == Arc::as_ptr(schema))
+    }
+
+    pub(crate) fn add(&self, schema: &Arc<Schema>) {
+        let mut known = self.schemas();
+        // As long as somebody remembers where one stands, no other can stand there.
+        known.retain(|known| known.strong_count() > 0);
+        known.push(Arc::downgrade(schema));
+    }
+}
+
+/// The schema where there is none.
+pub(crate) static NOTHING: LazyLock<Schema> = LazyLock::new(Schema::new);
+
+/// Reads a table's text. What it says can only be about itself.
+pub(crate) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {
+    match SqliteDialect.parse_table_sql_ast(sql) {
+        Ok(stmt) => understood_table(stmt, root_page),
+        Err(_) => SqliteDialect.parse_table_sql(sql, root_page),
+    }
+}
+
+/// Whether the engine can read a table's text, and finds the same rowid in it as in the tree that it builds the table from. The two
+/// differ when VACUUM copies a table whose type a client's statement would [have respelled](crate::schema::create_table_text).
+pub(crate) fn fits(sql: &str, name: &QualifiedName, body: &CreateTableBody) -> bool {
+    let rowid = |table: BTreeTable| table.get_rowid_alias_column().map(|(nth, _)| nth);
+    let built = BTreeTable::from_create_table_ast(name, body, 1, false);
+    table(sql, 1).is_ok_and(|read| built.ok().is_none_or(|built| rowid(built) == rowid(read)))
+}
+
+/// The table that a CREATE TABLE makes.
+pub(crate) fn understood_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
+    super::rewrite(&mut stmt, &Scope::of(&NOTHING))?;
+    match &stmt {
+        Stmt::CreateTable { tbl_name, body, .. } => {
+            BTreeTable::from_create_table_ast(tbl_name, body, root_page, false)
+        }
+        _ => SqliteDialect.parse_table_sql(&stmt.to_string(), root_page),
+    }
+}
+
+/// Gives a definition words that mean the same to everybody who reads it: those in double quotes that name nothing become texts.
+pub(crate) fn with_texts(stmt: &mut Stmt, schema: &Schema) -> Result {
+    let scope = Scope::of(schema);
+    match stmt {
+        Stmt::CreateView { select, .. } => visit::select(select, &scope, &mut QuotedText),
+        Stmt::CreateTrigger {
+            tbl_name,
+            event,
+            when_clause,
+            commands,
+            ..
+        } => {
+            let scope = trigger_bodies::scope(schema, tbl_name.name.as_str(), event);
+            if let Some(when) = when_clause {
+                visit::expr(when, &scope, &mut QuotedText)?;
+            }
+            for command in commands {
+                let rewrite = |stmt: &mut Stmt| visit::statement(stmt, &scope, &mut QuotedText);
+                if let Some(other) = trigger_bodies::as_statement(command.clone(), rewrite) {
+                    *command = other;
+                }
+            }
+            Ok(())
+        }
+        _ => visit::statement(stmt, &scope, &mut QuotedText),
+    }
+}
+
+/// To be called with the first connection of a database. Answers whether those made later have another schema.
+pub(crate) fn on_opening(connection: &Arc<Connection>) -> Result<bool> {
+    let is_exchanged = exchange(connection, understood_triggers, understood_indexes)?;
+    let is_changed = parent_affinity::see_to(connection)? || is_exchanged;
+    if is_changed {
+        connection.publish_schema_after_external_restore()?;
+    }
+    Ok(is_changed)
+}
+
+/// To be called before a change of the schema is carried out.
+pub(crate) fn before_change(client: &SessionContext) -> Result {
+    parent_affinity::take_out(&client.connection)?;
+    exchange(&client.connection, written_triggers, |_| Vec::new()).map(drop)
+}
+
+/// To be called after a change of the schema, before it commits.
+pub(crate) fn after_change(client: &SessionContext) -> Result {
+    let schema = client.connection.current_schema();
+    if client.understands(&schema) {
+        return Ok(());
+    }
+    drop(schema);
+    exchange(&client.connection, understood_triggers, understood_indexes)?;
+    parent_affinity::see_to(&client.connection)?;
+    client.has_understood(&client.connection.current_schema());
+    Ok(())
+}
+
+/// Before a statement is compiled.
+pub(crate) fn before(client: &SessionContext, stmt: &mut Stmt) -> Result {
+    match stmt {
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client)?,
+        Stmt::AlterTable(alter) => {
+            statements::altered(alter, &client.connection)?;
+            before_change(client)?;
+        }
+        Stmt::CreateIndex { .. } => partial_indexes::on_temporary_table(&client.connection, stmt)?,
+        _ => {}
+    }
+    hazards::prepare(client, stmt)
+}
+
+/// Exchanges what is to be another in the schema that a connection has. Answers whether anything was.
+fn exchange(
+    connection: &Arc<Connection>,
+    triggers: impl FnOnce(&Schema) -> Vec<(String, Trigger)>,
+    indexes: impl FnOnce(&Schema) -> Vec<Index>,
+) -> Result<bool> {
+    let schema = connection.current_schema();
+    let (triggers, indexes) = (triggers(&schema), indexes(&schema));
+    // It would have to be copied if somebody else had it, too.
+    drop(schema);
+    if triggers.is_empty() && indexes.is_empty() {
+        return Ok(false);
+    }
+    connection.with_schema_mut(|schema| {
+        for (name, trigger) in triggers {
+            if let Some(kept) = schema.trigger_mut(MAIN, &name) {
+                *kept = Arc::new(trigger);
+            }
+        }
+        for index in indexes {
+            let mut kept = schema.indexes_mut(MAIN);
+            if let Some(kept) = kept.find(|kept| kept.name == index.name) {
+                *kept = Arc::new(index);
+            }
+        }
+    })?;
+    Ok(true)
+}
+
+/// Triggers that are to be others, with the names under which they are kept.
+fn understood_triggers(schema: &Schema) -> Vec<(String, Trigger)> {
+    other_triggers(schema, |trigger| {
+        trigger_bodies::understood(trigger, schema)
+    })
+}
+
+fn written_triggers(schema: &Schema) -> Vec<(String, Trigger)> {
+    other_triggers(schema, trigger_bodies::as_written)
+}
+
+fn other_triggers(
+    schema: &Schema,
+    wanted: impl Fn(&Trigger) -> Option<Trigger>,
+) -> Vec<(String, Trigger)> {
+    let triggers = schema.triggers(MAIN).filter_map(|kept| {
+        let wanted = wanted(kept)?;
+        (!trigger_bodies::is_same(kept, &wanted)).then(|| (kept.name.clone(), wanted))
+    });
+    triggers.collect()
+}
+
+fn understood_indexes(schema: &Schema) -> Vec<Index> {
+    let indexes = schema.indexes(MAIN).filter(|index| {
+        index.where_clause.is_some() || index.columns.iter().any(|column| column.expr.is_some())
+    });
+    indexes
+        .filter_map(|kept| understood_index(kept, schema))
+        .collect()
+}
+
+/// The index with other trees, if it needs any. One that makes no sense stays as it is.
+fn understood_index(kept: &Index, schema: &Schema) -> Option<Index> {
+    let exprs = kept
+        .columns
+        .iter()
+        .filter_map(|column| column.expr.as_ref());
+    let sorted = exprs.map(|expr| SortedColumn {
+        expr: expr.clone(),
+        order: None,
+        nulls: None,
+    });
+    let written = Stmt::CreateIndex {
+        unique: false,
+        if_not_exists: false,
+        idx_name: QualifiedName::single(Name::exact(kept.name.clone())),
+        tbl_name: Name::exact(kept.table_name.clone()),
+        using: None,
+        columns: sorted.collect(),
+        with_clause: Vec::new(),
+        where_clause: kept.where_clause.clone(),
+    };
+    let mut stmt = written.clone();
+    super::rewrite(&mut stmt, &Scope::of(schema)).ok()?;
+    if stmt == written {
+        return None;
+    }
+    let Stmt::CreateIndex {
+        columns,
+        where_clause,
+        ..
+    } = stmt
+    else {
+        return None;
+    };
+    let mut index = kept.clone();
+    index.where_clause = where_clause;
+    let exprs = index.columns.iter_mut().filter(|it| it.expr.is_some());
+    for (column, sorted) in exprs.zip(columns) {
+        column.expr = Some(sorted.expr);
+    }
+    Some(index)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::database::{connect, open_engine};
+    use limbo_core::MemoryIO;
+
+    /// Protects: the memory of a node with a thousand sessions and a schema of some hundred triggers.
+    #[test]
+    fn sessions_share_the_schema() {
+        let engine = open_engine(Arc::new(MemoryIO::new()), ":memory:").unwrap();
+        let first = connect(&engine).unwrap();
+        for sql in [
+            "CREATE TABLE t(a)",
+            "CREATE TRIGGER G AFTER INSERT ON t WHEN NEW.a = \"x\" BEGIN DELETE FROM t WHERE a = \"x\"; END",
+            "CREATE INDEX i ON t(a) WHERE a > 'x'",
+        ] {
+            first.execute(sql).unwrap();
+        }
+        assert!(on_opening(&first).unwrap());
+        let known = Arc::<RewrittenSchemas>::default();
+        let sessions: Vec<_> = (0..3)
+            .map(|_| SessionContext::new(connect(&engine).unwrap(), Arc::clone(&known)))
+            .collect();
+        known.add(&sessions.first().unwrap().connection.current_schema());
+        for session in &sessions {
+            let insert = "INSERT INTO t VALUES ('x'), (1)";
+            let run = || session.connection.execute(insert);
+            session.with_context(insert.as_ptr().addr(), run).0.unwrap();
+        }
+        let mut schemas = sessions.iter().map(|it| it.connection.current_schema());
+        let shared = schemas.next().unwrap();
+        assert!(schemas.all(|schema| Arc::ptr_eq(&schema, &shared)));
+        let trigger = shared.get_trigger(MAIN, "g").unwrap();
+        assert_eq!(
+            trigger.when_clause.as_ref().unwrap().to_string(),
+            "NEW.a = 'x'"
+        );
+        assert!(!on_opening(&first).unwrap(), "there is nothing left to do");
+    }
+}

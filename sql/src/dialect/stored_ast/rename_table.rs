@@ -1,0 +1,116 @@
+//! ALTER TABLE … RENAME TO in the query of a temporary view, which the engine leaves unchanged when the table is permanent.
+
+use turso_parser::ast::{Expr, Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable};
+
+use super::NOTHING;
+use crate::ast::properties;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::compat::expand_views;
+
+/// Renames a table of the main schema in a query. `is_hidden` is set if the unqualified name refers to a temporary object.
+pub(crate) fn rename_table(select: &mut Select, old: &str, new: &Name, is_hidden: bool) -> Result {
+    let mut renamed = Renamed {
+        old,
+        new,
+        levels: vec![Level {
+            is_hidden,
+            qualifies: false,
+        }],
+    };
+    visit::select(select, &Scope::of(&NOTHING), &mut renamed)
+}
+
+struct Renamed<'a> {
+    old: &'a str,
+    new: &'a Name,
+    /// One for each enclosing query.
+    levels: Vec<Level>,
+}
+
+/// What the old name means in a query.
+#[derive(Clone, Copy, Default)]
+struct Level {
+    /// In FROM, it refers to a common table expression or a temporary object.
+    is_hidden: bool,
+    /// In front of a column, it refers to the renamed table.
+    qualifies: bool,
+}
+
+impl Renamed<'_> {
+    fn level(&self) -> Level {
+        self.levels.last().copied().unwrap_or_default()
+    }
+
+    fn is_old(&self, name: &Name) -> bool {
+        name.as_str().eq_ignore_ascii_case(self.old)
+    }
+
+    /// Renames a reference to the table, and returns whether it was one.
+    fn table(&self, name: &mut QualifiedName, level: Level) -> bool {
+        let is_main = |database: &Name| database.as_str().eq_ignore_ascii_case("main");
+        let database = name.namespace.as_ref();
+        let is_it = self.is_old(&name.name) && database.map_or(!level.is_hidden, is_main);
+        if is_it {
+            name.name = self.new.clone();
+        }
+        is_it
+    }
+
+    fn qualifier(&self, name: &mut Name) {
+        if self.level().qualifies && self.is_old(name) {
+            *name = self.new.clone();
+        }
+    }
+}
+
+impl Visitor for Renamed<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        match expr {
+            Expr::Qualified(table, _) => self.qualifier(table),
+            Expr::InTable { rhs, .. } => {
+                self.table(rhs, self.level());
+            }
+            _ => {}
+        }
+        Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        let mut level = self.level();
+        let mut defined = select.with.iter().flat_map(|with| &with.ctes);
+        level.is_hidden |= defined.any(|table| self.is_old(&table.tbl_name));
+        for from in expand_views::froms(select) {
+            expand_views::tables(from, &mut |table| {
+                let is_called_so = properties::called(table).is_some_and(|name| self.is_old(name));
+                let is_renamed = match table {
+                    SelectTable::Table(name, alias, _) => {
+                        self.table(name, level) && alias.is_none()
+                    }
+                    _ => false,
+                };
+                if is_called_so {
+                    level.qualifies = is_renamed;
+                }
+            });
+        }
+        self.levels.push(level);
+        for member in properties::members(select) {
+            if let OneSelect::Select { columns, .. } = member {
+                for column in columns {
+                    if let ResultColumn::TableStar(table) = column {
+                        self.qualifier(table);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn select_done(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
+        self.levels.pop();
+        Ok(())
+    }
+}

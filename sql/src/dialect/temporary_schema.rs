@@ -1,0 +1,388 @@
+//! Gives temporary tables the corrections that permanent ones get in the engine's schema.
+//!
+//! Those are the triggers of ours for [foreign keys](parent_affinity), keys that are [deferred](crate::foreign_keys::defer_pragma) or hidden for a
+//! while, and the tables that [stand for views](instead_of_triggers). For the temporary schema they are a function of the statement. They are
+//! computed from the session's copy before each compilation, and if they are not what the engine has, it [reloads](Reload) its tables
+//! and triggers. A session that never needs a correction never reloads.
+
+use std::sync::Arc;
+
+use limbo_core::alloc::TryClone;
+use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Table, Trigger};
+use limbo_core::{LimboError, MAIN_DB_ID, PrepareContext, Value};
+use turso_parser::ast::{AlterTable, AlterTableBody, Name, QualifiedName, Stmt};
+
+use super::{SessionContext, pipeline, stored_ast};
+use crate::ast::visit::Result;
+use crate::compat::instead_of_triggers;
+use crate::ddl;
+use crate::foreign_keys::{mismatch, parent_affinity};
+use crate::pragma::catalog;
+use crate::schema::temporary::engine::Reload;
+use crate::schema::temporary::{ROOT, Schemas, defines};
+
+/// A foreign key: its table, and its number there.
+type KeyId = (String, usize);
+
+/// How the engine's temporary schema differs from the declared one.
+#[derive(Default, PartialEq)]
+struct Corrections {
+    hidden_keys: Vec<KeyId>,
+    defers_keys: bool,
+    hidden_triggers: Vec<String>,
+    trees: Trees,
+    /// The names and texts of our own triggers.
+    helpers: Vec<(String, String)>,
+    has_stand_ins: bool,
+}
+
+/// The form in which the engine gets the client's triggers.
+#[derive(Default, Clone, Copy, PartialEq)]
+enum Trees {
+    #[default]
+    Rewritten,
+    /// Rewritten, and named as in the schema table. DROP TABLE finds the rows of triggers by their exact names.
+    ExactlyNamed,
+    /// As written, because ALTER TABLE makes texts from them.
+    Written,
+    /// As written, but with strings in single quotes. The engine takes each word in double quotes for a column.
+    WithStrings,
+}
+
+/// What a session knows of the engine's temporary schema.
+#[derive(Default)]
+pub(crate) struct Loaded {
+    /// The last corrections. They hold while the context does: a rollback can bring back any earlier ones.
+    last: Option<(Corrections, Option<PrepareContext>)>,
+    /// Keys that the session [hides](without_keys) at the moment.
+    hidden_keys: Vec<KeyId>,
+}
+
+/// Runs before a client's statement is compiled.
+pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -> Result {
+    let Some(own) = schemas.temporary() else {
+        return Ok(());
+    };
+    let on_temporary = crate::schema::temporary::is_target(own, stmt);
+    let connection = &client.connection;
+    // A reload takes a snapshot, and a transaction that takes one too early cannot write. Its BEGIN has prepared for it.
+    let may_read = || connection.get_auto_commit() || connection.get_pager().holds_read_lock();
+    let is_reached = || own.triggers(ROOT).any(|it| !defines(own, &it.table_name));
+    let corrections = match stmt {
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } if on_temporary => {
+            for_writes(client, own, Some(stmt), Vec::new())?
+        }
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
+            if is_reached() && may_read() =>
+        {
+            for_writes(client, own, None, Vec::new())?
+        }
+        Stmt::Begin { .. } | Stmt::Savepoint { .. } if connection.get_auto_commit() => {
+            for_writes(client, own, None, Vec::new())?
+        }
+        Stmt::AlterTable(alter) => for_alter(client, own, alter, on_temporary),
+        Stmt::DropTable { tbl_name, .. } if on_temporary => Corrections {
+            hidden_keys: mismatched_keys(own, tbl_name.name.as_str()),
+            ..Corrections::default()
+        },
+        Stmt::DropTable { .. } if is_reached() => Corrections {
+            trees: Trees::ExactlyNamed,
+            ..Corrections::default()
+        },
+        Stmt::DropView { .. } | Stmt::DropTrigger { .. } => Corrections::default(),
+        _ => return Ok(()),
+    };
+    load(client, schemas, corrections, None)
+}
+
+/// Prepares for deleting all rows of a temporary table that is about to be dropped. Its triggers do not run.
+pub(crate) fn before_emptying(client: &SessionContext, table: &str) -> Result {
+    let schemas = client.temporary.over(client.connection.current_schema())?;
+    let Some(own) = schemas.temporary() else {
+        return Ok(());
+    };
+    let mut hidden = mismatched_keys(own, table);
+    hidden.extend(keys(own, |child, key| {
+        child.name.eq_ignore_ascii_case(table) && mismatch::goes_with_table(own, table, key)
+    }));
+    let triggers = own.get_triggers_for_table(ROOT, table);
+    let corrections = Corrections {
+        hidden_triggers: triggers.map(|trigger| trigger.name.clone()).collect(),
+        ..for_writes(client, own, None, hidden)?
+    };
+    load(client, &schemas, corrections, None)
+}
+
+/// Runs `act` while the client's statements are compiled without the selected foreign keys of temporary tables.
+pub(crate) fn without_keys<T>(
+    client: &SessionContext,
+    is_hidden: impl Fn(&BTreeTable, &ForeignKey) -> bool,
+    act: impl FnOnce() -> T,
+) -> T {
+    let own = client.temporary.schema();
+    let hidden = own.map_or_else(Vec::new, |own| keys(&own, is_hidden));
+    if hidden.is_empty() {
+        return act();
+    }
+    let hide = |keys| {
+        client.temporary.loaded().hidden_keys = keys;
+        client.recompile_statements();
+    };
+    hide(hidden);
+    let done = act();
+    hide(Vec::new());
+    done
+}
+
+/// Has the engine load the rows of the temporary schema table, which were edited. Of the views, only those named have changed.
+pub(crate) fn reload(client: &SessionContext, views: &[String]) -> Result {
+    client.temporary.read(&client.connection)?;
+    let schemas = client.temporary.over(client.connection.current_schema())?;
+    load(client, &schemas, Corrections::default(), Some(views))
+}
+
+fn keys(own: &Schema, is_selected: impl Fn(&BTreeTable, &ForeignKey) -> bool) -> Vec<KeyId> {
+    let mut selected = Vec::new();
+    for table in own.tables(ROOT).filter_map(|table| table.btree()) {
+        let keys = table.foreign_keys.iter();
+        let keys = keys.filter(|key| is_selected(&table, key));
+        selected.extend(keys.map(|key| (table.name.clone(), key.decl_order)));
+    }
+    selected
+}
+
+/// The foreign keys that refer to a table and to none of its keys.
+fn mismatched_keys(own: &Schema, table: &str) -> Vec<KeyId> {
+    let Some(parent) = own.get_btree_table(ROOT, table) else {
+        return Vec::new();
+    };
+    keys(own, |_, key| {
+        key.parent_table.eq_ignore_ascii_case(table) && !mismatch::leads_to_key(own, &parent, key)
+    })
+}
+
+fn for_writes(
+    client: &SessionContext,
+    own: &Schema,
+    stmt: Option<&Stmt>,
+    mut hidden_keys: Vec<KeyId>,
+) -> Result<Corrections> {
+    hidden_keys.extend_from_slice(&client.temporary.loaded().hidden_keys);
+    let has_keys = !keys(own, |_, _| true).is_empty();
+    let mut corrections = Corrections {
+        hidden_keys,
+        defers_keys: has_keys && client.defers_keys(),
+        has_stand_ins: !instead_of_triggers::viewed(own).is_empty(),
+        ..Corrections::default()
+    };
+    if has_keys {
+        let schema = corrections.with_keys(own)?;
+        let replacing = stmt.map(|stmt| parent_affinity::for_replace(stmt, &schema));
+        let mut helpers = replacing.transpose()?.unwrap_or_default();
+        helpers.extend(parent_affinity::triggers(&schema)?);
+        corrections.helpers = helpers.into_iter().map(|it| (it.name, it.sql)).collect();
+    }
+    Ok(corrections)
+}
+
+fn for_alter(
+    client: &SessionContext,
+    own: &Schema,
+    alter: &AlterTable,
+    on_temporary: bool,
+) -> Corrections {
+    let table = alter.name.name.as_str();
+    let are_all_hidden = match alter.body {
+        // The session renames the column in them.
+        AlterTableBody::RenameColumn { .. } => true,
+        AlterTableBody::RenameTo(_) => client.is_on(catalog::LEGACY_ALTER_TABLE),
+        _ => false,
+    };
+    // The engine edits the triggers on a permanent table only if it knows them.
+    let is_hidden = |trigger: &&Arc<Trigger>| {
+        are_all_hidden || on_temporary && ddl::is_set_aside(client, &alter.body, trigger, own)
+    };
+    let hidden = own.triggers(ROOT).filter(is_hidden);
+    Corrections {
+        hidden_triggers: hidden.map(|trigger| trigger.name.clone()).collect(),
+        trees: match &alter.body {
+            _ if own.triggers(ROOT).next().is_none() => Trees::Rewritten,
+            AlterTableBody::DropColumn(_) => Trees::WithStrings,
+            _ => Trees::Written,
+        },
+        // The engine refuses to drop a child key. If the table still declares one afterwards, the new text is refused.
+        hidden_keys: match &alter.body {
+            AlterTableBody::DropColumn(column) if on_temporary => keys(own, |child, key| {
+                let mut columns = key.child_columns.iter();
+                child.name.eq_ignore_ascii_case(table)
+                    && columns.any(|name| name.eq_ignore_ascii_case(column.as_str()))
+            }),
+            _ => Vec::new(),
+        },
+        ..Corrections::default()
+    }
+}
+
+/// Makes the engine's schema have these corrections. With `edited_views` it is reloaded in any case.
+fn load(
+    client: &SessionContext,
+    schemas: &Schemas,
+    corrections: Corrections,
+    edited_views: Option<&[String]>,
+) -> Result {
+    let (connection, temporary) = (&client.connection, &client.temporary);
+    let context = || Some(PrepareContext::from_connection(connection));
+    let is_loaded = match &temporary.loaded().last {
+        None => corrections == Corrections::default(),
+        Some((last, valid_in)) => *last == corrections && *valid_in == context(),
+    };
+    if is_loaded && edited_views.is_none() {
+        return Ok(());
+    }
+    let rows = temporary.cache().rows.clone();
+    let reload = corrections.reload(schemas, &rows, edited_views.unwrap_or_default())?;
+    let done = reload.run(connection);
+    temporary.loaded().last = Some((corrections, context().filter(|_| done.is_ok())));
+    done
+}
+
+impl Corrections {
+    /// A copy of the schema with the corrected foreign keys.
+    fn with_keys(&self, own: &Schema) -> Result<Schema> {
+        let mut schema = own.try_clone().map_err(LimboError::from)?;
+        for (_, table) in schema.tables_mut(ROOT) {
+            let Some(known) = table.btree().filter(|it| !it.foreign_keys.is_empty()) else {
+                continue;
+            };
+            let mut changed = BTreeTable::clone(&known);
+            let is_hidden = |key: &ForeignKey| {
+                let id = (known.name.clone(), key.decl_order);
+                self.hidden_keys.contains(&id)
+            };
+            changed.foreign_keys.retain(|key| !is_hidden(key));
+            for key in &mut changed.foreign_keys {
+                Arc::make_mut(key).deferred |= self.defers_keys;
+            }
+            *table = Arc::new(Table::BTree(Arc::new(changed)));
+        }
+        Ok(schema)
+    }
+
+    /// What the engine has to forget and load. `rows` are those of the schema table, oldest first.
+    fn reload(&self, schemas: &Schemas, rows: &[Vec<Value>], views: &[String]) -> Result<Reload> {
+        let mut reload = Reload::default();
+        let Some(own) = schemas.temporary() else {
+            return Ok(reload);
+        };
+        let mut schema = self.with_keys(own)?;
+        // A trigger is on a permanent table unless a temporary one of that name was there before it.
+        let mut older = Vec::new();
+        for row in rows {
+            let [kind, name, table, root_page, sql] = row.as_slice() else {
+                continue;
+            };
+            let [kind, name, table] =
+                [kind, name, table].map(|it| it.to_text().unwrap_or_default());
+            reload.forget_table(table);
+            match (kind, sql.to_text()) {
+                ("table", _) => {
+                    older.push(name);
+                    reload.table(
+                        schema
+                            .get_btree_table(ROOT, name)
+                            .ok_or_else(|| lost(name))?,
+                    );
+                }
+                ("index", sql) => {
+                    reload.index(name, table, root_page.as_int().unwrap_or_default(), sql);
+                }
+                ("view", Some(sql)) => {
+                    older.push(name);
+                    instead_of_triggers::stand_ins(name).for_each(|it| reload.forget_table(&it));
+                    if views.iter().any(|view| view.eq_ignore_ascii_case(name)) {
+                        reload.view(name, sql);
+                    }
+                }
+                ("trigger", Some(sql)) if !self.hidden_triggers.iter().any(|it| it == name) => {
+                    let trigger = self.trigger(name, sql, schemas)?;
+                    let is_on_permanent = match trigger.target_database_id {
+                        Some(database) => database == MAIN_DB_ID,
+                        None => !older.iter().any(|it| it.eq_ignore_ascii_case(table)),
+                    };
+                    reload.trigger(&trigger.name, &text(&trigger), is_on_permanent);
+                    let mut known = schema.take_triggers(ROOT, table).unwrap_or_default();
+                    known.retain(|it| it.name != name);
+                    known.push_front(Arc::new(trigger));
+                    schema.insert_triggers(ROOT, table.to_ascii_lowercase(), known);
+                }
+                _ => {}
+            }
+        }
+        for (name, sql) in &self.helpers {
+            reload.trigger(name, &sql.replacen("CREATE", "CREATE TEMP", 1), false);
+        }
+        for view in instead_of_triggers::viewed(own)
+            .iter()
+            .filter(|_| self.has_stand_ins)
+        {
+            instead_of_triggers::add_stand_ins(&mut schema, view)?;
+            for name in instead_of_triggers::stand_ins(&view.name) {
+                reload.table(
+                    schema
+                        .get_btree_table(ROOT, &name)
+                        .ok_or_else(|| lost(&name))?,
+                );
+                let triggers = schema.take_triggers(ROOT, &name).unwrap_or_default();
+                for trigger in triggers.iter().rev() {
+                    reload.trigger(&trigger.name, &text(trigger), false);
+                }
+            }
+        }
+        Ok(reload)
+    }
+
+    /// One of the client's triggers, in the form that the engine is to get.
+    fn trigger(&self, name: &str, sql: &str, schemas: &Schemas) -> Result<Trigger> {
+        let mut stmt = crate::dialect::definition(sql).ok_or_else(|| lost(name))?;
+        match self.trees {
+            Trees::Rewritten | Trees::ExactlyNamed => {
+                pipeline::temporary_trigger(&mut stmt, schemas)?;
+            }
+            Trees::Written => {}
+            Trees::WithStrings => stored_ast::with_texts(&mut stmt, schemas.visible())?,
+        }
+        let mut trigger = parent_affinity::trigger_of(name, stmt, String::new())?;
+        if self.trees == Trees::ExactlyNamed {
+            name.clone_into(&mut trigger.name);
+        }
+        let own = schemas.temporary();
+        let mut declared = own.iter().flat_map(|own| own.triggers(ROOT));
+        let declared = declared.find(|it| it.name == name);
+        trigger.target_database_id = declared.and_then(|it| it.target_database_id);
+        Ok(trigger)
+    }
+}
+
+/// The text from which the engine parses a temporary trigger with these trees.
+fn text(trigger: &Trigger) -> String {
+    let exact = |name: &str| Name::exact(name.to_owned());
+    let mut table = QualifiedName::single(exact(&trigger.table_name));
+    let database = |id| exact(if id == MAIN_DB_ID { "main" } else { "temp" });
+    table.namespace = trigger.target_database_id.map(database);
+    let stmt = Stmt::CreateTrigger {
+        temporary: true,
+        if_not_exists: false,
+        trigger_name: QualifiedName::single(exact(&trigger.name)),
+        time: Some(trigger.time),
+        event: trigger.event.clone(),
+        tbl_name: table,
+        for_each_row: trigger.for_each_row,
+        when_clause: trigger.when_clause.clone().map(Box::new),
+        commands: trigger.commands.clone(),
+    };
+    stmt.to_string()
+}
+
+fn lost(name: &str) -> LimboError {
+    LimboError::Corrupt(format!("cannot read the temporary object {name}"))
+}

@@ -1,0 +1,147 @@
+//! Statements that are drawn, beside what they are rewritten to: both say the same of the same data.
+#![allow(clippy::indexing_slicing)]
+
+use std::num::NonZero;
+use std::sync::Arc;
+
+use fastrand::Rng;
+use ferrolite_workloads::grammar::{
+    Generator, Kind, Layers, Production, Profile, Statement, Value as Given,
+};
+use limbo_core::{Connection, LimboError, Value};
+
+use super::{database, rewritten, set_optimizer};
+use crate::dialect::SessionContext;
+
+const CLIENTS: u64 = 16;
+const STEPS: usize = 60;
+
+const VIEWERS: u64 = 12;
+const QUERIES: usize = 60;
+
+/// To SQLite these say something else than to the engine, or something that is another each time.
+const NOT_THE_ENGINES: [Production; 4] = [
+    Production::BareColumn,
+    Production::Quoted,
+    Production::Random,
+    Production::SelectSchema,
+];
+
+type Rows = Result<Vec<Vec<Value>>, LimboError>;
+
+fn run(connection: &Arc<Connection>, sql: &str, params: &[Given]) -> Rows {
+    let mut statement = connection.prepare(sql)?;
+    for (nth, value) in params.iter().enumerate() {
+        let value = match value {
+            Given::Null => Value::Null,
+            Given::Integer(integer) => Value::from_i64(*integer),
+            Given::Real(real) => Value::from_f64(*real),
+            Given::Text(text) => Value::build_text(text.clone()),
+            Given::Blob(blob) => Value::from_blob(blob.clone()),
+        };
+        statement.bind_at(NonZero::new(nth + 1).unwrap(), value)?;
+    }
+    statement.run_collect_rows()
+}
+
+/// Rows in the order that counts; none if it fails.
+fn shown(rows: Rows, is_ordered: bool) -> Option<Vec<Vec<Value>>> {
+    let mut rows = rows.ok()?;
+    if !is_ordered {
+        rows.sort();
+    }
+    Some(rows)
+}
+
+fn has(statement: &Statement, productions: &[Production]) -> bool {
+    let mut drawn = statement.productions.iter();
+    drawn.any(|one| productions.contains(one))
+}
+
+/// Protects: rows that only come out otherwise because a statement was rewritten.
+#[test]
+fn a_statement_says_what_it_is_rewritten_to() {
+    let mut compared = [0; 3];
+    for seed in 0..CLIENTS {
+        let connection = database(&[]);
+        connection.set_foreign_keys_enabled(true);
+        let client = SessionContext::new(Arc::clone(&connection), Arc::default());
+        let understood = |sql: &str, params: &[Given]| {
+            client
+                .with_context(sql.as_ptr().addr(), || run(&connection, sql, params))
+                .0
+        };
+        let mut rng = Rng::with_seed(seed);
+        let profile = Profile {
+            vacuum: 0,
+            large: 0,
+            big_values_per_mille: 0,
+            ..Profile::draw(&mut rng)
+        };
+        let mut generator = Generator::new(rng, profile);
+        let statements = (0..STEPS).flat_map(|_| generator.next_step().statements);
+        for statement in statements {
+            let (sql, params) = (statement.sql.as_str(), statement.params.as_slice());
+            let answer = understood(sql, params);
+            if statement.kind != Kind::Read || has(&statement, &[Production::Random]) {
+                continue;
+            }
+            let Some(wanted) = shown(answer, statement.ordered) else {
+                continue;
+            };
+            let mut check = |nth: usize, rows: Rows, what: &str| {
+                let found = shown(rows, statement.ordered);
+                assert_eq!(found.as_ref(), Some(&wanted), "{what}: seed {seed}, {sql}");
+                compared[nth] += 1;
+            };
+            let words = rewritten(&connection, sql);
+            check(0, run(&connection, &words, params), &words);
+            set_optimizer(&client, false);
+            let apart = understood(sql, params);
+            set_optimizer(&client, true);
+            check(1, apart, "queries stay apart");
+            if !has(&statement, &NOT_THE_ENGINES) {
+                check(2, run(&connection, sql, params), "as it is written");
+            }
+        }
+    }
+    assert!(compared.iter().all(|times| *times > 100), "{compared:?}");
+}
+
+/// Protects: rows of views on views, which are put together most.
+#[test]
+fn a_query_over_views_says_the_same_apart() {
+    let mut compared = [0; 4];
+    for seed in 0..VIEWERS {
+        let connection = database(&[]);
+        let client = SessionContext::new(Arc::clone(&connection), Arc::default());
+        let understood = |sql: &str| {
+            client
+                .with_context(sql.as_ptr().addr(), || run(&connection, sql, &[]))
+                .0
+        };
+        let mut layers = Layers::new(Rng::with_seed(seed));
+        for statement in layers.schema() {
+            understood(&statement.sql).unwrap();
+        }
+        for _ in 0..QUERIES {
+            let query = layers.query();
+            let words = rewritten(&connection, &query.sql);
+            let gains =
+                ["LATERAL", "WHERE 0", "CROSS", "MATERIALIZED"].map(|part| words.contains(part));
+            if gains == [false; 4] {
+                continue;
+            }
+            for (times, gain) in compared.iter_mut().zip(gains) {
+                *times += usize::from(gain);
+            }
+            let together = shown(understood(&query.sql), query.ordered);
+            set_optimizer(&client, false);
+            let apart = shown(understood(&query.sql), query.ordered);
+            set_optimizer(&client, true);
+            assert!(together.is_some(), "seed {seed}, {words}");
+            assert_eq!(together, apart, "seed {seed}, {}: {words}", query.sql);
+        }
+    }
+    assert!(compared.iter().all(|times| *times > 20), "{compared:?}");
+}

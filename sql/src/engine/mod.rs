@@ -1,0 +1,7 @@
+//! What the engine runs on: I/O, page caches and the write lock.
+
+pub(crate) mod environment;
+pub(crate) mod first_page;
+pub(crate) mod io;
+pub(crate) mod page_caches;
+pub(crate) mod write_lock;

@@ -1,0 +1,89 @@
+//! Parts of a text that are nothing in SQL: `unrecognized token: "1a"`.
+
+use crate::parser::schema_text::{Token, tokens};
+
+/// The first such part of a statement.
+pub(super) fn illegal(sql: &str) -> Option<&str> {
+    let mut tokens = tokens(sql).peekable();
+    while let Some(token) = tokens.next() {
+        let next = tokens.peek().filter(|next| next.start == token.end());
+        let end = match token.text.chars().next()? {
+            ';' => return None,
+            quote @ ('"' | '\'' | '`') => {
+                let is_open = token.text.matches(quote).count() % 2 == 1;
+                is_open.then_some(token.end())
+            }
+            '[' => (!token.text.ends_with(']')).then_some(token.end()),
+            '0'..='9' => (!is_number(token.text, next)).then_some(token.end()),
+            '#' | '\\' | '^' | '{' | '}' => Some(token.end()),
+            '$' => (token.text == "$").then_some(token.end()),
+            '@' | ':' => next
+                .is_none_or(|next| !next.text.starts_with(is_in_name))
+                .then_some(token.end()),
+            '!' => next
+                .is_none_or(|next| next.text != "=")
+                .then_some(token.end()),
+            'x' | 'X' => next
+                .filter(|next| token.text.len() == 1 && next.text.starts_with('\''))
+                .filter(|next| !is_blob(next.text))
+                .map(Token::end),
+            _ => None,
+        };
+        if let Some(end) = end {
+            return sql.get(token.start..end);
+        }
+    }
+    None
+}
+
+fn is_in_name(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
+}
+
+/// Whether a word that begins with a digit is a number, or the part of one up to a sign.
+fn is_number(word: &str, next: Option<&Token<'_>>) -> bool {
+    let is_whole = |text: &str| {
+        text.bytes()
+            .all(|byte| byte.is_ascii_digit() || byte == b'_')
+    };
+    if let Some(digits) = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X")) {
+        return !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    }
+    match word.split_once(['e', 'E']) {
+        Some((digits, "")) => {
+            is_whole(digits) && next.is_some_and(|next| matches!(next.text, "+" | "-"))
+        }
+        Some((digits, exponent)) => is_whole(digits) && is_whole(exponent),
+        None => is_whole(word),
+    }
+}
+
+/// Whether a quoted text has pairs of hexadecimal digits.
+fn is_blob(quoted: &str) -> bool {
+    let digits = quoted.trim_matches('\'');
+    digits.len().is_multiple_of(2) && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What is nothing is found, and what looks like it is not.
+    #[test]
+    fn parts() {
+        for (sql, wanted) in [
+            ("SELECT 'a", Some("'a")),
+            ("SELECT 'a''", Some("'a''")),
+            ("SELECT 1a, 2", Some("1a")),
+            ("SELECT x'0'", Some("x'0'")),
+            ("SELECT a # b", Some("#")),
+            ("SELECT !a", Some("!")),
+            (
+                "SELECT 1.5e-3, 1e5, 0xAf, x'00', a != b, ?1, :a, @b, $c, \"a\"\"b\", [a], x; 1a",
+                None,
+            ),
+        ] {
+            assert_eq!(illegal(sql), wanted, "{sql}");
+        }
+    }
+}

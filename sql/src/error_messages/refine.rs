@@ -1,0 +1,196 @@
+//! What SQLite says of a statement, where the engine's message alone does not tell.
+
+use std::sync::Arc;
+
+use limbo_core::{Connection, Dialect as _, NamespaceId, SqliteDialect};
+
+use super::fit;
+use super::illegal_tokens::illegal;
+use super::unique::written;
+use crate::error::{Error, code};
+use crate::parser::schema_text::{Token, tokens};
+use crate::pragma::References;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+/// More arguments than any function needs that takes a fixed number.
+const MANY_ARGUMENTS: usize = 8;
+
+/// Messages in which the engine tells names in small letters, and SQLite as the statement has them.
+const WITH_NAMES: &[&str] = &[
+    "no such index: {}",
+    "no such trigger: {}",
+    "no such view: {}",
+    "table {} has no column named {}",
+    "table {} has {} columns but {} values were supplied",
+];
+
+/// Gives an error of the statement `sql` SQLite's words.
+pub(crate) fn refine(connection: &Arc<Connection>, sql: &str, error: Error) -> Error {
+    let Error::Statement {
+        code: code::ERROR,
+        message,
+    } = &error
+    else {
+        return error;
+    };
+    let found = words(connection, sql, message);
+    let named = with_names(sql, found.as_ref().unwrap_or(message));
+    match named.or(found) {
+        Some(message) => Error::statement(code::ERROR, message),
+        None => error,
+    }
+}
+
+fn with_names(sql: &str, message: &str) -> Option<String> {
+    let mut known = WITH_NAMES.iter();
+    let (pattern, names) = known.find_map(|pattern| Some((pattern, fit(pattern, message)?)))?;
+    let mut parts = pattern.split("{}");
+    let mut named = parts.next()?.to_owned();
+    for (name, part) in names.into_iter().zip(parts) {
+        let written = tokens(sql).find(|token| token.value().eq_ignore_ascii_case(name));
+        named.push_str(&written.map_or_else(|| name.into(), |token| token.value()));
+        named.push_str(part);
+    }
+    Some(named)
+}
+
+fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<String> {
+    if is_about_text(message) {
+        let token = illegal(sql)?;
+        // There may be one further on.
+        let is_near = message.strip_prefix("near \"");
+        return is_near
+            .is_none_or(|near| near.starts_with(token))
+            .then(|| format!("unrecognized token: \"{token}\""));
+    }
+    if let Some(how) = message.strip_prefix("table sqlite_master may not be ") {
+        let change = tokens(sql).next().filter(|_| how == "modified")?;
+        return change
+            .is("alter")
+            .then(|| "table sqlite_master may not be altered".to_owned());
+    }
+    if let Some((child, parent)) = message
+        .strip_prefix("foreign key mismatch - ")
+        .and_then(|tables| tables.split_once(" referencing "))
+    {
+        let [child, parent] = [child, parent].map(|name| name.trim_matches('"'));
+        let schema = connection.current_schema();
+        if schema.get_table(MAIN, parent).is_none() {
+            return Some(format!("no such table: main.{parent}"));
+        }
+        let references = References::of("main", child, connection).ok()?;
+        let parent = references.parent(parent)?;
+        let child = written(connection, child)?;
+        return Some(format!(
+            "foreign key mismatch - \"{child}\" referencing \"{parent}\""
+        ));
+    }
+    if let Some((number, rest)) = message.split_once(" ORDER BY term out of range") {
+        return Some(format!(
+            "{} ORDER BY term out of range{rest}",
+            place(sql, number)?
+        ));
+    }
+    let (what, name) = message.split_once(": ")?;
+    match what {
+        "no such table" => no_table(connection, sql, name),
+        "no such view" => {
+            let schema = connection.current_schema();
+            let is_table = schema.get_table(MAIN, name).is_some();
+            let name = written(connection, name).filter(|_| is_table)?;
+            Some(format!("use DROP TABLE to delete table {name}"))
+        }
+        "no such column" => {
+            // What UPDATE sets is named without its table.
+            let (table, column) = name.split_once('.')?;
+            let is_row = ["new", "old"]
+                .iter()
+                .any(|row| row.eq_ignore_ascii_case(table));
+            let is_written = column.contains('.') || qualified(sql, table).contains(&column);
+            (!is_row && !is_written).then(|| format!("no such column: {column}"))
+        }
+        "no such function" => {
+            let mut counts = 0..MANY_ARGUMENTS;
+            let exists = counts.any(|count| {
+                let found = SqliteDialect.resolve_function(name, count);
+                found.is_ok_and(|found| found.is_some())
+            });
+            let exists = exists && crate::dialect::function_exists(name);
+            exists.then(|| format!("wrong number of arguments to function {name}()"))
+        }
+        "duplicate column name" => {
+            let mut words = tokens(sql).skip_while(|token| !token.is("table"));
+            let (_, table, change) = (words.next()?, words.next()?, words.next()?);
+            let name = name.trim_matches('"');
+            change.is("rename").then(|| {
+                let table = table.text.trim_matches(['"', '`', '[', ']']);
+                format!("error in table {table} after rename: {what}: {name}")
+            })
+        }
+        _ => None,
+    }
+}
+
+/// Whether a message may be about something that is nothing in SQL.
+fn is_about_text(message: &str) -> bool {
+    let starts = [
+        "bad ",
+        "expected = sign ",
+        "incomplete input",
+        "malformed hex integer ",
+        "near \"",
+        "non-terminated ",
+        "unrecognized token: ",
+    ];
+    starts.iter().any(|start| message.starts_with(start))
+}
+
+fn no_table(connection: &Arc<Connection>, sql: &str, name: &str) -> Option<String> {
+    let schema = connection.current_schema();
+    let mut all = tokens(sql);
+    if all.next()?.is("drop") && all.next()?.is("table") {
+        let is_view = schema.get_view(MAIN, name).is_some();
+        let name = written(connection, name).filter(|_| is_view)?;
+        return Some(format!("use DROP VIEW to delete view {name}"));
+    }
+    if name.contains('.') {
+        return None;
+    }
+    let is_it = |token: &Token<'_>| token.value().eq_ignore_ascii_case(name);
+    let count = tokens(sql).filter(is_it).count();
+    if count == 0 {
+        // A view or a trigger names it, which are about their own database.
+        return Some(format!("no such table: main.{name}"));
+    }
+    let columns = qualified(sql, name);
+    // If it only stands before columns, it is no table that the statement asks for.
+    let column = columns.first().filter(|column| **column != "*")?;
+    (columns.len() == count).then(|| format!("no such column: {name}.{column}"))
+}
+
+/// Which term of the last ORDER BY a number is.
+fn place(sql: &str, number: &str) -> Option<&'static str> {
+    const PLACES: [&str; 5] = ["1st", "2nd", "3rd", "4th", "5th"];
+    let mut terms = 0;
+    for token in tokens(sql) {
+        match token.text {
+            "," => terms += 1,
+            text if text == number => return PLACES.get(terms).copied(),
+            _ if token.is("by") => terms = 0,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// What stands behind a name and a dot.
+fn qualified<'a>(sql: &'a str, name: &str) -> Vec<&'a str> {
+    let all: Vec<Token<'a>> = tokens(sql).collect();
+    let found = all.windows(3).filter_map(|three| match three {
+        [table, dot, column] if dot.is(".") && table.value().eq_ignore_ascii_case(name) => {
+            Some(column.text)
+        }
+        _ => None,
+    });
+    found.collect()
+}

@@ -1,0 +1,153 @@
+//! Rows that are in the way of a new one, because they have a key that no two rows may have in common.
+//!
+//! Rows that REPLACE deletes set off no triggers. So a trigger of ours that is about them is one of the row that comes, and looks for them
+//! before they go:
+//!
+//! ```sql
+//! CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT NOT NULL DEFAULT 'a');
+//! CREATE UNIQUE INDEX names ON t(lower(name)) WHERE id > 9;
+//! … FROM t WHERE id = NEW.id …
+//! … FROM t WHERE lower(name) = lower(ifnull(NEW.name, 'a')) AND id > 9 …
+//! ```
+
+use limbo_core::NamespaceId;
+use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
+use turso_parser::ast::{Expr, InsertBody, Name, Stmt, TriggerCmd};
+
+use super::parent_affinity::quoted;
+use crate::ast::scope::{Scope, is_rowid};
+use crate::ast::visit::{self, Descend, Result, Visitor};
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// A key that no two rows of a table may have in common.
+pub(crate) struct Unique {
+    /// Its columns, in quotes.
+    pub(crate) columns: Vec<String>,
+    /// `FROM` and `WHERE` of a query for the row that has the same as NEW.
+    pub(crate) there: String,
+}
+
+/// Those of a table.
+pub(crate) fn unique_keys(schema: &Schema, table: &str, names_rowid: bool) -> Result<Vec<Unique>> {
+    let Some(known) = schema.get_btree_table(MAIN, table) else {
+        return Ok(Vec::new());
+    };
+    let unique = |columns: Vec<String>, same: Vec<String>| Unique {
+        there: format!("FROM {} WHERE {}", quoted(table), same.join(" AND ")),
+        columns,
+    };
+    let mut keys = Vec::new();
+    let alias = known
+        .get_rowid_alias_column()
+        .and_then(|(_, column)| column.name.as_deref());
+    let rowid = alias
+        .map(quoted)
+        .or_else(|| names_rowid.then(|| "rowid".to_owned()));
+    if let Some(rowid) = rowid {
+        let same = format!("{rowid} = NEW.{rowid}");
+        keys.push(unique(vec![rowid], vec![same]));
+    }
+    for index in schema.get_indices(MAIN, table).filter(|it| it.unique) {
+        let columns = index.columns.iter().filter(|column| column.expr.is_none());
+        let columns = columns.map(|column| quoted(&column.name)).collect();
+        keys.push(unique(columns, same(&known, index)?));
+    }
+    Ok(keys)
+}
+
+/// Conditions of a row that has the same in an index as NEW.
+fn same(table: &BTreeTable, index: &Index) -> Result<Vec<String>> {
+    let mut same = Vec::new();
+    for column in &index.columns {
+        let (there, new) = match &column.expr {
+            None => (quoted(&column.name), given(table, &column.name)),
+            Some(expr) => (expr.to_string(), of_new(table, expr)?),
+        };
+        same.push(format!("{there} = {new}{}", collation(table, column)));
+    }
+    // Whether NEW is in the index as well is not asked: who has the same without that is looked at in vain.
+    if let Some(condition) = &index.where_clause {
+        same.push(format!("({condition})"));
+    }
+    Ok(same)
+}
+
+fn collation(table: &BTreeTable, column: &IndexColumn) -> String {
+    let own = table.get_column(&column.name);
+    let is_own = own.is_some_and(|(_, own)| own.collation() == column.collation);
+    match is_own && column.expr.is_none() {
+        true => String::new(),
+        false => format!(" COLLATE {}", quoted(&column.collation.to_string())),
+    }
+}
+
+/// What NEW is going to have in a column. Where NULL must not be, REPLACE takes the default.
+fn given(table: &BTreeTable, column: &str) -> String {
+    let new = format!("NEW.{}", quoted(column));
+    let own = table.get_column(column).map(|(_, own)| own);
+    let own = own.filter(|own| own.notnull() && !own.is_rowid_alias());
+    match own.and_then(|own| own.default.as_ref()) {
+        Some(default) => format!("ifnull({new}, {default})"),
+        None => new,
+    }
+}
+
+/// An expression of the table's columns with those of NEW.
+fn of_new(table: &BTreeTable, expr: &Expr) -> Result<String> {
+    struct New<'t>(&'t BTreeTable);
+
+    impl Visitor for New<'_> {
+        const NEEDS_NAMES: bool = false;
+
+        fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+            let (Expr::Id(name) | Expr::Name(name) | Expr::Qualified(_, name)) = &*expr else {
+                return Ok(Descend::Yes);
+            };
+            let name = name.as_str();
+            if self.0.get_column(name).is_some() || is_rowid(name) {
+                *expr =
+                    Expr::Qualified(Name::exact("NEW".to_owned()), Name::exact(name.to_owned()));
+            }
+            Ok(Descend::No)
+        }
+    }
+
+    let mut expr = expr.clone();
+    let scope = Scope::of(&crate::dialect::stored_ast::NOTHING);
+    visit::expr(&mut expr, &scope, &mut New(table))?;
+    Ok(expr.to_string())
+}
+
+/// Whether a statement, or a trigger, gives rows of a table their rowid by that name.
+pub(crate) fn names_rowid(stmt: &Stmt, schema: &Schema, table: &str) -> bool {
+    let is_given = |name: &str, columns: &[Name]| {
+        name.eq_ignore_ascii_case(table) && columns.iter().any(|column| is_rowid(column.as_str()))
+    };
+    let is_its = match stmt {
+        Stmt::Insert {
+            tbl_name,
+            columns,
+            body: InsertBody::Select(..),
+            ..
+        } => is_given(tbl_name.name.as_str(), columns),
+        Stmt::Update(update) => update
+            .sets
+            .iter()
+            .any(|set| is_given(update.tbl_name.name.as_str(), &set.col_names)),
+        _ => false,
+    };
+    let mut triggers = schema.triggers(MAIN);
+    is_its
+        || triggers.any(|trigger| {
+            let mut commands = trigger.commands.iter();
+            commands.any(|command| match command {
+                TriggerCmd::Insert {
+                    tbl_name,
+                    col_names,
+                    ..
+                } => is_given(tbl_name.as_str(), col_names),
+                _ => false,
+            })
+        })
+}

@@ -1,0 +1,448 @@
+//! Children that a transaction still owes their parents.
+//!
+//! ```sql
+//! CREATE TABLE child(p REFERENCES parent(id) DEFERRABLE INITIALLY DEFERRED);
+//! CREATE INDEX children ON child(p);
+//! BEGIN; DELETE FROM parent WHERE id = 1; …; COMMIT;
+//! ```
+//!
+//! When a parent goes before its children, SQLite counts all of them, and less when they follow: what is left at the end keeps the
+//! transaction from its COMMIT. The engine finds them by the index, and counts one. With the first child that follows, the others would
+//! stay without a parent; with the second, those of another one.
+//!
+//! So a trigger of ours, of which only the engine's tree of the schema knows, notes the keys of parents that leave children.
+//! [Before COMMIT](PendingKeys::has_orphans) they are looked up.
+//!
+//! Where a deferred key has an action, ON DELETE CASCADE for instance, the engine's count says nothing: for each child that goes with its
+//! parent it counts one less, though it has not counted one more. There all children that are without a parent for a moment are noted,
+//! by their rowids.
+
+use std::collections::BTreeSet;
+use std::num::NonZero;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
+use limbo_core::{Connection, LimboError, NamespaceId, Statement, Value};
+use turso_parser::ast::RefAct;
+
+use super::conflicting_rows::Unique;
+use super::parent_affinity::{self, ENFORCED, PREFIX, quoted};
+use crate::ast::visit::Result;
+use crate::dialect::context;
+use crate::pragma::foreign_key_check;
+use crate::schema::temporary;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// Notes a key.
+pub(crate) const FUNCTION: &str = "ferrolite_owed";
+
+/// Keys that are remembered one by one. Of more than these, all children are looked through.
+const MOST_KEYS: usize = 100_000;
+
+/// The keys of one transaction.
+#[derive(Default)]
+pub(crate) struct PendingKeys(Mutex<Keys>);
+
+/// What was noted.
+#[derive(Default)]
+pub(crate) struct Keys {
+    /// The query for a child without its parent, and the key that it is asked with.
+    noted: BTreeSet<(String, Vec<Value>)>,
+    are_too_many: bool,
+}
+
+impl PendingKeys {
+    fn note(&self, query: &str, key: &[Value]) {
+        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if keys.noted.len() < MOST_KEYS {
+            keys.noted.insert((query.to_owned(), key.to_vec()));
+        } else {
+            keys.are_too_many = true;
+        }
+    }
+
+    /// Something was done for which the engine may have counted wrong, and of which nothing is noted.
+    pub(crate) fn doubt(&self) {
+        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        keys.are_too_many = true;
+    }
+
+    /// The transaction is over.
+    pub(crate) fn forget(&self) {
+        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if !keys.noted.is_empty() || keys.are_too_many {
+            *keys = Keys::default();
+        }
+    }
+
+    /// Takes what was noted so far, so that what a statement notes stands by itself.
+    pub(crate) fn set_aside(&self) -> Keys {
+        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Adds it again.
+    pub(crate) fn put_back(&self, aside: Keys) {
+        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        keys.are_too_many |= aside.are_too_many;
+        keys.noted.extend(aside.noted);
+    }
+
+    /// Whether there are children without parents by one of the keys. None if there were too many to say.
+    pub(crate) fn has_orphans(&self, connection: &Arc<Connection>) -> Result<Option<bool>> {
+        self.look_up(connection, |_| true)
+    }
+
+    /// The same for those that were noted with one of these queries.
+    pub(crate) fn has_orphans_of(
+        &self,
+        connection: &Arc<Connection>,
+        queries: &[String],
+    ) -> Result<Option<bool>> {
+        self.look_up(connection, |query| {
+            queries.iter().any(|asked| asked == query)
+        })
+    }
+
+    /// The same as a part of the statement that has noted them.
+    pub(crate) fn has_orphans_within(&self, connection: &Arc<Connection>) -> Result<bool> {
+        let keys = self.set_aside();
+        let found = is_any_found(connection, &keys.noted, |_| true, true)?;
+        Ok(found.unwrap_or(true))
+    }
+
+    fn look_up(
+        &self,
+        connection: &Arc<Connection>,
+        is_asked: impl Fn(&str) -> bool,
+    ) -> Result<Option<bool>> {
+        let keys = {
+            let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            std::mem::take(&mut *keys)
+        };
+        let found = is_any_found(connection, &keys.noted, is_asked, false);
+        let are_too_many = keys.are_too_many;
+        // The transaction may go on, and try again.
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = keys;
+        let found = found?;
+        Ok(found.filter(|found| *found || !are_too_many))
+    }
+}
+
+/// Whether one of the queries finds something. Those with the same words come one after the other, and are prepared once. None if one cannot
+/// be asked any more, because its tables are others now.
+fn is_any_found(
+    connection: &Arc<Connection>,
+    noted: &BTreeSet<(String, Vec<Value>)>,
+    is_asked: impl Fn(&str) -> bool,
+    is_part: bool,
+) -> Result<Option<bool>> {
+    let mut prepared: Option<(&str, Statement)> = None;
+    for (query, key) in noted.iter().filter(|(query, _)| is_asked(query)) {
+        let mut statement = match prepared.take() {
+            Some((known, mut statement)) if known == query => {
+                statement.reset()?;
+                statement
+            }
+            _ if is_part => crate::compat::upsert_subquery::part(connection, query)?,
+            _ => match connection.prepare(query) {
+                Err(LimboError::ParseError(_)) => return Ok(None),
+                prepared => prepared?,
+            },
+        };
+        for (nth, value) in key.iter().enumerate() {
+            if let Some(index) = NonZero::new(nth + 1) {
+                statement.bind_at(index, value.clone())?;
+            }
+        }
+        if !statement.run_collect_rows()?.is_empty() {
+            return Ok(Some(true));
+        }
+        prepared = Some((query, statement));
+    }
+    Ok(Some(false))
+}
+
+/// Notes what one of the functions is called with: a query, something of a child, and the key.
+pub(crate) fn note(connection: &Connection, function: &str, arguments: &[Value]) {
+    let client = context::running().filter(|client| std::ptr::eq(&*client.connection, connection));
+    if let (Some(client), [Value::Text(query), _, key @ ..]) = (client, arguments) {
+        let keys = if function == FUNCTION {
+            &client.owed
+        } else {
+            &client.left
+        };
+        keys.note(query.as_str(), key);
+    }
+}
+
+/// The triggers that the schema needs.
+pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
+    let mut triggers = Vec::new();
+    let counts_wrong = has_deferred_actions(schema);
+    for key in deferred(schema) {
+        let is_indexed = is_found_by_index(schema, &key);
+        if counts_wrong {
+            note_children(schema, &key, FUNCTION, &mut triggers)?;
+        }
+        if is_indexed || counts_wrong {
+            note_parents(schema, &key, is_indexed, FUNCTION, &mut triggers)?;
+        }
+    }
+    Ok(triggers)
+}
+
+/// The triggers that a table needs while a statement may delete its rows to make room for others: those set off none.
+pub(crate) fn triggers_of_replaced(
+    schema: &Schema,
+    parent: &str,
+    event: &str,
+    unique: &[Unique],
+) -> Result<Vec<Trigger>> {
+    let mut triggers = Vec::new();
+    let counts_wrong = has_deferred_actions(schema);
+    for key in deferred(schema).filter(|key| key.fk.parent_table.eq_ignore_ascii_case(parent)) {
+        let is_indexed = is_found_by_index(schema, &key);
+        if key.fk.on_delete != RefAct::NoAction || !is_indexed && !counts_wrong {
+            continue;
+        }
+        let noted = Noted::new(schema, &key, is_indexed, FUNCTION)?;
+        noted.replaced(parent, event, unique, &mut triggers)?;
+    }
+    Ok(triggers)
+}
+
+/// The foreign keys of a schema that are deferred. One that leads nowhere is for others to refuse.
+fn deferred(schema: &Schema) -> impl Iterator<Item = ResolvedFkRef> {
+    let tables = schema.tables(MAIN).filter_map(|table| table.btree());
+    let children = tables.filter(|table| table.foreign_keys.iter().any(|key| key.deferred));
+    children.flat_map(|child| {
+        let found = schema.resolved_fks_for_child(MAIN, &child.name, None);
+        let found = found.into_iter().flatten();
+        found.filter(|key| key.fk.deferred).collect::<Vec<_>>()
+    })
+}
+
+/// Whether the engine counts children wrong because something is done to them.
+pub(crate) fn has_deferred_actions(schema: &Schema) -> bool {
+    let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
+    tables.any(|table| {
+        let mut keys = table.foreign_keys.iter().filter(|key| key.deferred);
+        keys.any(|key| {
+            let is_plain = |action| matches!(action, RefAct::NoAction | RefAct::Restrict);
+            !is_plain(key.on_delete) || !is_plain(key.on_update)
+        })
+    })
+}
+
+/// Whether the engine finds the children of a parent by an index.
+pub(crate) fn is_found_by_index(schema: &Schema, key: &ResolvedFkRef) -> bool {
+    let columns = &key.fk.child_columns;
+    let mut indexes = schema.get_indices(MAIN, &key.child_table.name);
+    indexes.any(|index| {
+        let mut pairs = index.columns.iter().zip(columns.iter());
+        index.columns.len() == columns.len()
+            && pairs.all(|(own, column)| own.name.eq_ignore_ascii_case(column))
+    })
+}
+
+/// The trigger that notes children of deleted rows by a key of their own table, which is not deferred.
+pub(crate) fn of_tree(schema: &Schema, key: &ResolvedFkRef) -> Result<Trigger> {
+    let noted = Noted::new(schema, key, true, FUNCTION)?;
+    let old = |column: &str| format!("OLD.{column}");
+    noted.trigger("tree", "DELETE", &key.fk.parent_table, "TRUE", old)
+}
+
+/// What is noted of children that are left by a parent.
+pub(crate) struct Noted<'k> {
+    key: &'k ResolvedFkRef,
+    /// The function that notes it.
+    note: &'static str,
+    /// The query that is noted, as a text in SQL.
+    query: String,
+    /// By the parent's key, which an index finds. Then one child stands for all.
+    by_key: bool,
+}
+
+impl<'k> Noted<'k> {
+    pub(crate) fn new(
+        schema: &Schema,
+        key: &'k ResolvedFkRef,
+        by_key: bool,
+        note: &'static str,
+    ) -> Result<Self> {
+        let query = match by_key {
+            true => of_key(temporary::database_of(schema), key),
+            false => of_child(schema, key)?,
+        };
+        Ok(Self {
+            key,
+            note,
+            query: query.replace('\'', "''"),
+            by_key,
+        })
+    }
+
+    /// Triggers that note children of rows that are in the way of a new one, unless that has the same key for them.
+    pub(crate) fn replaced(
+        &self,
+        parent: &str,
+        event: &str,
+        unique: &[Unique],
+        triggers: &mut Vec<Trigger>,
+    ) -> Result {
+        let columns = || self.key.parent_cols.iter().map(|column| quoted(column));
+        for (
+            nth,
+            Unique {
+                columns: own,
+                there,
+            },
+        ) in unique.iter().enumerate()
+        {
+            if columns().all(|column| own.iter().any(|own| own.eq_ignore_ascii_case(&column))) {
+                continue;
+            }
+            let others = columns().map(|column| format!("{column} IS NOT NEW.{column}"));
+            let others = others.collect::<Vec<_>>().join(" OR ");
+            let there = format!("{there} AND ({others})");
+            triggers.push(self.trigger(
+                &format!("replaced_{event}_{nth}"),
+                event,
+                parent,
+                &format!("EXISTS (SELECT 1 {there})"),
+                |column| format!("ifnull((SELECT {column} {there}), NULL)"),
+            )?);
+        }
+        Ok(())
+    }
+
+    /// A trigger that notes children before something happens to their parent. `old` is where a column of the parent's key is found.
+    fn trigger(
+        &self,
+        name: &str,
+        event: &str,
+        parent: &str,
+        when: &str,
+        old: impl Fn(&str) -> String,
+    ) -> Result<Trigger> {
+        let Self {
+            key,
+            note,
+            query,
+            by_key,
+        } = self;
+        let child = quoted(&key.child_table.name);
+        let parents = key.parent_cols.iter().map(|column| old(&quoted(column)));
+        let parents: Vec<String> = parents.collect();
+        let same = key.fk.child_columns.iter().zip(&parents);
+        let same = same.map(|(child, old)| format!("{} = {old}", quoted(child)));
+        let (noted, end) = match by_key {
+            true => (parents.join(", "), " LIMIT 1"),
+            false => ("rowid".to_owned(), ""),
+        };
+        let name = name_of(key, name);
+        let sql = format!(
+            "CREATE TRIGGER {} BEFORE {event} ON {} WHEN {ENFORCED}() AND ({when}) BEGIN \
+             SELECT {note}('{query}', rowid, {noted}) FROM {child} WHERE {}{end}; END",
+            quoted(&name),
+            quoted(parent),
+            same.collect::<Vec<_>>().join(" AND "),
+        );
+        parent_affinity::parsed(&name, sql)
+    }
+}
+
+fn name_of(key: &ResolvedFkRef, what: &str) -> String {
+    let (child, number) = (&key.child_table.name, key.fk.decl_order);
+    format!("{PREFIX}{child}_{number}_owed_{what}")
+}
+
+/// The query for a child that has a key which no parent has.
+pub(crate) fn of_key(database: &str, key: &ResolvedFkRef) -> String {
+    let list = |name: &str, columns: &mut dyn Iterator<Item = &String>| {
+        let same = columns.zip(1..);
+        let same = same.map(|(column, nth)| format!("{name}.{} = ?{nth}", quoted(column)));
+        same.collect::<Vec<_>>().join(" AND ")
+    };
+    format!(
+        "SELECT 1 FROM {database}.{} AS child WHERE {} AND NOT EXISTS (SELECT 1 FROM {database}.{} AS parent WHERE {}) LIMIT 1",
+        quoted(&key.child_table.name),
+        list("child", &mut key.fk.child_columns.iter()),
+        quoted(&key.fk.parent_table),
+        list("parent", &mut key.parent_cols.iter()),
+    )
+}
+
+/// The query for the child with a rowid, if it has no parent.
+fn of_child(schema: &Schema, key: &ResolvedFkRef) -> Result<String> {
+    let orphans = foreign_key_check::orphans_of(schema, &key.child_table, &key.fk)?;
+    Ok(format!("{orphans} AND child.rowid = ?1"))
+}
+
+/// Notes children that are written without a parent.
+pub(crate) fn note_children(
+    schema: &Schema,
+    key: &ResolvedFkRef,
+    note: &str,
+    triggers: &mut Vec<Trigger>,
+) -> Result {
+    let (child, parent) = (&key.child_table, quoted(&key.fk.parent_table));
+    let query = of_child(schema, key)?.replace('\'', "''");
+    let columns = || key.fk.child_columns.iter().map(|column| quoted(column));
+    let given = columns().map(|column| format!("NEW.{column} IS NOT NULL"));
+    let parents = key.parent_cols.iter().map(|column| quoted(column));
+    let same = parents.zip(columns());
+    let same = same.map(|(parent, child)| format!("{parent} = NEW.{child}"));
+    let when = format!(
+        "{} AND NOT EXISTS (SELECT 1 FROM {parent} WHERE {})",
+        given.collect::<Vec<_>>().join(" AND "),
+        same.collect::<Vec<_>>().join(" AND "),
+    );
+    // With another rowid it would not be found.
+    let alias = child.columns().iter().filter(|it| it.is_rowid_alias());
+    let alias = alias.filter_map(|column| Some(quoted(column.name.as_deref()?)));
+    let changed: Vec<String> = columns().chain(alias).collect();
+    let update = format!("UPDATE OF {}, rowid", changed.join(", "));
+    for (event, what) in [("INSERT", "inserted"), (update.as_str(), "changed")] {
+        let name = name_of(key, what);
+        let sql = format!(
+            "CREATE TRIGGER {} AFTER {event} ON {} WHEN {ENFORCED}() AND {when} BEGIN \
+             SELECT {note}('{query}', NEW.rowid, NEW.rowid); END",
+            quoted(&name),
+            quoted(&child.name),
+        );
+        triggers.push(parent_affinity::parsed(&name, sql)?);
+    }
+    Ok(())
+}
+
+/// Notes children whose parents go, or get another key.
+pub(crate) fn note_parents(
+    schema: &Schema,
+    key: &ResolvedFkRef,
+    by_key: bool,
+    note: &'static str,
+    triggers: &mut Vec<Trigger>,
+) -> Result {
+    let parent = &key.fk.parent_table;
+    let columns = || key.parent_cols.iter().map(|column| quoted(column));
+    let changed = columns().map(|column| format!("OLD.{column} IS NOT NEW.{column}"));
+    let changed = changed.collect::<Vec<_>>().join(" OR ");
+    // The engine and SQLite take the rowid for another column than the one that is it.
+    let update = format!(
+        "UPDATE OF {}, rowid",
+        columns().collect::<Vec<_>>().join(", ")
+    );
+    let noted = Noted::new(schema, key, by_key, note)?;
+    for (event, what, action, when) in [
+        ("DELETE", "deleted", key.fk.on_delete, "TRUE"),
+        (&update, "updated", key.fk.on_update, &changed),
+    ] {
+        if action == RefAct::NoAction {
+            let old = |column: &str| format!("OLD.{column}");
+            triggers.push(noted.trigger(what, event, parent, when, old)?);
+        }
+    }
+    Ok(())
+}

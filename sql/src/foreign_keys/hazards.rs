@@ -1,0 +1,147 @@
+//! Keeps the engine away from what it gets wrong when a statement removes a parent key: [partial indexes](partial_indexes) and
+//! [names with quotes](quoted_names).
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use limbo_core::schema::{Column, ForeignKey, Schema};
+use turso_parser::ast::{AlterTable, AlterTableBody, RefAct, Stmt};
+
+use super::partial_indexes::{self, Misleading};
+use super::quoted_names::{self, Unusable};
+use super::replace_reinsert::{self, Reached};
+use crate::ast::visit::Result;
+use crate::ddl;
+use crate::dialect::context::SessionContext;
+
+/// A value that is computed once for each schema.
+#[derive(Default)]
+pub(crate) struct PerSchema<T>(Mutex<(Weak<Schema>, Arc<T>)>);
+
+impl<T> PerSchema<T> {
+    pub(crate) fn get(&self, schema: &Arc<Schema>, compute: impl FnOnce(&Schema) -> T) -> Arc<T> {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if Weak::as_ptr(&known.0) != Arc::as_ptr(schema) {
+            *known = (Arc::downgrade(schema), Arc::new(compute(schema)));
+        }
+        Arc::clone(&known.1)
+    }
+}
+
+/// A session's state for this module.
+#[derive(Default)]
+pub(crate) struct Hazards {
+    found: PerSchema<(Vec<Misleading>, Vec<Unusable>)>,
+    /// Tables on which the session may have temporary triggers, in lowercase. These triggers are not in the schema, so a write to such
+    /// a table may have any effect.
+    triggered: Mutex<BTreeSet<String>>,
+}
+
+impl Hazards {
+    fn of(&self, schema: &Arc<Schema>) -> Arc<(Vec<Misleading>, Vec<Unusable>)> {
+        self.found.get(schema, |schema| {
+            (partial_indexes::find(schema), quoted_names::find(schema))
+        })
+    }
+
+    fn triggered(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.triggered
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn note_triggers(&self, client: &SessionContext, stmt: &Stmt) {
+        match stmt {
+            Stmt::CreateTrigger {
+                temporary,
+                trigger_name,
+                tbl_name,
+                ..
+            } if *temporary
+                || trigger_name.namespace.is_some()
+                || ddl::has_temporary_schema(&client.connection) =>
+            {
+                self.triggered()
+                    .insert(tbl_name.name.as_str().to_lowercase());
+            }
+            Stmt::AlterTable(AlterTable {
+                name,
+                body: AlterTableBody::RenameTo(new),
+            }) => {
+                let mut triggered = self.triggered();
+                if triggered.contains(&name.name.as_str().to_lowercase()) {
+                    triggered.insert(new.as_str().to_lowercase());
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Runs before each statement of a client is compiled.
+pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
+    let hazards = &client.mismatches.hazards;
+    hazards.note_triggers(client, stmt);
+    let schema = client.connection.current_schema();
+    let (indexes, keys) = &*hazards.of(&schema);
+    if indexes.is_empty() && keys.is_empty() {
+        return Ok(());
+    }
+    let reached = match client.connection.foreign_keys_enabled() {
+        true => replace_reinsert::reached(&schema, stmt),
+        false => Vec::new(),
+    };
+    drop(schema);
+    let is_unknown = reached
+        .iter()
+        .any(|it| hazards.triggered().contains(&it.table));
+    for key in keys {
+        if is_unknown || key.parent.loses_keys(&reached) {
+            return key.refuse();
+        }
+    }
+    partial_indexes::arrange(client, indexes, |index| {
+        is_unknown || index.parents.iter().any(|it| it.loses_keys(&reached))
+    })
+}
+
+/// Runs before a table is dropped, which deletes its rows.
+pub(crate) fn before_drop(client: &SessionContext, table: &str) -> Result {
+    let schema = client.connection.current_schema();
+    let (indexes, keys) = &*client.mismatches.hazards.of(&schema);
+    if !keys.is_empty() {
+        let reached = replace_reinsert::reached_by_delete(&schema, table);
+        let mut concerned = keys.iter().filter(|key| key.parent.loses_keys(&reached));
+        concerned.try_for_each(Unusable::refuse)?;
+    }
+    drop(schema);
+    partial_indexes::arrange(client, indexes, |_| true)
+}
+
+/// The parent table of a foreign key.
+pub(super) struct Parent {
+    name: String,
+    /// An UPDATE that assigns no unique column may still change a key: a column is generated, or set to NULL by a foreign key.
+    changes_indirectly: bool,
+}
+
+impl Parent {
+    pub(super) fn of(key: &ForeignKey, schema: &Schema) -> Self {
+        let table = schema.get_btree_table(key.parent_namespace, &key.parent_table);
+        Self {
+            name: key.parent_table.clone(),
+            changes_indirectly: table.is_some_and(|table| {
+                let mut keys = table.foreign_keys.iter();
+                table.columns().iter().any(Column::is_generated)
+                    || keys.any(|key| [key.on_delete, key.on_update].contains(&RefAct::SetNull))
+            }),
+        }
+    }
+
+    fn loses_keys(&self, reached: &[Reached]) -> bool {
+        let mut own = reached
+            .iter()
+            .filter(|it| it.table.eq_ignore_ascii_case(&self.name));
+        own.any(|it| it.removes_keys || it.updates && self.changes_indirectly)
+    }
+}

@@ -1,0 +1,237 @@
+//! Foreign keys that lead to columns which are no key.
+//!
+//! ```sql
+//! CREATE TABLE parent(a);
+//! CREATE TABLE child(x REFERENCES parent(a));
+//! DELETE FROM parent;                         -- foreign key mismatch - "child" referencing "parent"
+//! ```
+//!
+//! SQLite says so where a child or such columns of a parent are changed. The engine does for children; a parent it would change without a
+//! look at them. DROP TABLE pays no heed to such keys in SQLite. The engine refuses it, so it does not see them meanwhile.
+
+use std::sync::Arc;
+
+use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
+use limbo_core::{LimboError, NamespaceId};
+use turso_parser::ast::{InsertBody, OneSelect, RefAct, ResolveType, Stmt, TriggerEvent};
+
+use super::hazards::{self, Hazards, PerSchema};
+use super::{defer_pragma, parent_affinity, replace_reinsert};
+use crate::ast::visit::Result;
+use crate::dialect::context::SessionContext;
+use crate::pragma::catalog;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+/// Before the name of a parent that the engine is not to find.
+const HIDDEN: char = '\0';
+
+/// What a session knows of the foreign keys that need special handling.
+#[derive(Default)]
+pub(crate) struct Found {
+    mismatches: PerSchema<Vec<Mismatch>>,
+    pub(crate) hazards: Hazards,
+}
+
+/// A key that leads to no key of a table that is there.
+struct Mismatch {
+    child: String,
+    parent: String,
+    /// Those that it names, or the primary key.
+    columns: Vec<String>,
+    deferred: bool,
+}
+
+impl Found {
+    fn of(&self, schema: &Arc<Schema>) -> Arc<Vec<Mismatch>> {
+        self.mismatches.get(schema, |schema| all(schema).collect())
+    }
+}
+
+fn all(schema: &Schema) -> impl Iterator<Item = Mismatch> {
+    let tables = schema.tables(MAIN).filter_map(|table| table.btree());
+    tables.flat_map(|child| {
+        let keys = child.foreign_keys.iter();
+        let found = keys.filter_map(|key| {
+            let parent = schema.get_btree_table(MAIN, &key.parent_table)?;
+            (!leads_to_key(schema, &parent, key)).then(|| Mismatch {
+                child: child.name.clone(),
+                parent: parent.name.clone(),
+                columns: columns(&parent, key),
+                deferred: key.deferred,
+            })
+        });
+        found.collect::<Vec<_>>()
+    })
+}
+
+fn columns(parent: &BTreeTable, key: &ForeignKey) -> Vec<String> {
+    if !key.parent_columns.is_empty() {
+        return key.parent_columns.to_vec();
+    }
+    let primary = parent.primary_key_columns.iter();
+    primary.map(|(column, _)| column.clone()).collect()
+}
+
+/// Whether no two rows of the parent can have the same in the columns that a key leads to.
+pub(crate) fn leads_to_key(schema: &Schema, parent: &BTreeTable, key: &ForeignKey) -> bool {
+    let columns = columns(parent, key);
+    if columns.is_empty() || columns.len() != key.child_columns.len() {
+        return false;
+    }
+    let is_in = |name: &str| {
+        columns
+            .iter()
+            .any(|column| column.eq_ignore_ascii_case(name))
+    };
+    if let [only] = columns.as_slice()
+        && let Some((_, column)) = parent.get_column(only)
+        && column.is_rowid_alias()
+    {
+        return true;
+    }
+    let primary = &parent.primary_key_columns;
+    let is_primary = !parent.has_rowid
+        && primary.len() == columns.len()
+        && primary.iter().all(|(own, _)| is_in(own));
+    let mut indexes = schema.get_indices(MAIN, &parent.name);
+    is_primary
+        || indexes.any(|index| {
+            index.unique
+                && index.where_clause.is_none()
+                && index.columns.len() == columns.len()
+                && index.columns.iter().all(|own| {
+                    let column = parent.get_column(&own.name);
+                    let is_plain = column.is_some_and(|(_, it)| it.collation() == own.collation);
+                    own.expr.is_none() && is_plain && is_in(&own.name)
+                })
+        })
+}
+
+/// Refuses what SQLite refuses, before the engine compiles a statement.
+pub(crate) fn check(client: &SessionContext, stmt: &Stmt) -> Result {
+    let is_concerned = matches!(
+        stmt,
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } | Stmt::DropTable { .. }
+    );
+    if !is_concerned || !client.connection.foreign_keys_enabled() {
+        return Ok(());
+    }
+    match stmt {
+        // The corrections of the temporary schema hide its keys.
+        Stmt::DropTable { .. } if client.temporary.is_target(stmt) => return Ok(()),
+        Stmt::DropTable { tbl_name, .. } => return hide(client, tbl_name.name.as_str()),
+        _ => {}
+    }
+    let schema = client.schema_of_target(stmt);
+    let found = client.mismatches.of(&schema);
+    if found.is_empty() {
+        return Ok(());
+    }
+    let refused = found.iter().find(|it| it.is_touched(client, &schema, stmt));
+    match refused {
+        Some(Mismatch { child, parent, .. }) => Err(LimboError::ForeignKeyConstraint(format!(
+            "foreign key mismatch - \"{child}\" referencing \"{parent}\""
+        ))),
+        None => Ok(()),
+    }
+}
+
+impl Mismatch {
+    /// Whether a statement does something to parents for which SQLite would look for their children.
+    fn is_touched(&self, client: &SessionContext, schema: &Schema, stmt: &Stmt) -> bool {
+        let is_parent = |name: &str| name.eq_ignore_ascii_case(&self.parent);
+        let is_itself = match stmt {
+            Stmt::Delete { tbl_name, .. } => is_parent(tbl_name.name.as_str()),
+            Stmt::Update(update) if is_parent(update.tbl_name.name.as_str()) => {
+                // So it is where the row's own parents have to be looked for.
+                let table = schema.get_btree_table(MAIN, &self.parent);
+                let own = table.iter().flat_map(|table| &table.foreign_keys);
+                let own = own.flat_map(|key| key.child_columns.iter());
+                let columns: Vec<&String> = self.columns.iter().chain(own).collect();
+                let mut set = update.sets.iter().flat_map(|set| &set.col_names);
+                set.any(|name| {
+                    let mut columns = columns.iter();
+                    columns.any(|column| column.eq_ignore_ascii_case(name.as_str()))
+                })
+            }
+            Stmt::Insert {
+                tbl_name,
+                or_conflict,
+                body,
+                ..
+            } if is_parent(tbl_name.name.as_str()) => {
+                // A new row can have no children, unless they were there before.
+                let table = tbl_name.name.as_str();
+                let mut triggers = schema.get_triggers_for_table(MAIN, table);
+                self.deferred
+                    || client.is_on(catalog::DEFER_FOREIGN_KEYS)
+                    || !is_one_row(body)
+                    || triggers
+                        .any(|it| it.event == TriggerEvent::Insert && !parent_affinity::is_ours(it))
+                    || *or_conflict == Some(ResolveType::Replace)
+                        && schema.get_indices(MAIN, table).any(|index| index.unique)
+            }
+            _ => false,
+        };
+        is_itself || replace_reinsert::causes(schema, stmt, &self.parent)
+    }
+}
+
+pub(crate) fn is_one_row(body: &InsertBody) -> bool {
+    match body {
+        InsertBody::DefaultValues => true,
+        InsertBody::Select(select, _) => match &select.body.select {
+            OneSelect::Values(rows) => rows.len() == 1 && select.body.compounds.is_empty(),
+            OneSelect::Select { .. } => false,
+        },
+    }
+}
+
+/// Prepares for dropping a table: the engine does not see the keys that lead to it and to none of its keys.
+pub(crate) fn hide(client: &SessionContext, table: &str) -> Result {
+    hazards::before_drop(client, table)?;
+    let schema = client.connection.current_schema();
+    let Some(parent) = schema.get_btree_table(MAIN, table) else {
+        return Ok(());
+    };
+    defer_pragma::change(client, |_, key| {
+        let is_one =
+            key.parent_table.eq_ignore_ascii_case(table) && !leads_to_key(&schema, &parent, key);
+        is_one.then(|| ForeignKey {
+            parent_table: format!("{HIDDEN}{}", key.parent_table),
+            ..key.clone()
+        })
+    })
+}
+
+/// Has a table be without those of its own keys that lead to none, or to itself, before its rows are deleted because it is dropped: all of
+/// them go.
+pub(crate) fn drop_own(client: &SessionContext, table: &str) -> Result {
+    let schema = client.connection.current_schema();
+    defer_pragma::remove(client, table, |key| goes_with_table(&schema, table, key))
+}
+
+/// Whether one of a table's own keys is such a key.
+pub(crate) fn goes_with_table(schema: &Schema, table: &str, key: &ForeignKey) -> bool {
+    let parent = schema.get_btree_table(MAIN, &key.parent_table);
+    key.parent_table.eq_ignore_ascii_case(table) && key.on_delete != RefAct::Restrict
+        || parent.is_none_or(|parent| !leads_to_key(schema, &parent, key))
+}
+
+/// Has the engine see all keys again.
+pub(crate) fn show(client: &SessionContext) -> Result {
+    defer_pragma::change(client, |_, key| {
+        let name = key.parent_table.strip_prefix(HIDDEN)?;
+        Some(ForeignKey {
+            parent_table: name.to_owned(),
+            ..key.clone()
+        })
+    })
+}
+
+/// Whether keys lead to a table and to none of its keys, or such a key is its own.
+pub(crate) fn has_mismatch(client: &SessionContext, schema: &Arc<Schema>, table: &str) -> bool {
+    let found = client.mismatches.of(schema);
+    let mut found = found.iter();
+    found.any(|it| it.parent.eq_ignore_ascii_case(table) || it.child.eq_ignore_ascii_case(table))
+}

@@ -1,0 +1,213 @@
+//! Rows that refer to others of their own table.
+//!
+//! ```sql
+//! CREATE TABLE tree(id INTEGER PRIMARY KEY, up REFERENCES tree(id));
+//! CREATE INDEX ups ON tree(up);
+//! DELETE FROM tree WHERE id = 7;
+//! ```
+//!
+//! For each row that is deleted the engine looks for its children through the whole table, in spite of the index. So while rows of a
+//! large tree are deleted, the engine sees none of its keys, and a trigger of ours [notes](super::deferred_violations) those that leave children, as the
+//! index has them. What they come to is looked up at the end. Without an index, or where all rows go or get other keys, the whole table is
+//! looked through then, once for the statement. Of a single row that is found by its key, the engine sees to the children itself.
+
+use std::sync::Arc;
+
+use limbo_core::NamespaceId;
+use limbo_core::schema::{BTreeTable, ForeignKey, ResolvedFkRef, Schema};
+use turso_parser::ast::{Expr, Name, Operator, Stmt};
+
+use super::{defer_pragma, deferred_violations, parent_affinity, replace_reinsert};
+use crate::ast::visit::Result;
+use crate::dialect::context::SessionContext;
+use crate::dialect::stored_ast;
+use crate::pragma::foreign_key_check;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// The tree whose rows a statement deletes or gives other keys, and does nothing else to.
+#[derive(Debug)]
+pub(crate) struct Tree {
+    /// Its name.
+    pub(crate) table: String,
+    /// All rows that are left are looked at afterwards.
+    is_looked_through: bool,
+}
+
+fn is_own(key: &ForeignKey, table: &str) -> bool {
+    !key.deferred && key.parent_table.eq_ignore_ascii_case(table) && defer_pragma::is_passive(key)
+}
+
+fn own_keys(schema: &Schema, table: &str) -> Vec<ResolvedFkRef> {
+    let keys = schema.resolved_fks_for_child(MAIN, table, None);
+    let keys = keys.into_iter().flatten();
+    keys.filter(|key| is_own(&key.fk, table)).collect()
+}
+
+impl Tree {
+    pub(crate) fn of(stmt: &Stmt, schema: &Schema) -> Option<Self> {
+        let (name, condition, returning, sets) = match stmt {
+            Stmt::Delete {
+                tbl_name,
+                where_clause,
+                returning,
+                ..
+            } => (tbl_name, where_clause, returning, None),
+            Stmt::Update(update) if update.or_conflict.is_none() => (
+                &update.tbl_name,
+                &update.where_clause,
+                &update.returning,
+                Some(&update.sets),
+            ),
+            _ => return None,
+        };
+        let known = schema.get_btree_table(MAIN, name.name.as_str())?;
+        let table = &known.name;
+        let mut keys = known.foreign_keys.iter();
+        if !returning.is_empty() || !keys.any(|key| is_own(key, table)) {
+            return None;
+        }
+        let keys = own_keys(schema, table);
+        let is_looked_through = match sets {
+            None => {
+                let mut keys = keys.iter();
+                condition.is_none()
+                    || !keys.all(|key| deferred_violations::is_found_by_index(schema, key))
+            }
+            Some(sets) => {
+                let mut set = sets.iter().flat_map(|set| &set.col_names);
+                let is_parent = |name: &Name| {
+                    let mut parents = keys.iter().flat_map(|key| key.parent_cols.iter());
+                    parents.any(|parent| parent.eq_ignore_ascii_case(name.as_str()))
+                };
+                if !set.any(is_parent) {
+                    return None;
+                }
+                true
+            }
+        };
+        let finds_one = || {
+            let condition = condition.as_deref();
+            condition.is_some_and(|condition| finds_one_row(condition, schema, &known))
+        };
+        if is_looked_through && finds_one()
+            || parent_affinity::differ_in_type(schema, table)
+            || replace_reinsert::leads_back(schema, stmt)
+        {
+            return None;
+        }
+        Some(Self {
+            table: table.clone(),
+            is_looked_through,
+        })
+    }
+
+    /// Does something while the engine sees none of the tree's keys, and what that leaves is noted.
+    pub(crate) fn without_keys<T>(
+        &self,
+        client: &SessionContext,
+        act: impl FnOnce() -> T,
+    ) -> Result<T> {
+        let connection = &client.connection;
+        stored_ast::after_change(client)?;
+        let schema = connection.current_schema();
+        let known = schema.get_btree_table(MAIN, &self.table);
+        let mut triggers = Vec::new();
+        if !self.is_looked_through {
+            for key in own_keys(&schema, &self.table) {
+                triggers.push(deferred_violations::of_tree(&schema, &key)?);
+            }
+        }
+        drop(schema);
+        let names: Vec<String> = triggers.iter().map(|it| it.name.clone()).collect();
+        defer_pragma::remove(client, &self.table, |key| is_own(key, &self.table))?;
+        connection.with_schema_mut(|schema| {
+            let mut triggers = triggers.into_iter();
+            triggers.try_for_each(|trigger| schema.add_trigger(MAIN, trigger, &self.table))
+        })??;
+        // Else the triggers would be taken for outdated ones.
+        client.has_understood(&connection.current_schema());
+        client.recompile_statements();
+        let done = act();
+        connection.with_schema_mut(|schema| {
+            let mut names = names.iter();
+            names.try_for_each(|name| schema.remove_trigger(MAIN, name))
+        })??;
+        defer_pragma::put_back(client, known.into_iter().collect())?;
+        client.recompile_statements();
+        Ok(done)
+    }
+
+    /// Whether rows have lost their parents, by what was noted since.
+    pub(crate) fn orphans(&self, client: &SessionContext) -> Result<Orphans> {
+        if self.is_looked_through {
+            return Ok(match self.count_orphans(client)? {
+                0 => Orphans::None,
+                left => Orphans::Left(left),
+            });
+        }
+        let keys = own_keys(&client.connection.current_schema(), &self.table);
+        let queries: Vec<String> = keys
+            .iter()
+            .map(|key| deferred_violations::of_key("main", key))
+            .collect();
+        let found = client.owed.has_orphans_of(&client.connection, &queries)?;
+        Ok(match found {
+            Some(false) => Orphans::None,
+            Some(true) => Orphans::New,
+            None => Orphans::Unknown,
+        })
+    }
+
+    /// How many rows there are without their parents.
+    pub(crate) fn count_orphans(&self, client: &SessionContext) -> Result<i64> {
+        let is_asked = |child: &BTreeTable, key: &ForeignKey| {
+            child.name == self.table && is_own(key, &child.name)
+        };
+        foreign_key_check::count(&client.connection, is_asked)
+    }
+}
+
+/// Rows of a tree without their parents.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Orphans {
+    None,
+    /// The statement has left some.
+    New,
+    /// So many are there now. There may have been some before.
+    Left(i64),
+    Unknown,
+}
+
+/// Whether a condition asks for a key that no two rows have in common.
+fn finds_one_row(condition: &Expr, schema: &Schema, table: &BTreeTable) -> bool {
+    match condition {
+        Expr::Binary(left, Operator::And, right) => {
+            finds_one_row(left, schema, table) || finds_one_row(right, schema, table)
+        }
+        Expr::Parenthesized(list) => match list.as_slice() {
+            [one] => finds_one_row(one, schema, table),
+            _ => false,
+        },
+        Expr::Binary(left, Operator::Equals, right) => [left, right].into_iter().any(|side| {
+            let (Expr::Id(name) | Expr::Name(name) | Expr::Qualified(_, name)) = &**side else {
+                return false;
+            };
+            let is_it = |column: &str| column.eq_ignore_ascii_case(name.as_str());
+            let alias = table.get_rowid_alias_column();
+            let mut unique = schema.get_indices(MAIN, &table.name).filter(|it| it.unique);
+            is_it("rowid")
+                || alias.is_some_and(|(_, it)| it.name.as_deref().is_some_and(is_it))
+                || unique.any(|index| match index.columns.as_slice() {
+                    [only] => is_it(&only.name),
+                    _ => false,
+                })
+        }),
+        _ => false,
+    }
+}
+
+/// What a statement that deletes from a tree has to know of it.
+pub(crate) fn of(stmt: &Stmt, schema: &Schema) -> Option<Arc<Tree>> {
+    Tree::of(stmt, schema).map(Arc::new)
+}

@@ -1,0 +1,39 @@
+//! `ferrolite_as_number(x)` and `ferrolite_as_text(x)`: what a comparison with a column of numbers, or of texts, makes of a value
+//! that is no column.
+
+use limbo_core::schema::Column;
+use limbo_core::{LimboError, Value};
+
+pub(super) const NUMBER: &str = "ferrolite_as_number";
+pub(super) const TEXT: &str = "ferrolite_as_text";
+
+/// The function for comparisons with a column, if these convert anything.
+pub(crate) fn conversion(column: &Column) -> Option<&'static str> {
+    let affinity = column.affinity();
+    if affinity.is_numeric() {
+        Some(NUMBER)
+    } else {
+        (affinity.short_type_name() == "TEXT").then_some(TEXT)
+    }
+}
+
+pub(super) fn as_number(value: &Value) -> Result<Value, LimboError> {
+    match value {
+        Value::Text(text) if is_number(text.as_str()) => Ok(value.exec_cast("NUMERIC")?),
+        _ => Ok(value.clone()),
+    }
+}
+
+pub(super) fn as_text(value: &Value) -> Result<Value, LimboError> {
+    match value {
+        Value::Numeric(_) => Ok(value.exec_cast("TEXT")?),
+        _ => Ok(value.clone()),
+    }
+}
+
+fn is_number(text: &str) -> bool {
+    let text = text.trim_matches(|c: char| c.is_ascii_whitespace());
+    // Rust reads words as well, "inf" and "nan".
+    let is_of_number = |c: char| matches!(c, '0'..='9' | '.' | '+' | '-' | 'e' | 'E');
+    text.chars().all(is_of_number) && text.parse::<f64>().is_ok()
+}

@@ -1,0 +1,210 @@
+//! SQL functions: which exist, the limits on them, and our own.
+//!
+//! The engine allocates the results of functions without a check, and a failed allocation aborts the process. So every function is in a
+//! [table] that says how it is kept within the statement's [budget](crate::budget): not at all if its result is bounded, by resolving its
+//! name to a function of ours, or by [changing the compiled program](bytecode), which also reaches operators and aggregates. None of
+//! this touches a statement's syntax tree, so column names, query plans and schema text do not depend on it.
+//!
+//! Our own functions are those that rewrites call, which begin with `ferrolite_`, and those that SQLite has and the engine lacks. A
+//! client can call all of them, with any arguments.
+
+mod affinity;
+mod arguments;
+mod bytecode;
+mod compile_options;
+mod concat;
+mod extensions;
+mod json;
+pub(crate) mod last_insert_rowid;
+pub(crate) mod like;
+mod min_max_row;
+mod pattern;
+pub(crate) mod percentile;
+pub(crate) mod printf;
+mod recompile;
+mod search;
+mod strings;
+mod table;
+pub(crate) mod total_changes;
+
+use limbo_core::{Connection, Dialect as _, Func, LimboError, SqliteDialect, Value};
+use turso_parser::ast::{Expr, FunctionTail, Name};
+
+use crate::compat::upsert_subquery;
+use crate::foreign_keys::{deferred_violations, parent_affinity, replace_orphans};
+use crate::optimizer::top_n_sort;
+use arguments::{Arguments, checked};
+use table::Guard;
+
+pub(crate) use affinity::conversion;
+pub(crate) use bytecode::guard as guard_functions;
+pub(crate) use concat::JOINED;
+pub(crate) use min_max_row::{BESIDE, Collation, Extreme};
+pub(crate) use pattern::{Case, MAX_PATTERN_BYTES, Pattern};
+pub(crate) use recompile::parse as parse_outdated;
+pub(crate) use recompile::step as step_guarded;
+pub(crate) use table::exists as function_exists;
+
+/// Functions that stand for what the engine has not, or has otherwise.
+const OWN_FUNCTIONS: [&str; 5] = [
+    parent_affinity::ENFORCED,
+    replace_orphans::LOOK_UP,
+    replace_orphans::NOTE,
+    like::FUNCTION,
+    deferred_violations::FUNCTION,
+];
+
+/// All functions of our own, and how many arguments they take.
+const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 9] = [
+    (affinity::NUMBER, 1..=1),
+    (affinity::TEXT, 1..=1),
+    (min_max_row::MAX, 2..=3),
+    (min_max_row::MIN, 2..=3),
+    (min_max_row::BESIDE, 1..=1),
+    (concat::JOINED, 1..=1),
+    (compile_options::USED, 1..=1),
+    (top_n_sort::IN_TIME, 1..=1),
+    (top_n_sort::SORTED, 3..=4),
+];
+
+/// A call of a function.
+pub(crate) fn expr(function: &str, arguments: Vec<Expr>) -> Expr {
+    Expr::FunctionCall {
+        name: Name::exact(function.to_owned()),
+        distinctness: None,
+        args: arguments.into_iter().map(Box::new).collect(),
+        order_by: Vec::new(),
+        within_group: Vec::new(),
+        filter_over: FunctionTail {
+            filter_clause: None,
+            over_clause: None,
+        },
+    }
+}
+
+/// The column whose value [`BESIDE`] takes from a row, if the expression is that.
+pub(crate) fn beside(expr: &Expr) -> Option<&Expr> {
+    fn arguments(expr: &Expr) -> Option<(&str, &[Box<Expr>])> {
+        match expr {
+            Expr::FunctionCall { name, args, .. } => Some((name.as_str(), args.as_slice())),
+            _ => None,
+        }
+    }
+    let expr = match expr {
+        Expr::Collate(inner, _) => inner,
+        expr => expr,
+    };
+    let (BESIDE, [extreme]) = arguments(expr)? else {
+        return None;
+    };
+    let (_, [packed]) = arguments(extreme)? else {
+        return None;
+    };
+    let (_, [_key, value, ..]) = arguments(packed)? else {
+        return None;
+    };
+    Some(value)
+}
+
+/// Resolves a function name for the engine.
+pub(crate) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
+    let mut own = OWN_FUNCTIONS.iter();
+    if let Some(own) = own.find(|own| own.eq_ignore_ascii_case(name)) {
+        return Ok(Some(Func::Dialect((*own).to_owned())));
+    }
+    if arguments == 0 && name.eq_ignore_ascii_case(last_insert_rowid::FUNCTION) {
+        return Ok(Some(Func::Dialect(last_insert_rowid::FUNCTION.to_owned())));
+    }
+    if arguments == 0 && name.eq_ignore_ascii_case(total_changes::FUNCTION) {
+        return Ok(Some(Func::Dialect(total_changes::FUNCTION.to_owned())));
+    }
+    if let Some(function) = upsert_subquery::function(name) {
+        return Ok(Some(function));
+    }
+    let Some((name_in_table, guard)) = table::find(name) else {
+        return resolve_own(name, arguments);
+    };
+    match guard {
+        Guard::Replaced(_, min, max) | Guard::Volatile(_, min, max) | Guard::Counted(min, max)
+            if !(min..=max).contains(&arguments) =>
+        {
+            Err(wrong_count(name))
+        }
+        Guard::Replaced(..) => Ok(Some(Func::Dialect(name_in_table.to_owned()))),
+        // The engine assumes that a dialect's functions are deterministic.
+        Guard::Volatile(run, ..) => bytecode::native(name_in_table, run).map(Some),
+        _ => SqliteDialect.resolve_function(name, arguments),
+    }
+}
+
+fn wrong_count(name: &str) -> LimboError {
+    LimboError::ParseError(format!("wrong number of arguments to function {name}()"))
+}
+
+/// Executes a function that [`resolve`] returned as the dialect's.
+pub(crate) fn execute(
+    connection: &Connection,
+    name: &str,
+    arguments: &[Value],
+) -> Result<Value, LimboError> {
+    checked(match table::find(name) {
+        Some((_, Guard::Replaced(run, ..))) => run(connection, Arguments::Values(arguments))?,
+        _ => execute_own(connection, name, arguments)?,
+    })
+}
+
+fn execute_own(
+    connection: &Connection,
+    name: &str,
+    arguments: &[Value],
+) -> Result<Value, LimboError> {
+    if let Some(answer) = top_n_sort::answer(name, arguments) {
+        return Ok(answer);
+    }
+    match name {
+        parent_affinity::ENFORCED => {
+            return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
+        }
+        like::FUNCTION => return like::run(arguments),
+        total_changes::FUNCTION => return Ok(total_changes::answer(connection)),
+        replace_orphans::LOOK_UP => return replace_orphans::look_up(connection),
+        replace_orphans::NOTE | deferred_violations::FUNCTION => {
+            deferred_violations::note(connection, name, arguments);
+            return Ok(Value::Null);
+        }
+        _ => {}
+    }
+    if name == last_insert_rowid::FUNCTION {
+        return last_insert_rowid::answer(connection);
+    }
+    upsert_subquery::answer(connection, name, arguments)
+        .or_else(|| call(name, arguments))
+        .unwrap_or_else(|| SqliteDialect.exec_scalar_function(connection, name, arguments))
+}
+
+/// The function of this name, if it is one of ours.
+fn resolve_own(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
+    let mut known = FUNCTIONS.iter();
+    let Some((name, takes)) = known.find(|(known, _)| known.eq_ignore_ascii_case(name)) else {
+        return Ok(None);
+    };
+    if !takes.contains(&arguments) {
+        return Err(wrong_count(name));
+    }
+    Ok(Some(Func::Dialect((*name).to_owned())))
+}
+
+/// Calls one of these functions; none if there is none of this name.
+fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
+    let first = arguments.first()?;
+    match name {
+        affinity::NUMBER => Some(affinity::as_number(first)),
+        affinity::TEXT => Some(affinity::as_text(first)),
+        min_max_row::MAX => Some(Ok(min_max_row::pack(Extreme::Max, arguments))),
+        min_max_row::MIN => Some(Ok(min_max_row::pack(Extreme::Min, arguments))),
+        min_max_row::BESIDE => Some(Ok(min_max_row::unpack(first))),
+        concat::JOINED => Some(Ok(concat::as_text(first))),
+        compile_options::USED => Some(Ok(compile_options::is_used(first))),
+        _ => None,
+    }
+}

@@ -1,0 +1,124 @@
+//! Keeps the [checks](super::bytecode) in a statement that is compiled again after the schema has changed.
+//!
+//! The engine recompiles an outdated statement inside `step` and runs the new program at once, without checks. A program can only be
+//! exchanged together with its statement, whose bound parameters cannot be read. So when the engine asks the dialect to parse the outdated
+//! statement, it gets `VALUES (?1), (?2), …` instead. Those rows are bound to a new statement, which is compiled and guarded as usual.
+
+use std::cell::Cell;
+use std::num::NonZero;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use limbo_core::{
+    Dialect as _, LimboError, PreparedProgram, QueryMode, SqliteDialect, Statement, StepResult,
+    TEMP_DB_ID, Value,
+};
+use turso_parser::ast::Cmd;
+
+use super::arguments::Result;
+use crate::dialect::context::{SessionContext, StatementInfo};
+use crate::{budget, transaction};
+
+/// The engine's own limit on recompilations in one step.
+const MAX_ATTEMPTS: usize = 50;
+
+thread_local! {
+    /// The address of the text of the statement that is being stepped, and its number of parameters.
+    static STEPPING: Cell<Option<(usize, usize)>> = const { Cell::new(None) };
+}
+
+/// Restores [`STEPPING`], also when the engine panics.
+struct Restore(Option<(usize, usize)>);
+
+impl Drop for Restore {
+    fn drop(&mut self) {
+        STEPPING.set(self.0);
+    }
+}
+
+/// Returns the query for the parameters if `sql` is the text of the statement that is being stepped.
+pub(crate) fn parse(sql: &str) -> Option<Result<(Option<Cmd>, usize)>> {
+    let stepping = STEPPING.get();
+    let (_, count) = stepping.filter(|(text, _)| *text == sql.as_ptr().addr())?;
+    let rows: Vec<String> = (1..=count.max(1))
+        .map(|index| format!("(?{index})"))
+        .collect();
+    Some(SqliteDialect.parse(&format!("VALUES {}", rows.join(","))))
+}
+
+/// Steps a client's statement. If it had to be compiled again, the new findings are returned as well.
+pub(crate) fn step(
+    client: &Arc<SessionContext>,
+    statement: &mut Statement,
+) -> (Result<StepResult>, Option<StatementInfo>) {
+    let mut findings = None;
+    for _ in 0..MAX_ATTEMPTS {
+        let text = statement.get_sql().as_ptr().addr();
+        if statement.get_query_mode() != QueryMode::Normal {
+            return client.with_context(text, || statement.step());
+        }
+        let program = Arc::clone(statement.get_program().prepared());
+        let count = statement.parameters_count();
+        let restore = Restore(STEPPING.replace(Some((text, count))));
+        let (stepped, _) = client.with_context(text, || statement.step());
+        drop(restore);
+        if Arc::ptr_eq(&program, statement.get_program().prepared()) {
+            return (stepped, findings);
+        }
+        let recompiled = restore_program(statement, program, count).and_then(|parameters| {
+            let recompiled = match stepped {
+                Ok(StepResult::Row) => recompile(client, statement),
+                Ok(_) => Err(LimboError::Interrupt),
+                Err(error) => Err(error),
+            };
+            for (index, value) in (1..).filter_map(NonZero::new).zip(parameters) {
+                statement.bind_at(index, value)?;
+            }
+            recompiled
+        });
+        match recompiled {
+            Ok(found) => findings = found,
+            Err(error) => return (Err(error), findings),
+        }
+    }
+    (Err(LimboError::SchemaUpdated), findings)
+}
+
+/// Returns the rows of the query for the parameters, and puts the outdated program back. If it cannot be compiled now, the next run tries
+/// again.
+fn restore_program(
+    statement: &mut Statement,
+    outdated: Arc<PreparedProgram>,
+    count: usize,
+) -> Result<Vec<Value>> {
+    let rows = budget::unstoppable(|| {
+        statement.reset()?;
+        statement.run_collect_rows()
+    });
+    let outdated = outdated.bind(Arc::clone(&statement.get_program().connection));
+    let pager = Arc::clone(statement.get_pager());
+    *statement = Statement::new(outdated, pager, QueryMode::Normal, 0);
+    Ok(rows?.into_iter().flatten().take(count).collect())
+}
+
+fn recompile(
+    client: &Arc<SessionContext>,
+    statement: &mut Statement,
+) -> Result<Option<StatementInfo>> {
+    let sql = statement.get_sql();
+    let (compiled, findings) = client.with_context(sql.as_ptr().addr(), || {
+        let compiled = client.connection.consume_stmt(sql)?;
+        crate::dialect::finish(compiled.ok_or(LimboError::SchemaUpdated)?.0)
+    });
+    *statement = compiled?;
+    // A check can fail after some rows have changed. Only the session knows whether temporary tables can have a journal.
+    let program = statement.get_program().prepared();
+    if program.change_cnt_on
+        && !program.write_databases.get(TEMP_DB_ID)
+        && transaction::needs_journal(program)
+    {
+        let journal = &program.needs_stmt_subtransactions;
+        journal.store(true, Ordering::Relaxed);
+    }
+    Ok(findings)
+}

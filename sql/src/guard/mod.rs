@@ -1,0 +1,320 @@
+//! Which statements a replicated database refuses, and which need the write lock from the start.
+//!
+//! Some statements would step outside of what is replicated (another file), or would take the log or
+//! the file out of the node's hands (journal mode, checkpoints, page size). They are refused by what
+//! they begin with, before the engine sees them. The scan reads only as many tokens as it needs and
+//! understands SQL's comments and quotes, so neither hides a statement.
+
+mod nesting;
+
+use std::ops::Range;
+
+use crate::error::{Error, code};
+use nesting::Nesting;
+
+/// What a statement's first words say about it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// `BEGIN IMMEDIATE` or `BEGIN EXCLUSIVE`: takes the write lock without writing yet.
+    BeginWrite,
+    /// `VACUUM`.
+    Vacuum,
+    /// A query as far as its first word says: only a common table expression can still write.
+    Query,
+    /// `BEGIN` without more.
+    Begin,
+    /// Marks a transaction, or goes back to a mark.
+    Control,
+    /// `COMMIT` or `END`.
+    Commit,
+    /// `ROLLBACK` of the whole transaction.
+    Rollback,
+    /// `INSERT` or `REPLACE`.
+    Insert,
+    /// `UPDATE` or `DELETE`.
+    Change,
+    /// `PRAGMA`.
+    Pragma,
+    /// Anything else that is allowed.
+    Other,
+}
+
+/// Words that say something about a statement wherever they stand. One that is only a name says it as well, which costs
+/// speed at most.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Marks {
+    /// It may look at what earlier statements of its session did: `last_insert_rowid()`, `changes()`, `total_changes()`.
+    pub(crate) observes: bool,
+    /// `RETURNING`.
+    pub(crate) returning: bool,
+    /// `ON CONFLICT`: an INSERT that may insert nothing and yet change rows.
+    pub(crate) conflict: bool,
+    /// `OR ROLLBACK`: an error may end the transaction.
+    pub(crate) rollback: bool,
+    /// `TEMP`, `TEMPORARY`: it may be about tables that its session alone has.
+    pub(crate) temporary: bool,
+}
+
+impl Marks {
+    fn note(&mut self, word: &str) {
+        let is = |marked: &str| word.eq_ignore_ascii_case(marked);
+        match word.len() {
+            4 => self.temporary |= is("temp"),
+            7 => self.observes |= is("changes"),
+            8 => {
+                self.conflict |= is("conflict");
+                self.rollback |= is("rollback");
+            }
+            9 => {
+                self.returning |= is("returning");
+                self.temporary |= is("temporary");
+            }
+            13 => self.observes |= is("total_changes"),
+            17 => self.observes |= is("last_insert_rowid"),
+            _ => {}
+        }
+    }
+}
+
+/// What a statement's text says of it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Inspected {
+    pub(crate) kind: Kind,
+    pub(crate) marks: Marks,
+    /// Where it stands in the text, behind semicolons that end nothing and with the one that ends it. The engine is given no more.
+    pub(crate) place: Range<usize>,
+}
+
+/// The engine reads numbers in a vector's bytes as the machine's own, whichever way round that is. So on a big-endian machine they are wrong,
+/// and a vector that one kind of machine stored is another on the other.
+const VECTORS_ARE_WRONG: bool = cfg!(target_endian = "big");
+
+/// How deep the parts of a statement may be nested: SQLite's own limit for expressions.
+const MAX_DEPTH: usize = 1000;
+/// How deep queries may be nested, and joins in brackets. Each costs the engine far more of its stack.
+const MAX_QUERIES: usize = 100;
+/// How many queries a UNION, INTERSECT or EXCEPT may put together: SQLite's own limit.
+const MAX_COMPOUND: usize = 500;
+
+/// Looks at the first words of the statement that `sql` begins with, and at how deep it is nested.
+pub(crate) fn inspect(sql: &str) -> Result<Inspected, Error> {
+    let nesting = Nesting::of(sql);
+    let sql = sql.get(nesting.place.clone()).unwrap_or_default();
+    let refuse = |message: String| Err(Error::statement(code::ERROR, message));
+    if nesting.levels.max(nesting.brackets) > MAX_DEPTH {
+        return refuse(format!(
+            "Expression tree is too large (maximum depth {MAX_DEPTH})"
+        ));
+    }
+    if nesting.queries > MAX_QUERIES {
+        return refuse(format!(
+            "queries are nested too deep (maximum depth {MAX_QUERIES})"
+        ));
+    }
+    if nesting.compound > MAX_COMPOUND {
+        return refuse("too many terms in compound SELECT".to_owned());
+    }
+    if nesting.ends_early {
+        return refuse("incomplete input".to_owned());
+    }
+    if VECTORS_ARE_WRONG && nesting.vectors {
+        return Err(Error::Refused(
+            "a vector function is not allowed: the engine computes them wrongly on big-endian machines, as this node's is"
+                .to_owned(),
+        ));
+    }
+    Ok(Inspected {
+        kind: inspect_words(sql)?,
+        marks: nesting.marks,
+        place: nesting.place,
+    })
+}
+
+/// Whether the statement that `sql` begins with makes room, as far as its first word says.
+pub(crate) fn frees_room(sql: &str) -> bool {
+    let first = Words::of(sql).next().unwrap_or_default();
+    ["delete", "drop", "vacuum"]
+        .iter()
+        .any(|word| first.eq_ignore_ascii_case(word))
+}
+
+fn inspect_words(sql: &str) -> Result<Kind, Error> {
+    let mut words = Words::of(sql);
+    let mut first = words.next().unwrap_or_default();
+    let explained = first.eq_ignore_ascii_case("explain");
+    if explained {
+        first = words.next().unwrap_or_default();
+        if first.eq_ignore_ascii_case("query") {
+            words.next();
+            first = words.next().unwrap_or_default();
+        }
+    }
+    let allow = |kind| Ok(if explained { Kind::Query } else { kind });
+    let refuse = |what: &str, why: &str| Err(Error::not_authorized(what, why));
+    match first.to_ascii_lowercase().as_str() {
+        "attach" | "detach" => refuse(
+            "ATTACH",
+            "another file would not be replicated; open the other database by its name instead",
+        ),
+        "vacuum" => {
+            let into = words.any(|word| word.eq_ignore_ascii_case("into"));
+            if into {
+                refuse(
+                    "VACUUM INTO",
+                    "a client cannot write files on a node; use ferrolite export",
+                )
+            } else {
+                allow(Kind::Vacuum)
+            }
+        }
+        "select" | "values" | "with" => allow(Kind::Query),
+        "begin" => match words.next() {
+            Some(word)
+                if ["immediate", "exclusive"]
+                    .iter()
+                    .any(|w| word.eq_ignore_ascii_case(w)) =>
+            {
+                allow(Kind::BeginWrite)
+            }
+            Some(word) if word.eq_ignore_ascii_case("concurrent") => refuse(
+                "BEGIN CONCURRENT",
+                "writers of a replicated database take turns",
+            ),
+            _ => allow(Kind::Begin),
+        },
+        "commit" | "end" => allow(Kind::Commit),
+        "rollback" => {
+            let is_partial = words.any(|word| word.eq_ignore_ascii_case("to"));
+            allow(if is_partial {
+                Kind::Control
+            } else {
+                Kind::Rollback
+            })
+        }
+        "savepoint" | "release" => allow(Kind::Control),
+        "insert" | "replace" => allow(Kind::Insert),
+        "update" | "delete" => allow(Kind::Change),
+        "pragma" => Ok(Kind::Pragma),
+        _ => allow(Kind::Other),
+    }
+}
+
+/// Where the first statement of `sql` ends, if it commits a transaction.
+#[must_use]
+pub fn commit(sql: &str) -> Option<usize> {
+    let mut words = Words::of(sql);
+    let first = words.next()?;
+    let commits = ["commit", "end"]
+        .iter()
+        .any(|word| first.eq_ignore_ascii_case(word));
+    if !commits || words.quoted {
+        return None;
+    }
+    words.by_ref().for_each(drop);
+    let rest = words.rest.strip_prefix(';').unwrap_or(words.rest);
+    Some(sql.len() - rest.len())
+}
+
+/// Words and punctuation of a SQL text, without quotes, spaces and comments, to the first `;`.
+pub(crate) struct Words<'a> {
+    rest: &'a str,
+    /// Whether the last word stood in quotes.
+    quoted: bool,
+}
+
+impl<'a> Words<'a> {
+    pub(crate) fn of(sql: &'a str) -> Self {
+        Self {
+            rest: sql,
+            quoted: false,
+        }
+    }
+
+    /// The text from the next word on.
+    pub(crate) fn next_on(&mut self) -> &'a str {
+        self.skip_blank();
+        self.rest
+    }
+
+    /// What follows the last word.
+    pub(crate) fn rest(&self) -> &'a str {
+        self.rest
+    }
+
+    /// Whether the last word stood in quotes.
+    pub(crate) fn is_quoted(&self) -> bool {
+        self.quoted
+    }
+
+    fn skip_blank(&mut self) {
+        loop {
+            let before = self.rest.len();
+            self.rest = self
+                .rest
+                .trim_start_matches(|c: char| c.is_ascii_whitespace() || c == '\u{feff}');
+            if let Some(comment) = self.rest.strip_prefix("--") {
+                self.rest = comment.split_once('\n').map_or("", |(_, rest)| rest);
+            } else if let Some(comment) = self.rest.strip_prefix("/*") {
+                self.rest = comment.split_once("*/").map_or("", |(_, rest)| rest);
+            }
+            if self.rest.len() == before {
+                return;
+            }
+        }
+    }
+}
+
+impl<'a> Iterator for Words<'a> {
+    type Item = &'a str;
+
+    fn next(&mut self) -> Option<&'a str> {
+        self.skip_blank();
+        let first = self.rest.chars().next().filter(|first| *first != ';')?;
+        self.quoted = matches!(first, '"' | '\'' | '`' | '[');
+        let (word, rest) = match first {
+            '"' | '\'' | '`' | '[' => {
+                let close = if first == '[' { ']' } else { first };
+                let inner = self.rest.get(1..)?;
+                inner.split_once(close).unwrap_or((inner, ""))
+            }
+            c if c.is_alphanumeric() || c == '_' => {
+                let end = self
+                    .rest
+                    .find(|c: char| !(c.is_alphanumeric() || c == '_' || c == '$'))
+                    .unwrap_or(self.rest.len());
+                self.rest.split_at_checked(end)?
+            }
+            '$' | ':' | '@' => self.rest.split_at_checked(parameter(self.rest))?,
+            c => self.rest.split_at_checked(c.len_utf8())?,
+        };
+        self.rest = rest;
+        Some(word)
+    }
+}
+
+/// The length of the parameter at the beginning of a text, as in `$name`, `:ns::name` and `@name(anything)`; 1 if there is no name.
+fn parameter(text: &str) -> usize {
+    let is_in_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii();
+    let mut rest = text.get(1..).unwrap_or_default();
+    let mut is_named = false;
+    loop {
+        let behind = rest.trim_start_matches(is_in_name);
+        is_named |= behind.len() < rest.len();
+        rest = behind;
+        match rest.strip_prefix("::") {
+            Some(behind) => rest = behind,
+            None => break,
+        }
+    }
+    if !is_named {
+        return 1;
+    }
+    if let Some(inner) = rest.strip_prefix('(') {
+        let behind = inner.trim_start_matches(|c: char| c != ')' && !c.is_ascii_whitespace());
+        rest = behind.strip_prefix(')').unwrap_or(behind);
+    }
+    text.len() - rest.len()
+}
+
+#[cfg(test)]
+mod tests;

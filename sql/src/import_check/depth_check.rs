@@ -1,0 +1,102 @@
+//! Statements of a schema that the engine must not read.
+//!
+//! SQLite lets no client nest a statement so deep that a stack would end. A file may still hold one, and every node that opened the
+//! database would end with it. So the texts are looked at as those of clients are, before the engine sees them.
+
+use ferrolite_pager::validate::SchemaEntry;
+
+use super::{AUTOMATIC, Unsupported, obstacle};
+use crate::error::Error;
+use crate::{dialect, guard};
+
+/// The first object with such a statement.
+pub(crate) fn misread<'e>(
+    entries: impl IntoIterator<Item = &'e SchemaEntry>,
+) -> Option<Unsupported> {
+    let entries: Vec<_> = entries.into_iter().collect();
+    let alone = entries.iter().find_map(|entry| {
+        let is_automatic = entry.kind == "index" && entry.name.starts_with(AUTOMATIC);
+        let reason = match &entry.sql {
+            Some(sql) => reason(sql),
+            None => (!is_automatic).then(|| "its statement is too long".to_owned()),
+        };
+        Some(obstacle(entry, reason?))
+    });
+    alone.or_else(|| expands_too_far(&entries))
+}
+
+/// The first view that expands to more than can be compiled.
+fn expands_too_far(entries: &[&SchemaEntry]) -> Option<Unsupported> {
+    let objects = entries
+        .iter()
+        .filter_map(|entry| match entry.kind.as_str() {
+            "table" => Some((entry.name.as_str(), None)),
+            "view" => Some((entry.name.as_str(), entry.sql.as_deref())),
+            _ => None,
+        });
+    let (name, error) = dialect::check_stored_views(&objects.collect::<Vec<_>>())?;
+    let entry = entries.iter().find(|entry| entry.name == name)?;
+    Some(obstacle(entry, Error::from(error).to_string()))
+}
+
+/// Why a statement must not be read.
+fn reason(sql: &str) -> Option<String> {
+    let looked_at = guard::inspect(sql).and_then(|_| dialect::with_quotes(sql));
+    match looked_at {
+        Ok(None) => None,
+        Ok(Some(_)) => Some(
+            "the SQL engine misunderstands a name in brackets behind an expression, where AS is missing".to_owned(),
+        ),
+        Err(error) => Some(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    /// Protects: nodes from a file whose schema the engine would read until its stack ends, each time it opens the database.
+    #[test]
+    fn what_is_nested_too_deep() {
+        let deep = "(SELECT * FROM ".repeat(200);
+        for (sql, why) in [
+            (format!("CREATE VIEW v AS SELECT * FROM {deep}"), "too deep"),
+            (format!("CREATE VIEW v AS SELECT 1[{deep}]"), "in brackets"),
+            (format!("CREATE VIEW v AS SELECT 1[{deep}"), "unrecognized"),
+        ] {
+            let reason = reason(&sql).unwrap();
+            assert!(reason.contains(why), "{reason:.100}");
+        }
+    }
+
+    /// The engine would expand these views while it loads the schema, on every node that opens the database.
+    #[test]
+    fn views_that_double_at_each_level() {
+        let view = |level: usize| {
+            let below = level - 1;
+            (
+                format!("v{level}"),
+                format!("CREATE VIEW v{level} AS SELECT * FROM v{below} a, v{below} b"),
+            )
+        };
+        let views: Vec<_> = (1..40).map(view).collect();
+        let mut objects = vec![("v0", None)];
+        objects.extend(views.iter().map(|(name, sql)| (&**name, Some(&**sql))));
+        let (_, error) = dialect::check_stored_views(&objects).unwrap();
+        assert!(error.to_string().contains("too many"), "{error}");
+        objects.truncate(6);
+        assert!(dialect::check_stored_views(&objects).is_none());
+    }
+
+    /// Protects: databases that came from Access or SQL Server.
+    #[test]
+    fn what_sqlite_keeps_is_read() {
+        for sql in [
+            "CREATE TABLE [t] ([a b] [int] NOT NULL, c [nvarchar](50), CHECK ([a b] > 1))",
+            "CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; DELETE FROM t WHERE c IN ('[', ']'); END",
+        ] {
+            assert_eq!(reason(sql), None);
+        }
+    }
+}

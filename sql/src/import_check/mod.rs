@@ -1,0 +1,398 @@
+//! Databases that other programs have made, and what in them this engine cannot do.
+//!
+//! SQLite's files may hold what only SQLite, or only one application, understands: virtual tables, collations, functions. An
+//! engine that reads such a schema in part is worse than one that refuses it: it does not keep the indexes that it does not
+//! know. So [`examine`] opens a file as the node would, and compares what the engine knows afterwards with what stands in the
+//! file. Then it has the engine compile a change of every table, for what fails only there: an index whose expression makes no
+//! sense to the engine lets a table be read, and takes no row any more.
+//!
+//! The engine says what it does not like, and seldom where. That is found by giving it the statements of the schema one by one,
+//! in an empty database in memory: the first that fails is the one.
+
+mod depth_check;
+
+use std::collections::HashSet;
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+
+use ferrolite_pager::validate::{self, SchemaEntry};
+use ferrolite_pager::{PageFile, auto_vacuum};
+use ferrolite_wal::view::{NoPages, WalView};
+use limbo_core::{Connection, MemoryIO, NamespaceId, Numeric, Value};
+
+use crate::database::{Database, connect, open_engine};
+use crate::error::Error;
+
+// Earlier public names.
+#[doc(hidden)]
+pub use self::Unsupported as Obstacle;
+
+pub(crate) use depth_check::misread;
+
+/// How names of indexes begin that a constraint has made.
+const AUTOMATIC: &str = "sqlite_autoindex_";
+/// Schema format from which on a descending index is one; in older files the word has no effect.
+/// <https://www.sqlite.org/fileformat2.html#schema_format>
+const DESCENDING_FORMAT: u32 = 4;
+/// Nothing is written while a file is examined.
+pub(crate) const NO_LOG_BYTES: u64 = 1 << 20;
+
+/// Something in a database's schema with which this engine cannot work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unsupported {
+    /// What it is, with its name.
+    pub object: String,
+    /// What is wrong with it.
+    pub reason: String,
+    /// What to do in a copy of the file.
+    pub remedy: String,
+}
+
+impl fmt::Display for Unsupported {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            object,
+            reason,
+            remedy,
+        } = self;
+        write!(f, "{object}: {reason}; {remedy}")
+    }
+}
+
+/// Opens the database file at `path`, which is in WAL mode and sound, and looks for what the engine cannot do with it.
+/// `schema_format` is the one with which it was written.
+///
+/// # Errors
+/// When the file cannot be read.
+pub fn examine(
+    path: &Path,
+    page_size: u32,
+    schema_format: u32,
+) -> Result<Option<Unsupported>, Error> {
+    let unreadable = |error: &dyn fmt::Display| Error::io(&error.to_string());
+    let file = Arc::new(PageFile::open(path).map_err(|error| unreadable(&error))?);
+    let entries = validate::schema(&file).map_err(|error| unreadable(&error))?;
+    if let Some(obstacle) = misread(&entries) {
+        return Ok(Some(obstacle));
+    }
+    let view = Arc::new(WalView::new(page_size, NO_LOG_BYTES, Box::new(NoPages)));
+    let database = match Database::open(&path.display().to_string(), file, view) {
+        Ok(database) => database,
+        Err(error) if says_nothing_of_schema(&error) => return Err(error),
+        Err(error) => return Ok(Some(explain(&entries, &error))),
+    };
+    let connection = connect(database.engine()?)?;
+    // A file may have keys that name nothing useful; who switches them off can go on working with it.
+    connection.set_foreign_keys_enabled(false);
+    Ok(unknown(&entries, &connection)
+        .or_else(|| descending(&entries, &connection, schema_format))
+        .or_else(|| unwritable(&entries, &connection)))
+}
+
+/// Whether opening a database has failed for a reason that does not lie in what it holds.
+pub(crate) fn says_nothing_of_schema(error: &Error) -> bool {
+    error.is_io() || error.is_full() || error.is_busy() || error.is_closed()
+}
+
+/// Why the engine cannot open the database in `file`, when it has said `error`, and what to do.
+pub(crate) fn unusable(file: &PageFile, error: &Error) -> Error {
+    let obstacle = match validate::schema(file) {
+        Ok(entries) => explain(&entries, error).to_string(),
+        Err(_) => error.to_string(),
+    };
+    Error::statement(
+        error.code(),
+        format!(
+            "this database cannot be used, and is left as it is: {obstacle}. So export it, change the copy, run REINDEX there as well (older \
+             releases may have neglected indexes), and import it with --replace"
+        ),
+    )
+}
+
+fn explain(entries: &[SchemaEntry], error: &Error) -> Unsupported {
+    let found = misread(entries).or_else(|| culprit(entries));
+    found.unwrap_or_else(|| Unsupported {
+        object: "its schema".to_owned(),
+        reason: error.to_string(),
+        remedy: by_dump("what this is about"),
+    })
+}
+
+/// The first object whose statement the engine does not take.
+fn culprit<'e>(entries: impl IntoIterator<Item = &'e SchemaEntry> + Clone) -> Option<Unsupported> {
+    let scratch = open_engine(Arc::new(MemoryIO::new()), ":memory:").ok()?;
+    let connection = connect(&scratch).ok()?;
+    // Objects may stand before those that they need.
+    for kind in ["table", "index", "view", "trigger"] {
+        for entry in entries.clone() {
+            if entry.kind != kind || is_internal(entry) {
+                continue;
+            }
+            if let Some(module) = virtual_table(entry) {
+                return Some(module);
+            }
+            let Some(sql) = &entry.sql else { continue };
+            if let Err(error) = connection.execute(sql) {
+                return Some(obstacle(entry, plain(error)));
+            }
+        }
+    }
+    None
+}
+
+/// SQLite's own tables, and the engine's.
+pub(crate) fn is_internal(entry: &SchemaEntry) -> bool {
+    ["sqlite_", "__turso_internal"]
+        .iter()
+        .any(|start| entry.name.get(..start.len()) == Some(start))
+}
+
+fn virtual_table(entry: &SchemaEntry) -> Option<Unsupported> {
+    (entry.kind == "table" && entry.root == 0).then(|| Unsupported {
+        object: format!("virtual table {}", entry.name),
+        reason: "clusters have no virtual tables, so neither FTS5 and FTS4 nor R*Tree".to_owned(),
+        remedy: format!(
+            "{}, run: DROP TABLE {}",
+            leave_out([entry.name.as_str()]),
+            quoted(&entry.name)
+        ),
+    })
+}
+
+/// How to import a file without these, or with what is done to a copy of it.
+pub(crate) fn leave_out<'n>(names: impl IntoIterator<Item = &'n str>) -> String {
+    let options = names.into_iter().map(|name| {
+        let is_plain = name.chars().all(|c| c.is_alphanumeric() || c == '_');
+        match is_plain && !name.is_empty() {
+            true => format!("--without {name}"),
+            false => format!("--without '{}'", name.replace('\'', "'\\''")),
+        }
+    });
+    let options: Vec<String> = options.collect();
+    format!(
+        "import the file with {}; or in a copy of the file",
+        options.join(" ")
+    )
+}
+
+pub(crate) fn obstacle(entry: &SchemaEntry, reason: String) -> Unsupported {
+    let name = quoted(&entry.name);
+    let remedy = match entry.kind.as_str() {
+        "table" => by_dump(way_out(entry.sql.as_deref().unwrap_or_default())),
+        "index" => without_index(&entry.name),
+        kind => format!(
+            "{}, run: DROP {} {name}; if you need it, make it anew after the import",
+            leave_out([entry.name.as_str()]),
+            kind.to_uppercase()
+        ),
+    };
+    Unsupported {
+        object: format!("{} {}", entry.kind, entry.name),
+        reason,
+        remedy,
+    }
+}
+
+fn without_index(name: &str) -> String {
+    format!(
+        "{}, run: DROP INDEX {}; if you need it, make it anew after the import, with texts in single quotes, and \
+         without functions and collations of an application",
+        leave_out([name]),
+        quoted(name)
+    )
+}
+
+/// An index that cannot be had, and why.
+pub(crate) fn index_obstacle(name: &str, reason: &str) -> Unsupported {
+    Unsupported {
+        object: format!("index {name}"),
+        reason: reason.to_owned(),
+        remedy: without_index(name),
+    }
+}
+
+/// What may be changed in a table's statement, so that the engine takes it.
+fn way_out(sql: &str) -> &'static str {
+    let sql = sql.to_ascii_uppercase();
+    let has = |word| {
+        sql.split(|c: char| !c.is_ascii_alphanumeric())
+            .any(|w| w == word)
+    };
+    if has("STORED") {
+        "that table (VIRTUAL in place of STORED)"
+    } else if has("WITHOUT") && has("ROWID") {
+        "that table (leave out WITHOUT ROWID)"
+    } else if has("COLLATE") {
+        "that table (COLLATE takes BINARY, NOCASE or RTRIM)"
+    } else {
+        "that table"
+    }
+}
+
+pub(crate) fn by_dump(what: &str) -> String {
+    format!(
+        "run: sqlite3 FILE .dump > dump.sql, change {what} in dump.sql, and run: sqlite3 NEWFILE < dump.sql"
+    )
+}
+
+pub(crate) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// What the engine says, without the kind of error in front.
+pub(crate) fn plain(error: limbo_core::LimboError) -> String {
+    let text = Error::from(error).to_string();
+    let text = text.strip_prefix("Parse error: ").unwrap_or(&text);
+    text.strip_prefix("Error: ")
+        .unwrap_or(text)
+        .replace('\n', " ")
+}
+
+/// The first object that stands in the file, and that the engine does not know.
+fn unknown(entries: &[SchemaEntry], connection: &Connection) -> Option<Unsupported> {
+    let schema = connection.current_schema();
+    let root = NamespaceId::ROOT;
+    let tables = schema.table_names(root).map(|name| ("table", name));
+    let indexes = schema.indexes(root);
+    let indexes = indexes.map(|index| ("index", index.name.as_str()));
+    let views = schema.views(root).map(|(name, _)| ("view", name));
+    let triggers = schema.triggers(root);
+    let triggers = triggers.map(|trigger| ("trigger", trigger.name.as_str()));
+    // A file may name very many.
+    let known: HashSet<(&str, String)> = tables
+        .chain(indexes)
+        .chain(views)
+        .chain(triggers)
+        .map(|(kind, name)| (kind, name.to_ascii_lowercase()))
+        .collect();
+    let is_known = |entry: &SchemaEntry| {
+        known.contains(&(entry.kind.as_str(), entry.name.to_ascii_lowercase()))
+    };
+    let missing = entries.iter().find(|entry| !is_known(entry))?;
+    Some(
+        culprit([missing])
+            .unwrap_or_else(|| obstacle(missing, "this is not understood".to_owned())),
+    )
+}
+
+/// The first index of an old file that is descending by its words, and ascending in fact.
+fn descending(
+    entries: &[SchemaEntry],
+    connection: &Arc<Connection>,
+    schema_format: u32,
+) -> Option<Unsupported> {
+    if schema_format >= DESCENDING_FORMAT {
+        return None;
+    }
+    let descends = |entry: &&SchemaEntry| {
+        let columns = connection
+            .prepare(format!("PRAGMA index_xinfo({})", quoted(&entry.name)))
+            .and_then(|mut statement| statement.run_collect_rows());
+        // Of each column: number, place in the table, name, whether it descends.
+        let is_one = |column: &Vec<Value>| {
+            matches!(column.get(3), Some(Value::Numeric(Numeric::Integer(1))))
+        };
+        columns.is_ok_and(|columns| columns.iter().any(is_one))
+    };
+    let mut indexes = entries.iter().filter(|entry| entry.kind == "index");
+    let entry = indexes.find(descends)?;
+    Some(Unsupported {
+        object: format!("index {} of table {}", entry.name, entry.table),
+        reason: format!(
+            "it is a descending one in a file of the old schema format {schema_format}, in which SQLite keeps it ascending"
+        ),
+        remedy: "make a new file: sqlite3 FILE .dump | sqlite3 NEWFILE".to_owned(),
+    })
+}
+
+/// The first table that the engine reads, and cannot change.
+fn unwritable(entries: &[SchemaEntry], connection: &Arc<Connection>) -> Option<Unsupported> {
+    let tables = entries.iter().filter(|entry| entry.kind == "table");
+    for table in tables.filter(|table| !is_internal(table)) {
+        let name = quoted(&table.name);
+        let Err(error) = connection.prepare(format!("INSERT INTO {name} DEFAULT VALUES")) else {
+            continue;
+        };
+        let reason = plain(error);
+        // A trigger may name tables that are gone. SQLite does not like that either.
+        if reason.contains("no such table") {
+            continue;
+        }
+        let belongs = |entry: &&SchemaEntry| entry.table.eq_ignore_ascii_case(&table.name);
+        let its_own: Vec<&SchemaEntry> = entries
+            .iter()
+            .filter(belongs)
+            .filter(|entry| entry.kind != "trigger")
+            .collect();
+        // What is said of a row is plainer than what is said of the whole statement.
+        if let Some(culprit) = culprit(its_own) {
+            return Some(Unsupported { reason, ..culprit });
+        }
+        // The last word is what is missing.
+        let missing = reason.rsplit(' ').next().unwrap_or_default();
+        let names = |entry: &&SchemaEntry| {
+            let sql = entry.sql.as_deref().unwrap_or_default();
+            entry.kind == "trigger" && belongs(entry) && sql.contains(missing)
+        };
+        let trigger = entries.iter().find(names);
+        return Some(obstacle(trigger.unwrap_or(table), reason));
+    }
+    None
+}
+
+impl Database {
+    fn first_page_of_file(&self) -> Result<Vec<u8>, Error> {
+        let mut page = vec![0; usize::try_from(self.view().page_size()).unwrap_or(0)];
+        let read = self.view().while_open(|| self.file().read_at(0, &mut page));
+        let read = read.map_err(|_| Error::Closed)?;
+        read.map_err(|error| Error::io(&error.to_string()))?;
+        Ok(page)
+    }
+
+    /// Whether the database's file still has a pointer map, which it will [give up](Self::give_up_pointer_map). A
+    /// [copy](Self::copy) has pages without any use then.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn has_pointer_map(&self) -> Result<bool, Error> {
+        Ok(auto_vacuum::has_pointer_map(&self.first_page_of_file()?))
+    }
+
+    /// Has a database that keeps a pointer map, of which the engine knows nothing, give it up. What has to be replicated for that is
+    /// returned, with the write lock that nobody else may have before it is on its way. The database has just been opened.
+    ///
+    /// # Errors
+    /// When it cannot be read, or what the engine says. The database is not to be used then.
+    pub fn give_up_pointer_map(
+        self: &Arc<Self>,
+    ) -> Result<Option<(crate::WriteLock, ferrolite_wal::view::TakenTransaction)>, Error> {
+        let mut first_page = self.first_page_of_file()?;
+        if !auto_vacuum::has_pointer_map(&first_page) || self.engine().is_err() {
+            return Ok(None);
+        }
+        let unused = validate::unused_without_pointer_map(self.file().as_ref());
+        let Some(mut unused) = unused.map_err(|error| Error::io(&error.to_string()))? else {
+            log::warn!(database = self.name(); "this database is damaged; PRAGMA integrity_check lists what is wrong");
+            return Ok(None);
+        };
+        let lock = self.write_queue().try_take().ok_or(Error::Busy)?;
+        let pages = self.copy()?.pages();
+        // After a VACUUM the file may be longer than the database.
+        unused.retain(|page| *page <= pages);
+        let freed = auto_vacuum::Freed::new(&mut first_page, unused);
+        let images = freed
+            .pages()
+            .iter()
+            .filter_map(|page| Some((*page, freed.image(*page)?)));
+        let changed = std::iter::once((1, first_page)).chain(images);
+        let transaction = self
+            .applier()?
+            .apply(&lock, pages, changed.map(Ok::<_, Error>))?;
+        log::info!(
+            database = self.name(), pages = freed.pages().len();
+            "an auto-vacuum database has become an ordinary one"
+        );
+        Ok(Some((lock, transaction)))
+    }
+}

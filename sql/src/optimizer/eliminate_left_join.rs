@@ -1,0 +1,100 @@
+//! A LEFT JOIN that finds one row at most, of which nothing is wanted, is left out.
+//!
+//! ```sql
+//! SELECT a.name FROM a LEFT JOIN kind AS k ON k.id = a.kind
+//! SELECT a.name FROM a
+//! ```
+//!
+//! Views join much that a query does not ask for. ON has to compare a key of the table with a column of another, both alike and by their
+//! bytes, and to say nothing else: what is wrong with it would go unnoticed. Names have to be [certain](super::qualify_names).
+
+use limbo_core::schema::Schema;
+use turso_parser::ast::{Expr, JoinConstraint, JoinedSelectTable, Select, SelectTable};
+
+use super::affinity::Tables;
+use crate::ast::properties;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::compat::expand_views;
+
+/// Takes such joins out.
+pub(crate) struct UnusedJoin<'s> {
+    schema: &'s Schema,
+    tables: &'s Tables,
+    /// How many have gone.
+    pub(crate) done: usize,
+}
+
+impl<'s> UnusedJoin<'s> {
+    pub(crate) fn new(tables: &'s Tables, schema: &'s Schema) -> Self {
+        Self {
+            schema,
+            tables,
+            done: 0,
+        }
+    }
+
+    /// What a table is called that a join finds by its key.
+    fn found_by_key(&self, join: &JoinedSelectTable) -> Option<String> {
+        let (SelectTable::Table(_, _, None), Some(JoinConstraint::On(on)), true) = (
+            &*join.table,
+            &join.constraint,
+            properties::is_left(join.operator),
+        ) else {
+            return None;
+        };
+        let called = properties::called(&join.table)?.as_str();
+        let (one @ Expr::Qualified(left, _), other @ Expr::Qualified(right, _)) =
+            properties::sides(on)?
+        else {
+            return None;
+        };
+        let key = match (left.as_str() == called, right.as_str() == called) {
+            (true, false) => one,
+            (false, true) => other,
+            _ => return None,
+        };
+        (self.tables.are_alike(one, other) && self.tables.is_key(key, self.schema))
+            .then(|| called.to_owned())
+    }
+}
+
+impl Visitor for UnusedJoin<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn select_done(&mut self, select: &mut Select, scope: &Scope<'_>) -> Result {
+        let froms = expand_views::froms(select).filter(|from| !properties::has_right(from));
+        let joins = froms.flat_map(|from| &from.joins);
+        let found: Vec<String> = joins.filter_map(|join| self.found_by_key(join)).collect();
+        // From the right: one may be needed only by the next.
+        for called in found.iter().rev() {
+            let mut uses = Uses { called, count: 0 };
+            visit::select(select, scope, &mut uses)?;
+            if uses.count == 1 {
+                for from in expand_views::froms(select) {
+                    from.joins.retain(|join| {
+                        properties::called(&join.table).is_none_or(|name| name.as_str() != called)
+                    });
+                }
+                self.done += 1;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Counts the columns of a table in a query.
+struct Uses<'c> {
+    called: &'c str,
+    count: usize,
+}
+
+impl Visitor for Uses<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        let is_it = matches!(expr, Expr::Qualified(table, _) if table.as_str() == self.called);
+        self.count += usize::from(is_it);
+        Ok(Descend::Yes)
+    }
+}

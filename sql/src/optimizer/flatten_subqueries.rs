@@ -1,0 +1,381 @@
+//! A subquery in a FROM becomes part of the query around it.
+//!
+//! ```sql
+//! SELECT v.n FROM (SELECT t.id AS id, t.name AS n FROM t WHERE t.kind = 1) AS v WHERE v.id = 7
+//! SELECT t.name AS n FROM t WHERE t.kind = 1 AND t.id = 7
+//! ```
+//!
+//! So a view, too, is asked by the indexes of its tables. As in SQLite, this is for subqueries that take rows as they come: without
+//! aggregates, windows, GROUP BY, DISTINCT, LIMIT and compounds, and with a FROM. On the right side of a LEFT JOIN it has one table, and
+//! its condition becomes part of ON; others are [asked row by row](super::subquery_to_lateral). Where there is a RIGHT or FULL JOIN, nothing moves.
+//! Its ORDER BY is that of the query around if this has none, and counts for nothing in a join or a compound.
+//!
+//! An expression that is written once is then evaluated wherever its column stood. So what is not the same each time stays in its
+//! subquery, and a statement does not grow beyond [`MOST_GROWTH`]. In a comparison a column that is an expression compares by bytes;
+//! an expression leaves that to the other side. Where tables have columns that compare otherwise, only columns move.
+//!
+//! Names have to be [certain](super::qualify_names).
+
+mod joins;
+mod substitute;
+mod uses;
+
+use limbo_core::schema::{self, Schema};
+use turso_parser::ast::{
+    Distinctness, Expr, JoinConstraint, JoinedSelectTable, Literal, OneSelect, Operator,
+    ResultColumn, Select, SelectTable, SortedColumn,
+};
+
+use crate::ast::properties::{self, Clause, ExprProperties, MAIN};
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Result, Visitor};
+use crate::compat::expand_views;
+use joins::{left_last, make_inner};
+use substitute::{Gone, put_in, put_in_order};
+use uses::{Counted, Uses};
+
+/// By how many operators, names and values a statement may grow.
+const MOST_GROWTH: usize = 20_000;
+
+/// How many tables the engine joins, less some.
+pub(crate) const MOST_TABLES: usize = 60;
+
+/// Joins subqueries into the queries around them.
+pub(crate) struct Flatten<'s> {
+    schema: &'s Schema,
+    /// There are columns that do not compare by bytes.
+    has_collations: bool,
+    room: usize,
+    /// How many subqueries have gone.
+    pub(crate) done: usize,
+}
+
+impl<'s> Flatten<'s> {
+    pub(crate) fn new(schema: &'s Schema) -> Self {
+        Self {
+            schema,
+            has_collations: false,
+            room: MOST_GROWTH,
+            done: 0,
+        }
+    }
+}
+
+impl Visitor for Flatten<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        for from in expand_views::froms(select) {
+            expand_views::tables(from, &mut |table| {
+                if let SelectTable::Table(name, ..) = table
+                    && let Some(table) = self.schema.get_table(MAIN, name.name.as_str())
+                {
+                    let mut columns = table.columns().iter();
+                    self.has_collations |= columns.any(schema::Column::has_explicit_collation);
+                }
+            });
+        }
+        Ok(())
+    }
+
+    fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        properties::sorted_members(select).try_for_each(|(part, order_by)| self.one(part, order_by))
+    }
+}
+
+impl Flatten<'_> {
+    /// Joins the subqueries of one query into it. `order_by` is none for a part of a compound.
+    fn one(&mut self, one: &mut OneSelect, mut order_by: Option<&mut Vec<SortedColumn>>) -> Result {
+        // What has come in may have a LEFT JOIN that is an inner one here.
+        while self.once(one, order_by.as_deref_mut())? {}
+        Ok(())
+    }
+
+    /// Whether there was one to join is the result.
+    fn once(
+        &mut self,
+        one: &mut OneSelect,
+        mut order_by: Option<&mut Vec<SortedColumn>>,
+    ) -> Result<bool> {
+        let is_subquery = |table: &SelectTable| matches!(table, SelectTable::Select { .. });
+        let OneSelect::Select {
+            from: Some(from),
+            where_clause,
+            ..
+        } = one
+        else {
+            return Ok(false);
+        };
+        let has_subquery =
+            is_subquery(&from.select) || from.joins.iter().any(|join| is_subquery(&join.table));
+        if !has_subquery || properties::has_right(from) {
+            return Ok(false);
+        }
+        make_inner(from, where_clause.as_deref());
+        let mut uses = Counted::default();
+        let scope = Scope::of(self.schema);
+        properties::each(one, &mut |expr, place| {
+            if let (Clause::Grouped, Expr::Qualified(table, column)) = (place, unsigned(expr)) {
+                uses.used(table, column).is_group = true;
+            }
+            visit::expr(expr, &scope, &mut uses)
+        })?;
+        for term in order_by.as_deref_mut().into_iter().flatten() {
+            visit::expr(&mut term.expr, &scope, &mut uses)?;
+        }
+        let around = Around::of(one, order_by.as_deref(), self.schema)?;
+        let OneSelect::Select {
+            from, where_clause, ..
+        } = one
+        else {
+            return Ok(false);
+        };
+        let Some(tables) = from.take().map(properties::in_a_row) else {
+            return Ok(false);
+        };
+        let mut count = tables.len();
+        let mut gone = Gone::new();
+        let mut condition = None;
+        let mut sorted = Vec::new();
+        let mut row = Vec::with_capacity(count);
+        for mut table in tables {
+            let is_left = properties::is_left(table.operator);
+            let Some(inner) = self.fits(&mut table, &uses.0, &around, count, is_left)? else {
+                row.push(table);
+                continue;
+            };
+            count += inner.tables.len() - 1;
+            self.done += 1;
+            if around.takes_order {
+                sorted = inner.order_by;
+            }
+            gone.insert(inner.name, inner.columns);
+            let on = properties::on(table.constraint.take());
+            let is_single = inner.tables.len() == 1;
+            let mut tables = inner.tables.into_iter();
+            if let Some(first) = tables.next() {
+                let on = if is_left {
+                    properties::both(inner.condition, on)
+                } else {
+                    condition = properties::both(condition, inner.condition);
+                    if is_single || row.is_empty() {
+                        on
+                    } else {
+                        condition = properties::both(condition, on);
+                        None
+                    }
+                };
+                row.push(JoinedSelectTable {
+                    operator: table.operator,
+                    table: first.table,
+                    constraint: on.map(JoinConstraint::On),
+                });
+            }
+            row.extend(tables);
+        }
+        *from = properties::joined(row);
+        *where_clause = properties::both(condition, where_clause.take());
+        if !gone.is_empty() {
+            if let Some(order_by) = order_by {
+                put_in_order(one, order_by, &gone, &scope)?;
+                if order_by.is_empty() {
+                    *order_by = sorted;
+                }
+            }
+            put_in(one, &gone, &scope)?;
+            // A condition may be about tables that were further in.
+            if let OneSelect::Select {
+                from: Some(from),
+                where_clause,
+                ..
+            } = one
+            {
+                make_inner(from, where_clause.as_deref());
+                left_last(from, where_clause, self.schema)?;
+            }
+        }
+        Ok(!gone.is_empty())
+    }
+
+    /// Takes a subquery apart, if it may be joined into the query around.
+    fn fits(
+        &mut self,
+        table: &mut JoinedSelectTable,
+        uses: &Uses,
+        around: &Around,
+        count: usize,
+        is_left: bool,
+    ) -> Result<Option<Inner>> {
+        let SelectTable::Select {
+            select,
+            alias: Some(alias),
+            ..
+        } = &mut *table.table
+        else {
+            return Ok(None);
+        };
+        if !properties::is_plain(select, self.schema)?
+            || !select.order_by.is_empty() && !around.takes_order && !around.drops_order
+        {
+            return Ok(None);
+        }
+        let OneSelect::Select {
+            columns,
+            from: Some(from),
+            where_clause,
+            ..
+        } = &mut select.body.select
+        else {
+            return Ok(None);
+        };
+        if count + from.joins.len() > MOST_TABLES {
+            return Ok(None);
+        }
+        let condition = ExprProperties::at(where_clause.as_deref_mut(), self.schema)?;
+        if condition.volatile || condition.aggregates || is_left && condition.queries {
+            return Ok(None);
+        }
+        if is_left && !(from.joins.is_empty() && matches!(&*from.select, SelectTable::Table(..))) {
+            return Ok(None);
+        }
+        let name = alias.name().as_str();
+        let uses = uses.get(name);
+        let mut growth = 0;
+        for column in &mut *columns {
+            let ResultColumn::Expr(expr, Some(alias)) = column else {
+                return Ok(None);
+            };
+            let column = alias.name().as_str();
+            let used = uses.and_then(|uses| uses.get(column)).copied();
+            let (Some(used), false) = (used, matches!(**expr, Expr::Qualified(..))) else {
+                continue;
+            };
+            let look = ExprProperties::at([&mut **expr], self.schema)?;
+            if is_left
+                || look.collates
+                || self.has_collations && used.is_compared && !is_number(expr)
+                || used.is_group && look.is_constant()
+            {
+                return Ok(None);
+            }
+            growth += used.count * look.size;
+        }
+        let Some(room) = self.room.checked_sub(growth) else {
+            return Ok(None);
+        };
+        self.room = room;
+        let mut order_by = std::mem::take(&mut select.order_by);
+        for term in &mut order_by {
+            resolve_position(&mut term.expr, columns);
+        }
+        let columns = std::mem::take(columns).into_iter();
+        let columns = columns.filter_map(|column| match column {
+            ResultColumn::Expr(expr, Some(alias)) => {
+                Some((alias.name().as_str().to_owned(), *expr))
+            }
+            _ => None,
+        });
+        Ok(Some(Inner {
+            name: name.to_owned(),
+            columns: columns.collect(),
+            condition: where_clause.take(),
+            tables: properties::in_a_row(from.clone()),
+            order_by,
+        }))
+    }
+}
+
+/// Whether an expression is a number for certain, or NULL. To compare one, nobody asks for a collation.
+fn is_number(expr: &Expr) -> bool {
+    match expr {
+        Expr::Literal(Literal::Numeric(_) | Literal::Null) | Expr::FunctionCallStar { .. } => true,
+        Expr::Binary(_, operator, _) => matches!(
+            operator,
+            Operator::Add | Operator::Subtract | Operator::Multiply | Operator::Divide
+        ),
+        Expr::Subquery(query) => match &query.body.select {
+            OneSelect::Select { columns, .. } => {
+                let mut columns = columns.iter();
+                let is_it = |column: &ResultColumn| match column {
+                    ResultColumn::Expr(expr, _) => is_number(expr),
+                    ResultColumn::Star | ResultColumn::TableStar(_) => false,
+                };
+                query.body.compounds.is_empty() && columns.all(is_it)
+            }
+            OneSelect::Values(_) => false,
+        },
+        _ => false,
+    }
+}
+
+/// What a subquery consists of.
+struct Inner {
+    name: String,
+    columns: Vec<(String, Expr)>,
+    condition: Option<Box<Expr>>,
+    tables: Vec<JoinedSelectTable>,
+    order_by: Vec<SortedColumn>,
+}
+
+/// What the query around a subquery does with the subquery's ORDER BY.
+struct Around {
+    /// It has the subquery's, having none.
+    takes_order: bool,
+    /// It makes no difference.
+    drops_order: bool,
+}
+
+impl Around {
+    fn of(
+        one: &mut OneSelect,
+        order_by: Option<&Vec<SortedColumn>>,
+        schema: &Schema,
+    ) -> Result<Self> {
+        let OneSelect::Select {
+            distinctness,
+            columns,
+            from: Some(from),
+            group_by,
+            ..
+        } = one
+        else {
+            return Ok(Self {
+                takes_order: false,
+                drops_order: false,
+            });
+        };
+        let look = ExprProperties::at(properties::shown(columns), schema)?;
+        let is_plain = group_by.is_none()
+            && !look.aggregates
+            && !look.windows
+            && !look.volatile
+            && !matches!(distinctness, Some(Distinctness::Distinct));
+        Ok(Self {
+            takes_order: is_plain && from.joins.is_empty() && order_by.is_some_and(Vec::is_empty),
+            drops_order: is_plain
+                && (!from.joins.is_empty() || order_by.is_none_or(|order_by| !order_by.is_empty())),
+        })
+    }
+}
+
+/// Gives a term of ORDER BY that is the place of a column the column's expression.
+fn resolve_position(term: &mut Expr, columns: &[ResultColumn]) {
+    if let Expr::Literal(Literal::Numeric(place)) = term
+        && let Ok(place) = place.parse::<usize>()
+        && let Some(ResultColumn::Expr(expr, _)) =
+            place.checked_sub(1).and_then(|at| columns.get(at))
+    {
+        *term = (**expr).clone();
+    }
+}
+/// An expression without what leaves a number one.
+fn unsigned(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::Unary(_, inner) | Expr::Collate(inner, _) => unsigned(inner),
+        Expr::Parenthesized(inner) => match inner.as_slice() {
+            [inner] => unsigned(inner),
+            _ => expr,
+        },
+        _ => expr,
+    }
+}

@@ -1,0 +1,104 @@
+//! The columns of a subquery that has gone, written as what they are.
+
+use std::collections::HashMap;
+
+use turso_parser::ast::{As, Expr, Literal, OneSelect, ResultColumn, SortedColumn};
+
+use crate::ast::properties::{self, ExprProperties};
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+
+/// The columns of subqueries that go, by the subqueries' names.
+pub(super) type Gone = HashMap<String, Vec<(String, Expr)>>;
+
+/// Puts the expressions of columns in their places.
+struct PutIn<'g>(&'g Gone);
+
+impl PutIn<'_> {
+    fn meaning(&self, expr: &Expr) -> Option<&Expr> {
+        let Expr::Qualified(table, column) = expr else {
+            return None;
+        };
+        let mut columns = self.0.get(table.as_str())?.iter();
+        let found = columns.find(|(name, _)| name == column.as_str());
+        found.map(|(_, meaning)| meaning)
+    }
+}
+
+impl Visitor for PutIn<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        let Some(meaning) = self.meaning(expr) else {
+            return Ok(Descend::Yes);
+        };
+        *expr = *properties::bracketed(meaning.clone());
+        Ok(Descend::No)
+    }
+}
+
+/// Writes the columns of subqueries that go as what they are.
+pub(super) fn put_in(one: &mut OneSelect, gone: &Gone, scope: &Scope<'_>) -> Result {
+    let mut put = PutIn(gone);
+    if let OneSelect::Select { columns, .. } = one {
+        for column in columns {
+            if let ResultColumn::Expr(expr, alias) = column
+                && let Expr::Qualified(_, name) = &**expr
+                && !alias.as_ref().is_some_and(As::is_explicit)
+                && let Some(meaning) = put.meaning(expr)
+                && !matches!(meaning, Expr::Qualified(_, column) if column == name)
+            {
+                *alias = Some(As::As(name.clone()));
+            }
+        }
+    }
+    properties::each(one, &mut |expr, _| match put.meaning(expr) {
+        Some(meaning) => {
+            *expr = meaning.clone();
+            Ok(())
+        }
+        None => visit::expr(expr, scope, &mut put),
+    })
+}
+
+/// The same for ORDER BY, before the columns of the result change: a term that is one of them is its place.
+pub(super) fn put_in_order(
+    one: &mut OneSelect,
+    order_by: &mut Vec<SortedColumn>,
+    gone: &Gone,
+    scope: &Scope<'_>,
+) -> Result {
+    let OneSelect::Select { columns, .. } = one else {
+        return Ok(());
+    };
+    let mut put = PutIn(gone);
+    let mut terms = Vec::with_capacity(order_by.len());
+    for mut term in std::mem::take(order_by) {
+        match put.meaning(&term.expr) {
+            Some(meaning @ Expr::Qualified(..)) => *term.expr = meaning.clone(),
+            Some(meaning) => {
+                let is_it = |shown: &Expr| *shown == *term.expr;
+                if let Some(at) = properties::shown(columns).position(|shown| is_it(shown)) {
+                    *term.expr = Expr::Literal(Literal::Numeric((at + 1).to_string()));
+                } else if ExprProperties::at([&mut meaning.clone()], scope.schema)?.is_constant() {
+                    continue;
+                } else {
+                    *term.expr = meaning.clone();
+                }
+            }
+            None => {
+                let was = term.expr.clone();
+                visit::expr(&mut term.expr, scope, &mut put)?;
+                // What is the same for all rows sorts nothing, and a number would be the place of a column.
+                if was != term.expr
+                    && ExprProperties::at([&mut *term.expr], scope.schema)?.is_constant()
+                {
+                    continue;
+                }
+            }
+        }
+        terms.push(term);
+    }
+    *order_by = terms;
+    Ok(())
+}

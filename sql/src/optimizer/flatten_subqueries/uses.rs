@@ -1,0 +1,85 @@
+//! What the query around a subquery does with the subquery's columns.
+
+use std::collections::HashMap;
+
+use turso_parser::ast::{Expr, Name, Operator};
+
+use crate::ast::scope::Scope;
+use crate::ast::visit::{Descend, Result, Visitor};
+use crate::optimizer::value_ranges::compares;
+
+/// How often columns of a table are used, by their names.
+pub(super) type Uses = HashMap<String, HashMap<String, Use>>;
+
+#[derive(Default, Clone, Copy)]
+pub(super) struct Use {
+    pub(super) count: usize,
+    /// It is a term of GROUP BY.
+    pub(super) is_group: bool,
+    /// What it is compared with may say how texts compare.
+    pub(super) is_compared: bool,
+}
+
+/// Counts the columns that expressions use.
+#[derive(Default)]
+pub(super) struct Counted(pub(super) Uses);
+
+impl Counted {
+    pub(super) fn used(&mut self, table: &Name, column: &Name) -> &mut Use {
+        let columns = self.0.entry(table.as_str().to_owned()).or_default();
+        columns.entry(column.as_str().to_owned()).or_default()
+    }
+
+    /// Takes note that these are compared with each other. A value has no say in how.
+    fn compare<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Box<Expr>>) {
+        let is_value = |expr: &Expr| matches!(expr, Expr::Literal(_) | Expr::Variable(_));
+        let others: Vec<&Expr> = exprs
+            .into_iter()
+            .map(|expr| &**expr)
+            .filter(|expr| !is_value(expr))
+            .collect();
+        if others.len() > 1 {
+            others.into_iter().for_each(|expr| self.mark(expr));
+        }
+    }
+
+    fn mark(&mut self, expr: &Expr) {
+        match expr {
+            Expr::Qualified(table, column) => self.used(table, column).is_compared = true,
+            Expr::Parenthesized(inner) => inner.iter().for_each(|inner| self.mark(inner)),
+            _ => {}
+        }
+    }
+}
+
+impl Visitor for Counted {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        match &*expr {
+            Expr::Qualified(table, column) => self.used(table, column).count += 1,
+            Expr::Binary(left, operator, right)
+                if compares(*operator) || matches!(operator, Operator::Is | Operator::IsNot) =>
+            {
+                self.compare([left, right]);
+            }
+            Expr::InList { lhs, rhs, .. } => self.compare(std::iter::once(lhs).chain(rhs)),
+            Expr::Between {
+                lhs, start, end, ..
+            } => self.compare([lhs, start, end]),
+            Expr::InSelect { lhs, .. } | Expr::InTable { lhs, .. } => self.mark(lhs),
+            Expr::Case {
+                base: Some(base),
+                when_then_pairs,
+                ..
+            } => {
+                let whens = when_then_pairs.iter().map(|(when, _)| when);
+                self.compare(std::iter::once(base).chain(whens));
+            }
+            // Some functions compare what they are given.
+            Expr::FunctionCall { args, .. } => self.compare(args),
+            _ => {}
+        }
+        Ok(Descend::Yes)
+    }
+}

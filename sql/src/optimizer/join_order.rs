@@ -1,0 +1,190 @@
+//! A join begins with the table of which an index leaves the fewest rows, and goes on along indexes.
+//!
+//! ```sql
+//! SELECT b.name FROM (SELECT kind, count(*) FROM t GROUP BY kind) AS v JOIN b ON b.id = v.kind WHERE v.kind = 7
+//! SELECT b.name FROM b CROSS JOIN (SELECT kind, count(*) FROM t WHERE kind = 7 GROUP BY kind) AS v
+//!     WHERE b.id = v.kind AND v.kind = 7 AND b.id = 7
+//! ```
+//!
+//! Schemas and views are written for the order that SQLite chooses. The engine may read a whole table into a hash table where a key would find
+//! the rows, and it does not see [what follows](super::value_ranges) from the conditions. So the order is [chosen](cost) here, and CROSS JOIN has the
+//! engine keep to it. A subquery is [asked row by row](super::subquery_to_lateral) where that costs less than to build it.
+//!
+//! The right sides of LEFT JOINs stay behind the others, as they stand. The choice is left to the engine where it knows more: after ANALYZE,
+//! where no index joins two tables, where a table would be read whole that an OR or a partial index may spare, and where an index may give the first rows of an ORDER BY. It is
+//! left to the client who writes CROSS JOIN or INDEXED BY.
+//!
+//! Names have to be [certain](super::qualify_names).
+
+mod cost;
+mod sources;
+
+use std::collections::HashSet;
+
+use turso_parser::ast::{Expr, OneSelect, Operator, Select, SelectTable};
+
+use super::push_down_predicates::PushDown;
+use super::{subquery_to_lateral, top_n_sort};
+use crate::ast::properties;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::parser::balance_and_or;
+use cost::{Plan, Step};
+use sources::Join;
+
+/// Gives the tables of joins their order.
+pub(crate) struct JoinOrder<'s> {
+    push: PushDown<'s>,
+    /// The tables and subqueries that a join comes to once at most: keys find all that is before them.
+    pub(crate) met_once: HashSet<String>,
+    /// The way is inside of a query in an expression.
+    in_expression: bool,
+    /// How many joins have got an order.
+    pub(crate) done: usize,
+}
+
+impl Visitor for JoinOrder<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let (Expr::Exists(query) | Expr::Subquery(query)) = expr else {
+            return Ok(Descend::Yes);
+        };
+        let around = std::mem::replace(&mut self.in_expression, true);
+        visit::select(query, scope, self)?;
+        self.in_expression = around;
+        Ok(Descend::No)
+    }
+
+    /// From the outside inwards: what a subquery is asked decides how it begins.
+    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        let sorted = sorted_first(select);
+        properties::members(select).try_for_each(|one| self.one(one, sorted.as_deref()))
+    }
+}
+
+impl<'s> JoinOrder<'s> {
+    pub(crate) fn new(push: PushDown<'s>) -> Self {
+        Self {
+            push,
+            met_once: HashSet::new(),
+            in_expression: false,
+            done: 0,
+        }
+    }
+
+    fn one(&mut self, one: &mut OneSelect, sorted: Option<&str>) -> Result {
+        if !matches!(one, OneSelect::Select { from: Some(from), .. } if !from.joins.is_empty()) {
+            return Ok(());
+        }
+        let Some(mut join) = Join::of(one, &self.push)? else {
+            return Ok(());
+        };
+        let mut plan = Plan::best(&join);
+        // The engine keeps nothing from one run to the next that has a LATERAL inside.
+        if self.in_expression && plan.is_long() {
+            let terms = join.sources.iter_mut().flat_map(|source| &mut source.terms);
+            terms.for_each(|term| term.goes_inside = false);
+            plan = Plan::best(&join);
+        }
+        let mut several = plan.steps.iter().skip_while(|step| step.is_single);
+        let leads = several.next().map(|step| step.source);
+        let mut inner = join.sources.iter().filter(|source| !source.is_left);
+        let loses_order = sorted.zip(leads).is_some_and(|(sorted, leads)| {
+            leads.name != sorted && inner.any(|source| source.name == sorted)
+        });
+        let may_know_more = plan.lacks_index()
+            || plan.is_long() && join.sources.iter().any(|one| one.has_other_ways);
+        if !join.is_free || join.is_empty || loses_order || may_know_more {
+            return Ok(());
+        }
+        self.follow(&plan, one)
+    }
+
+    /// Writes a query down as a plan has it.
+    fn follow(&mut self, plan: &Plan<'_>, one: &mut OneSelect) -> Result {
+        let OneSelect::Select {
+            from, where_clause, ..
+        } = one
+        else {
+            return Ok(());
+        };
+        let Some(written) = from.take() else {
+            return Ok(());
+        };
+        let mut conditions = properties::known(&written, where_clause.as_deref());
+        let mut tables = properties::in_a_row(written);
+        for table in &mut tables {
+            if !properties::is_left(table.operator) {
+                (table.operator, table.constraint) = (properties::CROSS, None);
+            }
+        }
+        tables.sort_by_cached_key(|table| {
+            let called = properties::called(&table.table);
+            let mut steps = plan.steps.iter();
+            steps.position(|step| called.is_some_and(|name| name.as_str() == step.source.name))
+        });
+        let mut is_once = true;
+        for (table, step) in tables.iter_mut().zip(&plan.steps) {
+            let name = &step.source.name;
+            if is_once {
+                self.met_once.insert(name.clone());
+            }
+            is_once &= step.is_single;
+            match (&mut *table.table, step.by.first()) {
+                (
+                    SelectTable::Select {
+                        select, lateral, ..
+                    },
+                    Some(term),
+                ) => {
+                    *lateral |=
+                        subquery_to_lateral::ask_by(&mut self.push, select, name, &term.condition)?;
+                    self.done += 1;
+                }
+                (SelectTable::Table(..), Some(_)) if !step.source.is_left => {
+                    guide(step, &mut conditions)
+                }
+                _ => {}
+            }
+        }
+        let inner = plan.steps.iter().filter(|step| !step.source.is_left);
+        self.done += usize::from(inner.count() > 1);
+        *from = properties::joined(tables);
+        *where_clause = balance_and_or::chain(conditions, Operator::And).map(Box::new);
+        Ok(())
+    }
+}
+
+/// Writes down what follows for a table, and keeps the engine from the lists that a step does not ask: it would go through all of one for each row.
+fn guide(step: &Step<'_>, conditions: &mut Vec<Expr>) {
+    for term in &step.source.terms {
+        if term.is_implied {
+            conditions.push(term.condition.clone());
+        }
+        let is_list = matches!(term.condition, Expr::InList { .. } | Expr::InSelect { .. });
+        if is_list
+            && !step
+                .by
+                .iter()
+                .any(|asked| asked.condition == term.condition)
+        {
+            for condition in conditions.iter_mut().filter(|one| **one == term.condition) {
+                *condition = properties::not_indexed(term.condition.clone());
+            }
+        }
+    }
+}
+
+/// The table by which rows are sorted of which only the first are wanted.
+fn sorted_first(select: &Select) -> Option<String> {
+    let (OneSelect::Select { columns, .. }, Some(_)) = (&select.body.select, &select.limit) else {
+        return None;
+    };
+    match top_n_sort::shown(&select.order_by.first()?.expr, columns)
+        .map(properties::without_collation)?
+    {
+        Expr::Qualified(table, _) => Some(table.as_str().to_owned()),
+        _ => None,
+    }
+}

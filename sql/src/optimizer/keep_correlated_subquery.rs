@@ -1,0 +1,117 @@
+//! A value that is worked out from the rows that belong to a row around is looked up by an index.
+//!
+//! ```sql
+//! SELECT name, (SELECT count(*) FROM loan WHERE loan.book = book.id) FROM book WHERE shelf = 7
+//! SELECT name, (SELECT count(*) FROM loan WHERE loan.book = book.id LIMIT 1 OFFSET 0) FROM book WHERE shelf = 7
+//! ```
+//!
+//! The engine would rather group the whole table once and then join it, which is well where most of the groups are asked for, and it
+//! cannot know that. SQLite asks anew for each row. With an index that costs little, and never more than the rows that are asked for.
+//! The engine leaves a query with an OFFSET as it is. There is one row in any case.
+//!
+//! Names have to be [certain](super::qualify_names).
+
+use limbo_core::schema::Schema;
+use turso_parser::ast::{Expr, Limit, Literal, OneSelect, ResultColumn, Select};
+
+use super::affinity::Tables;
+use crate::ast::properties::{self, ExprProperties};
+use crate::ast::scope::Scope;
+use crate::ast::visit::{Descend, Result, Visitor};
+use crate::compat::expand_views;
+
+/// Keeps subqueries where they stand.
+pub(crate) struct LookedUp<'s> {
+    schema: &'s Schema,
+    tables: &'s Tables,
+    /// How many it has changed.
+    pub(crate) done: usize,
+}
+
+/// Whether an expression may be such a subquery.
+pub(crate) fn may_concern(expr: &Expr) -> bool {
+    let Expr::Subquery(query) = expr else {
+        return false;
+    };
+    let OneSelect::Select {
+        columns,
+        where_clause: Some(_),
+        group_by: None,
+        ..
+    } = &query.body.select
+    else {
+        return false;
+    };
+    let is_column = |column: &ResultColumn| match column {
+        ResultColumn::Expr(expr, _) => {
+            matches!(**expr, Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_))
+        }
+        ResultColumn::Star | ResultColumn::TableStar(_) => true,
+    };
+    query.limit.is_none() && !columns.iter().any(is_column)
+}
+
+impl<'s> LookedUp<'s> {
+    pub(crate) fn new(tables: &'s Tables, schema: &'s Schema) -> Self {
+        Self {
+            schema,
+            tables,
+            done: 0,
+        }
+    }
+
+    /// Whether a query compares a column by which its own tables can be searched with one from outside.
+    fn is_looked_up(&self, query: &mut Select) -> Result<bool> {
+        let mut own = Vec::new();
+        for from in expand_views::froms(query) {
+            expand_views::tables(from, &mut |table| {
+                own.extend(properties::called(table).map(|name| name.as_str().to_owned()));
+            });
+        }
+        let OneSelect::Select {
+            columns,
+            where_clause: Some(condition),
+            ..
+        } = &mut query.body.select
+        else {
+            return Ok(false);
+        };
+        if !ExprProperties::at(properties::shown(columns), self.schema)?.aggregates {
+            return Ok(false);
+        }
+        let is_own = |expr: &Expr| match expr {
+            Expr::Qualified(table, _) => Some(own.iter().any(|own| own == table.as_str())),
+            _ => None,
+        };
+        let mut parts = Vec::new();
+        properties::parts(condition, &mut parts);
+        let mut compared = parts.into_iter().filter_map(properties::sides);
+        Ok(
+            compared.any(|(left, right)| match (is_own(left), is_own(right)) {
+                (Some(true), Some(false)) => self.tables.is_indexed(left, self.schema),
+                (Some(false), Some(true)) => self.tables.is_indexed(right, self.schema),
+                _ => false,
+            }),
+        )
+    }
+}
+
+impl Visitor for LookedUp<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        if may_concern(expr)
+            && let Expr::Subquery(query) = expr
+            && self.is_looked_up(query)?
+        {
+            let number =
+                |number: &str| Box::new(Expr::Literal(Literal::Numeric(number.to_owned())));
+            query.limit = Some(Limit {
+                expr: number("1"),
+                offset: Some(number("0")),
+            });
+            self.done += 1;
+        }
+        Ok(Descend::Yes)
+    }
+}

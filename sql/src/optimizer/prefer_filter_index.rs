@@ -1,0 +1,373 @@
+//! Rows that a condition finds are sorted afterwards.
+//!
+//! ```sql
+//! SELECT name FROM book WHERE isbn = ? ORDER BY shelf
+//! SELECT name FROM book WHERE isbn = ? ORDER BY +shelf
+//! ```
+//!
+//! Where one index finds the rows and another has the order, the engine may take the second and read the whole table. For SQLite, too, the `+`
+//! says that an index is not to give the order. It is put where a column is compared with a value, an index begins with it, and none goes
+//! on from there to the column that leads the order; also where a join leads from there to the table that has the order. The same holds
+//! for GROUP BY and PARTITION BY.
+//!
+//! In front of `kind IN (1, 2)` the `+` has another condition on the table find the rows, one that leaves fewer.
+
+use limbo_core::schema::{Index, Schema};
+use turso_parser::ast::{
+    Expr, FunctionTail, GroupBy, JoinConstraint, Literal, OneSelect, Operator, Over, ResultColumn,
+    Select, SortedColumn, UnaryOperator,
+};
+
+use crate::ast::properties::{self, MAIN};
+use crate::ast::scope::{Found, Scope, Source};
+use crate::ast::visit::{self, Descend, Result, Visitor};
+
+pub(crate) struct Sought;
+
+/// Whether a query may be one of these.
+pub(crate) fn may_concern(select: &Select) -> bool {
+    let OneSelect::Select {
+        where_clause,
+        group_by,
+        window_clause,
+        ..
+    } = &select.body.select
+    else {
+        return false;
+    };
+    let is_sorted = !select.order_by.is_empty() || group_by.is_some() || !window_clause.is_empty();
+    is_sorted && where_clause.is_some()
+}
+
+/// Whether an expression looks at a window, or in a list.
+pub(crate) fn has_part(expr: &Expr) -> bool {
+    matches!(expr, Expr::InList { .. })
+        || matches!(expr, Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. }
+        if filter_over.over_clause.is_some())
+}
+
+impl Visitor for Sought {
+    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        let mut around = Scope::within(outer);
+        if let Some(with) = &select.with {
+            around.define(with);
+        }
+        properties::sorted_members(select).try_for_each(|(part, order_by)| {
+            one(part, order_by.unwrap_or(&mut Vec::new()), &around)
+        })
+    }
+}
+
+fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) -> Result {
+    let OneSelect::Select {
+        columns,
+        from: Some(from),
+        where_clause: Some(condition),
+        group_by,
+        window_clause,
+        ..
+    } = one
+    else {
+        return Ok(());
+    };
+    let mut scope = Scope::within(outer);
+    scope.add_from(from);
+    let mut parts = Vec::new();
+    properties::parts(condition, &mut parts);
+    for join in &from.joins {
+        if let Some(JoinConstraint::On(on)) = &join.constraint {
+            properties::parts(on, &mut parts);
+        }
+    }
+    let here = |expr: &Expr| scope.column(expr).filter(|found| found.depth == 0);
+    let mut sought = Compared {
+        columns: Vec::new(),
+        listed: Vec::new(),
+        joined: Vec::new(),
+        scope: &scope,
+    };
+    for part in parts {
+        if let Expr::InList {
+            lhs, not: false, ..
+        } = part
+        {
+            sought.listed.extend(here(lhs));
+        }
+        let Some((left, right)) = properties::sides(part) else {
+            continue;
+        };
+        for (column, value) in [(left, right), (right, left)] {
+            let Some(found) = here(column) else {
+                continue;
+            };
+            if here(value).is_some() {
+                sought.joined.push(found);
+            } else if is_given(value, &scope)? {
+                sought.columns.push(found);
+            }
+        }
+    }
+    sought.leave_lists(condition);
+    if sought.columns.is_empty() {
+        return Ok(());
+    }
+    if let Some(GroupBy { exprs, .. }) = group_by {
+        if let Some(first) = exprs.first_mut() {
+            sought.sort_afterwards(first, columns);
+        }
+    } else if let Some(first) = order_by.first_mut() {
+        sought.sort_afterwards(&mut first.expr, columns);
+    }
+    for definition in window_clause {
+        let window = &mut definition.window;
+        let first = window.partition_by.first_mut().map(|term| &mut **term);
+        let sorted = window.order_by.first_mut().map(|term| &mut *term.expr);
+        if let Some(first) = first.or(sorted) {
+            sought.sort_afterwards(first, &[]);
+        }
+    }
+    let mut windows = Windows(&sought);
+    for column in columns {
+        if let ResultColumn::Expr(expr, _) = column {
+            visit::expr(expr, &Scope::of(scope.schema), &mut windows)?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether a value is there before any row of the query is.
+pub(crate) fn is_given(value: &Expr, scope: &Scope<'_>) -> Result<bool> {
+    match value {
+        Expr::Literal(_) | Expr::Variable(_) => Ok(true),
+        value => {
+            let mut own = Own {
+                found: false,
+                scope,
+            };
+            visit::expr(&mut value.clone(), &Scope::of(scope.schema), &mut own)?;
+            Ok(!own.found)
+        }
+    }
+}
+
+/// Looks for columns of a query's own tables.
+struct Own<'a> {
+    found: bool,
+    scope: &'a Scope<'a>,
+}
+
+impl Visitor for Own<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        let column = self.scope.column(expr);
+        self.found |= column.is_some_and(|column| column.depth == 0)
+            || matches!(expr, Expr::Subquery(_) | Expr::Exists(_));
+        Ok(Descend::Yes)
+    }
+}
+
+/// Columns that are compared with values.
+struct Compared<'a> {
+    columns: Vec<Found<'a>>,
+    /// Those that are in a list of values.
+    listed: Vec<Found<'a>>,
+    /// Those that are compared with columns of the same query.
+    joined: Vec<Found<'a>>,
+    scope: &'a Scope<'a>,
+}
+
+/// Whether an index begins with a column.
+fn first(index: &Index, name: &str) -> bool {
+    let first = index.columns.first();
+    first.is_some_and(|first| first.expr.is_none() && first.name.eq_ignore_ascii_case(name))
+}
+
+impl Found<'_> {
+    fn is_of(&self, source: &Source) -> bool {
+        std::ptr::eq::<Source>(self.source, source)
+    }
+
+    /// Whether it is the rowid, by one of its names.
+    pub(crate) fn is_rowid(&self) -> bool {
+        self.source.table().is_some_and(|table| {
+            let column = table.get_column_by_name(self.name());
+            column.is_none_or(|(_, column)| column.is_rowid_alias())
+        })
+    }
+
+    /// Whether rows can be found by it.
+    pub(crate) fn leads_index(&self, schema: &Schema) -> bool {
+        let Some(table) = self.source.table() else {
+            return false;
+        };
+        let mut indexes = schema.get_indices(MAIN, table.get_name());
+        self.is_rowid()
+            || indexes.any(|index| index.where_clause.is_none() && first(index, self.name()))
+    }
+}
+
+impl Compared<'_> {
+    fn indexes(&self, of: &Source) -> impl Iterator<Item = &Index> {
+        let name = of.table().map(|table| table.get_name().to_owned());
+        let indexes = name.map(|name| {
+            self.scope
+                .schema
+                .get_indices(MAIN, &name)
+                .collect::<Vec<_>>()
+        });
+        indexes.into_iter().flatten().map(|index| &**index)
+    }
+
+    /// Whether rows can be found by a column.
+    fn leads_index(&self, found: &Found<'_>) -> bool {
+        self.is_key(found) || found.leads_index(self.scope.schema)
+    }
+
+    /// Whether a column has no value twice.
+    fn is_key(&self, found: &Found<'_>) -> bool {
+        let Some(table) = found.source.table() else {
+            return false;
+        };
+        let column = table.get_column_by_name(found.name());
+        column.is_none_or(|(_, column)| column.is_rowid_alias())
+            || self
+                .indexes(found.source)
+                .any(|index| index.unique && index.columns.len() == 1 && first(index, found.name()))
+    }
+
+    /// Has no list of values find the rows of a table if something else leaves fewer.
+    fn leave_lists(&self, condition: &mut Expr) {
+        match condition {
+            Expr::Binary(left, Operator::And, right) => {
+                self.leave_lists(left);
+                self.leave_lists(right);
+            }
+            Expr::Parenthesized(inner) => {
+                if let [inner] = inner.as_mut_slice() {
+                    self.leave_lists(inner);
+                }
+            }
+            Expr::InList {
+                lhs, not: false, ..
+            } => {
+                let Some(listed) = self.scope.column(lhs).filter(|found| found.depth == 0) else {
+                    return;
+                };
+                let is_here = |found: &&Found<'_>| found.is_of(listed.source);
+                let mut compared = self.columns.iter().filter(is_here);
+                let mut lists = self.listed.iter().filter(is_here);
+                let is_left = !self.is_key(&listed)
+                    && self.leads_index(&listed)
+                    && (compared.any(|found| self.leads_index(found))
+                        || lists.any(|found| self.is_key(found)));
+                if is_left {
+                    let list = std::mem::replace(condition, Expr::Literal(Literal::Null));
+                    *condition = properties::not_indexed(list);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Has no index give the order that begins with a term, if one finds the rows.
+    fn sort_afterwards(&self, term: &mut Expr, shown: &[ResultColumn]) {
+        let place = match term {
+            Expr::Literal(Literal::Numeric(place)) => place.parse::<usize>().ok(),
+            _ => None,
+        };
+        let shown = place.and_then(|place| shown.get(place.checked_sub(1)?));
+        let column = match shown {
+            Some(ResultColumn::Expr(expr, _)) => expr,
+            Some(_) => return,
+            None => &*term,
+        };
+        if self.finds_rows_of(column) {
+            let column = Box::new(column.clone());
+            *term = Expr::Unary(UnaryOperator::Positive, column);
+        }
+    }
+
+    fn finds_rows_of(&self, column: &Expr) -> bool {
+        let Some(leads) = self.scope.column(column).filter(|found| found.depth == 0) else {
+            return false;
+        };
+        let Some(table) = leads.source.table() else {
+            return false;
+        };
+        let is_here = |found: &&Found<'_>| found.is_of(leads.source);
+        let mut compared: Vec<&str> = self
+            .columns
+            .iter()
+            .filter(is_here)
+            .map(Found::name)
+            .collect();
+        let lead = leads.name();
+        let column = table.get_column_by_name(lead).map(|(_, column)| column);
+        let is_rowid = column.is_none_or(|column| column.is_rowid_alias());
+        let by_bytes = column.is_none_or(|column| !column.has_explicit_collation());
+        let is = |name: &str, other: &str| name.eq_ignore_ascii_case(other);
+        // Where all columns of an index are compared, rows have the order of the rowid. The engine sees that where there is no join.
+        let may_have_it = is_rowid && self.scope.sources.len() == 1;
+        if !by_bytes || compared.iter().any(|name| is(name, lead)) {
+            return false;
+        }
+        if compared.is_empty() {
+            let mut others = self.columns.iter().filter(|found| !is_here(found));
+            if !others.any(|found| self.leads_index(found)) {
+                return false;
+            }
+            compared = self
+                .joined
+                .iter()
+                .filter(is_here)
+                .map(Found::name)
+                .collect();
+        }
+        // How the columns of an index begin that are compared, and what comes behind them.
+        let goes_on = |index: &Index| {
+            let mut columns = index.columns.iter();
+            let next = columns.find(|column| !compared.iter().any(|name| is(name, &column.name)));
+            next.map_or(may_have_it, |next| is(&next.name, lead))
+        };
+        let mut finds = false;
+        let mut has_order = is_rowid;
+        for index in self.scope.schema.get_indices(MAIN, table.get_name()) {
+            let is_found = compared.iter().any(|name| first(index, name));
+            if is_found && goes_on(index) {
+                return false;
+            }
+            finds |= is_found && index.where_clause.is_none();
+            has_order |= first(index, lead);
+        }
+        finds && has_order
+    }
+}
+
+/// The windows that stand in expressions.
+struct Windows<'a>(&'a Compared<'a>);
+
+impl Visitor for Windows<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        if let Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. } =
+            expr
+            && let FunctionTail {
+                over_clause: Some(over),
+                ..
+            } = filter_over
+            && let Over::Window(window) = &mut **over
+        {
+            let first = window.partition_by.first_mut().map(|term| &mut **term);
+            let sorted = window.order_by.first_mut().map(|term| &mut *term.expr);
+            if let Some(first) = first.or(sorted) {
+                self.0.sort_afterwards(first, &[]);
+            }
+        }
+        Ok(match expr {
+            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => Descend::No,
+            _ => Descend::Yes,
+        })
+    }
+}

@@ -1,0 +1,145 @@
+//! Of each part of a UNION ALL no more rows are needed than of the whole.
+//!
+//! ```sql
+//! SELECT id FROM (SELECT id FROM t UNION ALL SELECT id FROM u) ORDER BY id LIMIT 5
+//! SELECT id FROM (SELECT id FROM (SELECT id FROM t ORDER BY 1 LIMIT 5)
+//!                 UNION ALL SELECT id FROM (SELECT id FROM u ORDER BY 1 LIMIT 5)) ORDER BY id LIMIT 5
+//! ```
+//!
+//! So an index can give the first rows of each. The columns of ORDER BY have to compare by bytes in all parts. Names have to be
+//! [certain](super::qualify_names).
+
+use limbo_core::schema::Schema;
+use turso_parser::ast::{
+    As, CompoundOperator, Expr, FromClause, Literal, Name, OneSelect, ResultColumn, Select,
+    SelectBody, SelectTable, SortedColumn,
+};
+
+use super::affinity::Tables;
+use super::push_down_predicates::{column, names};
+use crate::ast::properties::{self, ExprProperties};
+use crate::ast::visit::Result;
+
+/// Moves ORDER BY and LIMIT of a query into the parts of a compound that it asks, if it leaves out none of their rows otherwise.
+/// Whether it has is the result.
+pub(crate) fn ask(query: &mut Select, tables: &Tables, schema: &Schema) -> Result<bool> {
+    let Some(limit) = &query.limit else {
+        return Ok(false);
+    };
+    let order_by = &query.order_by;
+    let OneSelect::Select {
+        distinctness: None,
+        columns,
+        from: Some(from),
+        group_by: None,
+        ..
+    } = &mut query.body.select
+    else {
+        return Ok(false);
+    };
+    let look = ExprProperties::at(properties::shown(columns), schema)?;
+    let shown: Vec<Expr> = columns.iter().filter_map(column).cloned().collect();
+    let SelectTable::Select { select, .. } = &mut *from.select else {
+        return Ok(false);
+    };
+    let is_union = !select.body.compounds.is_empty()
+        && select.limit.is_none()
+        && select.with.is_none()
+        && select.order_by.is_empty();
+    let mut operators = select.body.compounds.iter().map(|part| part.operator);
+    if !is_union
+        || !from.joins.is_empty()
+        || limit.offset.is_some()
+        || order_by.is_empty()
+        || look.aggregates
+        || look.windows
+        || look.volatile
+        || !operators.all(|operator| operator == CompoundOperator::UnionAll)
+    {
+        return Ok(false);
+    }
+    let Some(names) = names(&select.body.select) else {
+        return Ok(false);
+    };
+    let mut places = Vec::new();
+    for term in order_by {
+        let expr = match &*term.expr {
+            Expr::Literal(Literal::Numeric(place)) => {
+                let place = place.parse::<usize>().ok();
+                place.and_then(|place| shown.get(place.checked_sub(1)?))
+            }
+            expr => Some(expr),
+        };
+        let Some(Expr::Qualified(_, column)) = expr else {
+            return Ok(false);
+        };
+        let Some(place) = names.iter().position(|name| name == column.as_str()) else {
+            return Ok(false);
+        };
+        places.push(place);
+    }
+    for part in properties::members(select) {
+        let OneSelect::Select { columns, .. } = part else {
+            return Ok(false);
+        };
+        let by_bytes = |place: &usize| {
+            let column = columns.get(*place).and_then(column);
+            column.is_some_and(|column| tables.is_by_bytes(column))
+        };
+        if !places.iter().all(by_bytes) {
+            return Ok(false);
+        }
+    }
+    let sorted = order_by
+        .iter()
+        .zip(&places)
+        .map(|(term, place)| SortedColumn {
+            expr: Box::new(Expr::Literal(Literal::Numeric((place + 1).to_string()))),
+            ..term.clone()
+        });
+    let sorted: Vec<SortedColumn> = sorted.collect();
+    for (nth, part) in properties::members(select).enumerate() {
+        let OneSelect::Select { columns, .. } = part else {
+            return Ok(false);
+        };
+        for (column, name) in columns.iter_mut().zip(&names) {
+            if let ResultColumn::Expr(_, alias) = column {
+                *alias = Some(As::As(Name::exact(name.clone())));
+            }
+        }
+        let called = Name::exact(format!("part:{nth}"));
+        let of_part = |name: &String| {
+            let name = Name::exact(name.clone());
+            let column = Expr::Qualified(called.clone(), name.clone());
+            ResultColumn::Expr(Box::new(column), Some(As::As(name)))
+        };
+        let whole = OneSelect::Select {
+            distinctness: None,
+            columns: names.iter().map(of_part).collect(),
+            from: None,
+            where_clause: None,
+            group_by: None,
+            window_clause: Vec::new(),
+        };
+        let first = Select {
+            with: None,
+            body: SelectBody {
+                select: std::mem::replace(part, whole),
+                compounds: Vec::new(),
+            },
+            order_by: sorted.clone(),
+            limit: Some(limit.clone()),
+        };
+        if let OneSelect::Select { from, .. } = part {
+            *from = Some(FromClause {
+                select: Box::new(SelectTable::Select {
+                    select: first,
+                    alias: Some(As::As(called)),
+                    lateral: false,
+                }),
+                joins: Vec::new(),
+            });
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,273 @@
+//! A join with a UNION ALL is a UNION ALL of joins.
+//!
+//! ```sql
+//! SELECT t.id, v.name FROM t JOIN (SELECT id, name FROM a UNION ALL SELECT id, name FROM b) AS v ON v.id = t.id WHERE t.kind = 7
+//! SELECT t.id, a.name FROM t JOIN a ON a.id = t.id WHERE t.kind = 7
+//! UNION ALL SELECT t.id, b.name FROM t JOIN b ON b.id = t.id WHERE t.kind = 7
+//! ```
+//!
+//! So each part asks its own index for the rows that the join wants. As in SQLite, this is for queries that take rows as they come, and
+//! not where the compound is the right side of a LEFT JOIN; here also without ORDER BY, and with nothing but tables beside it. What is
+//! compared has to compare alike in all parts. Names have to be [certain](super::qualify_names).
+
+use limbo_core::schema::Schema;
+use turso_parser::ast::{
+    As, CompoundOperator, CompoundSelect, Expr, InsertBody, Name, OneSelect, ResultColumn, Select,
+    SelectTable, Stmt,
+};
+
+use super::affinity::Tables;
+use super::push_down_predicates::names;
+use crate::ast::properties::{self, Clause};
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::compat::expand_views;
+
+/// How many parts there may be.
+const MOST_PARTS: usize = 8;
+
+/// Makes a compound of a statement's query, if it may be one. Whether it has is the result.
+///
+/// `named` counts the names that this gives to tables, so that none is given twice.
+pub(crate) fn rewrite(
+    stmt: &mut Stmt,
+    tables: &Tables,
+    schema: &Schema,
+    named: &mut usize,
+) -> Result<bool> {
+    let (Stmt::Select(query)
+    | Stmt::Insert {
+        body: InsertBody::Select(query, _),
+        ..
+    }) = stmt
+    else {
+        return Ok(false);
+    };
+    let compounds = &query.body.compounds;
+    let mut operators = compounds.iter().map(|part| part.operator);
+    if query.with.is_some()
+        || query.limit.is_some()
+        || !query.order_by.is_empty()
+        || !operators.all(|operator| operator == CompoundOperator::UnionAll)
+    {
+        return Ok(false);
+    }
+    let body = &mut query.body;
+    let mut done = false;
+    let mut made = Vec::new();
+    let others = std::mem::take(&mut body.compounds);
+    let others = others.into_iter().map(|part| part.select);
+    for part in std::iter::once(body.select.clone()).chain(others) {
+        match parts_of(&part, tables, schema, named)? {
+            Some(parts) if made.len() + parts.len() <= MOST_PARTS => {
+                made.extend(parts);
+                done = true;
+            }
+            _ => made.push(part),
+        }
+    }
+    let mut made = made.into_iter();
+    if let Some(first) = made.next() {
+        body.select = first;
+    }
+    body.compounds = made
+        .map(|select| CompoundSelect {
+            operator: CompoundOperator::UnionAll,
+            select,
+        })
+        .collect();
+    Ok(done)
+}
+
+/// The queries that together are this one.
+fn parts_of(
+    one: &OneSelect,
+    tables: &Tables,
+    schema: &Schema,
+    named: &mut usize,
+) -> Result<Option<Vec<OneSelect>>> {
+    let mut alone = properties::alone(one.clone());
+    if !properties::is_plain(&mut alone, schema)? {
+        return Ok(None);
+    }
+    let one = &mut alone.body.select;
+    let Some((at, called)) = compound(one) else {
+        return Ok(None);
+    };
+    let mut compared = Compared {
+        called: called.clone(),
+        tables,
+        is_alike: true,
+    };
+    let scope = Scope::of(schema);
+    properties::each(one, &mut |expr, place| {
+        match (place, &*expr) {
+            // What is only shown compares with nothing.
+            (Clause::Shown, Expr::Qualified(..)) => Ok(()),
+            _ => visit::expr(expr, &scope, &mut compared),
+        }
+    })?;
+    if !compared.is_alike {
+        return Ok(None);
+    }
+    let Some(mut parts) = take_parts(one, at) else {
+        return Ok(None);
+    };
+    let mut widths = parts.iter().map(|part| scope.outputs(part).len());
+    let first = widths.next();
+    if widths.any(|width| Some(width) != first) {
+        // The engine says so of a compound, and not of what would be made of it.
+        return Ok(None);
+    }
+    let mut made = Vec::with_capacity(parts.len());
+    for part in parts.drain(..) {
+        let mut whole = one.clone();
+        if let Some(table) = table(&mut whole, at) {
+            *table = SelectTable::Select {
+                select: part,
+                alias: Some(As::As(called.clone())),
+                lateral: false,
+            };
+        }
+        // No two tables of a statement have one name.
+        let mut renamed = Renamed(Vec::new());
+        if let OneSelect::Select {
+            from: Some(from), ..
+        } = &mut whole
+        {
+            expand_views::tables(from, &mut |table| {
+                let Some(was) = properties::called(table).cloned() else {
+                    return;
+                };
+                *named += 1;
+                let name = Name::exact(format!("{}:part {named}", was.as_str()));
+                if let SelectTable::Table(_, alias, _) | SelectTable::Select { alias, .. } = table {
+                    *alias = Some(As::As(name.clone()));
+                }
+                renamed.0.push((was, name));
+            });
+        }
+        properties::each(&mut whole, &mut |expr, _| {
+            visit::expr(expr, &scope, &mut renamed)
+        })?;
+        made.push(whole);
+    }
+    Ok(Some(made))
+}
+
+/// Which table of a query's FROM is the compound, and what it is called.
+fn compound(one: &OneSelect) -> Option<(usize, Name)> {
+    let OneSelect::Select {
+        from: Some(from), ..
+    } = one
+    else {
+        return None;
+    };
+    let joined = from
+        .joins
+        .iter()
+        .map(|join| (&*join.table, properties::is_left(join.operator)));
+    let mut found = None;
+    for (at, (table, is_left)) in std::iter::once((&*from.select, false))
+        .chain(joined)
+        .enumerate()
+    {
+        match table {
+            SelectTable::Table(..) => {}
+            SelectTable::Select {
+                select,
+                alias: Some(alias),
+                ..
+            } if !is_left && found.is_none() && is_union_all(select) => {
+                found = Some((at, alias.name().clone()));
+            }
+            _ => return None,
+        }
+    }
+    found.filter(|_| !from.joins.is_empty())
+}
+
+fn is_union_all(select: &Select) -> bool {
+    let compounds = &select.body.compounds;
+    let has_from = |one: &OneSelect| matches!(one, OneSelect::Select { from: Some(_), .. });
+    !compounds.is_empty()
+        && compounds.len() < MOST_PARTS
+        && select.with.is_none()
+        && select.limit.is_none()
+        && has_from(&select.body.select)
+        && compounds
+            .iter()
+            .all(|part| part.operator == CompoundOperator::UnionAll && has_from(&part.select))
+}
+
+fn table(one: &mut OneSelect, at: usize) -> Option<&mut SelectTable> {
+    let OneSelect::Select {
+        from: Some(from), ..
+    } = one
+    else {
+        return None;
+    };
+    match at.checked_sub(1) {
+        None => Some(&mut from.select),
+        Some(at) => from.joins.get_mut(at).map(|join| &mut *join.table),
+    }
+}
+
+/// The parts of a compound, each as a query whose columns have the names that they have in the first.
+fn take_parts(one: &mut OneSelect, at: usize) -> Option<Vec<Select>> {
+    let Some(SelectTable::Select { select, .. }) = table(one, at) else {
+        return None;
+    };
+    let names = names(&select.body.select)?;
+    let body = select.body.clone();
+    let others = body.compounds.into_iter().map(|part| part.select);
+    let parts = std::iter::once(body.select).chain(others);
+    let parts = parts.map(|mut part| {
+        if let OneSelect::Select { columns, .. } = &mut part {
+            for (column, name) in columns.iter_mut().zip(&names) {
+                if let ResultColumn::Expr(_, alias) = column {
+                    *alias = Some(As::As(Name::exact(name.clone())));
+                }
+            }
+        }
+        properties::alone(part)
+    });
+    Some(parts.collect())
+}
+
+/// Looks whether the compound's columns compare alike in all parts, and nothing else is in the way.
+struct Compared<'t> {
+    called: Name,
+    tables: &'t Tables,
+    is_alike: bool,
+}
+
+impl Visitor for Compared<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        self.is_alike &= match expr {
+            Expr::Qualified(table, _) if *table == self.called => self.tables.is_by_bytes(expr),
+            // Their tables would have to be named, too.
+            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => false,
+            _ => true,
+        };
+        Ok(Descend::Yes)
+    }
+}
+
+/// Calls tables by their new names.
+struct Renamed(Vec<(Name, Name)>);
+
+impl Visitor for Renamed {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        if let Expr::Qualified(table, _) = expr
+            && let Some((_, name)) = self.0.iter().find(|(was, _)| was == table)
+        {
+            *table = name.clone();
+        }
+        Ok(Descend::Yes)
+    }
+}

@@ -1,0 +1,372 @@
+//! Every table of a statement has a name of its own, and every column says which table it is from.
+//!
+//! ```sql
+//! SELECT a, (SELECT max(b) FROM u) FROM t AS x JOIN u USING (k)
+//! SELECT x.a, (SELECT max("u:2".b) FROM u AS "u:2") FROM t AS x JOIN u ON x.k = u.k
+//! ```
+//!
+//! Then queries can be put together, and no name means anything else where it comes to stand. For the same reason `*` becomes the
+//! columns that it stands for, a name that the result gives a column becomes what it names, and a table that a WITH defines becomes
+//! a subquery; one that is recursive, MATERIALIZED, or asked more than once and costly, stays where it is.
+//!
+//! SQLite looks for a column in the tables of the query, then among the names that its result gives, then in the query around it;
+//! only a whole term of ORDER BY is a name of the result first. Where a name could mean more than one thing, or nothing, the statement
+//! is [unclear]; it stays as it was, and the engine says what is wrong with it.
+
+mod expand_using;
+mod inline_ctes;
+mod scope;
+
+use std::collections::HashSet;
+
+use limbo_core::LimboError;
+use limbo_core::schema::Schema;
+use turso_parser::ast::{
+    As, CreateTableBody, Expr, GroupBy, IndexedColumn, InsertBody, Limit, Literal, Name, OneSelect,
+    ResultColumn, Select, SortedColumn, Stmt,
+};
+
+use crate::ast::properties;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use inline_ctes::Mentions;
+use scope::{Alias, Frame};
+
+/// Says of a statement that what it means is not certain.
+pub(crate) fn unclear<T>() -> Result<T> {
+    Err(LimboError::InternalError(String::new()))
+}
+
+/// Gives the tables and columns of a statement names that are certain.
+pub(crate) fn name(stmt: &mut Stmt, schema: &Schema) -> Result {
+    let mut names = Names {
+        schema,
+        taken: HashSet::new(),
+        copies: 0,
+    };
+    let mut outside = Frame::default();
+    match stmt {
+        Stmt::Select(query) => names.select(query, &outside, Shown::AsWritten)?,
+        Stmt::Insert {
+            with,
+            body: InsertBody::Select(query, _),
+            ..
+        } => {
+            let around = Mentions::within(query, schema)?;
+            names.define(with, &around, &mut outside)?;
+            names.select(query, &outside, Shown::AsWritten)?
+        }
+        Stmt::CreateTable {
+            body: CreateTableBody::AsSelect(query),
+            ..
+        } => names.select(query, &outside, Shown::AsWritten)?,
+        _ => return unclear(),
+    };
+    Ok(())
+}
+
+struct Names<'s> {
+    schema: &'s Schema,
+    /// Names of tables that the statement uses already, in small letters.
+    taken: HashSet<String>,
+    copies: usize,
+}
+
+/// What the columns of a result are called.
+#[derive(Clone, Copy)]
+enum Shown<'a> {
+    AsWritten,
+    /// Each by a name that no other has; by these, if there are any.
+    Apart(&'a [IndexedColumn]),
+}
+
+impl Names<'_> {
+    /// A name that no other table has.
+    fn unique(&mut self, wanted: &Name) -> Name {
+        let small = wanted.as_str().to_ascii_lowercase();
+        if !small.is_empty() && self.taken.insert(small.clone()) {
+            return wanted.clone();
+        }
+        let wanted = if small.is_empty() {
+            "subquery"
+        } else {
+            wanted.as_str()
+        };
+        let mut nth = self.taken.len();
+        loop {
+            nth += 1;
+            let name = format!("{wanted}:{nth}");
+            if self.taken.insert(name.to_ascii_lowercase()) {
+                return Name::exact(name);
+            }
+        }
+    }
+
+    /// Names what is in a query. The names of its columns are the result.
+    fn select(
+        &mut self,
+        query: &mut Select,
+        outer: &Frame<'_>,
+        shown: Shown<'_>,
+    ) -> Result<Vec<String>> {
+        let mut frame = Frame::within(outer);
+        if query.with.is_some() {
+            let mut with = query.with.take();
+            let around = Mentions::within(query, self.schema)?;
+            self.define(&mut with, &around, &mut frame)?;
+            query.with = with;
+        }
+        let Select {
+            body,
+            order_by,
+            limit,
+            ..
+        } = query;
+        let is_single = body.compounds.is_empty();
+        let mut none = Vec::new();
+        let sorted = if is_single { &mut *order_by } else { &mut none };
+        let columns = self.one(&mut body.select, sorted, &frame, shown)?;
+        for part in &mut body.compounds {
+            self.one(&mut part.select, &mut Vec::new(), &frame, Shown::AsWritten)?;
+        }
+        if !is_single {
+            // It names columns of the result, and these keep their names.
+            let is_column = |name: &Name| {
+                let mut columns = columns.iter();
+                columns.any(|column| column.eq_ignore_ascii_case(name.as_str()))
+            };
+            for term in order_by {
+                match properties::without_collation(&term.expr) {
+                    Expr::Id(name) if is_column(name) => {}
+                    Expr::Literal(Literal::Numeric(_)) => {}
+                    _ => return unclear(),
+                }
+            }
+        }
+        if let Some(Limit { expr, offset }) = limit {
+            self.expr(expr, &frame)?;
+            self.each(offset.as_deref_mut(), &frame)?;
+        }
+        Ok(columns)
+    }
+
+    fn one(
+        &mut self,
+        one: &mut OneSelect,
+        order_by: &mut Vec<SortedColumn>,
+        outer: &Frame<'_>,
+        shown: Shown<'_>,
+    ) -> Result<Vec<String>> {
+        let OneSelect::Select {
+            columns,
+            from,
+            where_clause,
+            group_by,
+            window_clause,
+            ..
+        } = one
+        else {
+            let OneSelect::Values(rows) = one else {
+                return unclear();
+            };
+            if !order_by.is_empty() || !matches!(shown, Shown::AsWritten | Shown::Apart([])) {
+                return unclear();
+            }
+            for value in rows.iter_mut().flatten() {
+                self.expr(value, outer)?;
+            }
+            let count = rows.first().map_or(0, Vec::len);
+            return Ok((1..=count).map(|nth| format!("column{nth}")).collect());
+        };
+        let mut frame = Frame::within(outer);
+        if let Some(from) = from {
+            self.from(from, outer, &mut frame)?;
+        }
+        let (names, aliases) = self.columns(columns, &frame, shown)?;
+        frame.aliases = aliases;
+        self.each(where_clause.as_deref_mut(), &frame)?;
+        if let Some(GroupBy { exprs, having }) = group_by {
+            for term in exprs {
+                self.expr(term, &frame)?;
+            }
+            self.each(having.as_deref_mut(), &frame)?;
+        }
+        for definition in window_clause {
+            let scope = Scope::of(self.schema);
+            let mut meaning = Meaning {
+                names: self,
+                frame: &frame,
+            };
+            visit::window(&mut definition.window, &scope, &mut meaning)?;
+        }
+        for term in order_by {
+            self.sorted(term, &frame)?;
+        }
+        Ok(names)
+    }
+
+    /// A term of ORDER BY. A name that the result gives a column stands for that column.
+    fn sorted(&mut self, term: &mut SortedColumn, frame: &Frame<'_>) -> Result {
+        let mut expr = &mut *term.expr;
+        let mut is_whole = true;
+        while let Expr::Collate(inner, _) = expr {
+            is_whole = false;
+            expr = inner;
+        }
+        if let Expr::Id(name) = expr
+            && let Some(alias) = frame.alias(name)
+        {
+            *expr = if is_whole {
+                Expr::Literal(Literal::Numeric(alias.position.to_string()))
+            } else {
+                alias.meaning.clone()
+            };
+            return Ok(());
+        }
+        self.expr(&mut term.expr, frame)
+    }
+
+    /// Names the columns of a result, and writes out what `*` stands for.
+    fn columns(
+        &mut self,
+        columns: &mut Vec<ResultColumn>,
+        frame: &Frame<'_>,
+        shown: Shown<'_>,
+    ) -> Result<(Vec<String>, Vec<Alias>)> {
+        let mut aliases = Vec::new();
+        let mut names = Vec::with_capacity(columns.len());
+        let mut named = Vec::with_capacity(columns.len());
+        for column in std::mem::take(columns) {
+            let table = match column {
+                ResultColumn::Expr(mut expr, alias) => {
+                    self.expr(&mut expr, frame)?;
+                    if let Some(alias) = &alias
+                        && alias.is_explicit()
+                    {
+                        aliases.push(Alias {
+                            name: alias.name().clone(),
+                            position: named.len() + 1,
+                            meaning: (*expr).clone(),
+                        });
+                    }
+                    names.push(match (&*expr, &alias) {
+                        (_, Some(alias)) if alias.is_explicit() => alias.name().as_str().to_owned(),
+                        (Expr::Qualified(_, column), _) => column.as_str().to_owned(),
+                        (_, Some(alias)) => alias.name().as_str().to_owned(),
+                        (expr, None) => expr.to_string(),
+                    });
+                    named.push(ResultColumn::Expr(expr, alias));
+                    continue;
+                }
+                ResultColumn::Star => None,
+                ResultColumn::TableStar(table) => Some(table),
+            };
+            let before = named.len();
+            for source in &frame.sources {
+                let is_asked = |table: &Name| {
+                    let was = source.was.as_str();
+                    was.eq_ignore_ascii_case(table.as_str())
+                };
+                if !table.as_ref().is_none_or(is_asked) {
+                    continue;
+                }
+                for column in &source.columns {
+                    if column.is_shown && !(column.is_merged && table.is_none()) {
+                        let name = Name::exact(column.name.clone());
+                        let expr = Expr::Qualified(source.name.clone(), name);
+                        names.push(column.name.clone());
+                        named.push(ResultColumn::Expr(Box::new(expr), None));
+                    }
+                }
+            }
+            if named.len() == before {
+                return unclear();
+            }
+        }
+        *columns = named;
+        let Shown::Apart(given) = shown else {
+            return Ok((names, aliases));
+        };
+        if !given.is_empty() {
+            if given.len() != names.len() {
+                return unclear();
+            }
+            names = given
+                .iter()
+                .map(|column| column.col_name.as_str().to_owned())
+                .collect();
+        }
+        // As SQLite calls the second of two columns of one name.
+        let mut taken = HashSet::new();
+        for name in &mut names {
+            let plain = name.clone();
+            let mut nth = 0;
+            while !taken.insert(name.to_ascii_lowercase()) {
+                nth += 1;
+                *name = format!("{plain}:{nth}");
+            }
+        }
+        for (column, name) in columns.iter_mut().zip(&names) {
+            if let ResultColumn::Expr(_, alias) = column {
+                *alias = Some(As::As(Name::exact(name.clone())));
+            }
+        }
+        Ok((names, aliases))
+    }
+
+    fn expr(&mut self, expr: &mut Expr, frame: &Frame<'_>) -> Result {
+        let scope = Scope::of(self.schema);
+        let mut meaning = Meaning { names: self, frame };
+        visit::expr(expr, &scope, &mut meaning)
+    }
+
+    fn each<'e>(
+        &mut self,
+        exprs: impl IntoIterator<Item = &'e mut Expr>,
+        frame: &Frame<'_>,
+    ) -> Result {
+        let mut exprs = exprs.into_iter();
+        exprs.try_for_each(|expr| self.expr(expr, frame))
+    }
+}
+
+/// Gives expressions names that are certain.
+struct Meaning<'n, 's, 'f> {
+    names: &'n mut Names<'s>,
+    frame: &'f Frame<'f>,
+}
+
+impl Visitor for Meaning<'_, '_, '_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let is_main = |schema: &Name| schema.as_str().eq_ignore_ascii_case("main");
+        *expr = match expr {
+            Expr::Id(column) | Expr::Name(column) => self.frame.meaning(None, column)?,
+            Expr::Qualified(table, column) => self.frame.meaning(Some(table), column)?,
+            Expr::DoublyQualified(schema, table, column) if is_main(schema) => {
+                self.frame.meaning(Some(table), column)?
+            }
+            Expr::DoublyQualified(..) => return unclear(),
+            Expr::Subquery(query) | Expr::Exists(query) => {
+                self.names.select(query, self.frame, Shown::AsWritten)?;
+                return Ok(Descend::No);
+            }
+            Expr::InSelect { lhs, rhs, .. } => {
+                visit::expr(lhs, scope, self)?;
+                self.names.select(rhs, self.frame, Shown::AsWritten)?;
+                return Ok(Descend::No);
+            }
+            Expr::InTable { rhs, .. } => {
+                let name = rhs.name.as_str();
+                if rhs.namespace.is_none() && self.frame.definition(name).is_some() {
+                    return unclear();
+                }
+                return Ok(Descend::Yes);
+            }
+            _ => return Ok(Descend::Yes),
+        };
+        // What it is now is certain.
+        Ok(Descend::No)
+    }
+}

@@ -1,0 +1,127 @@
+//! What is in sight at one place of a statement, as it was called and as it is called now.
+
+use std::cell::{Cell, OnceCell};
+
+use turso_parser::ast::{CommonTableExpr, Expr, Name};
+
+use super::unclear;
+use crate::ast::scope::is_rowid;
+use crate::ast::visit::Result;
+
+/// What is in sight at one place, as it was called, and how it is called now.
+#[derive(Default)]
+pub(super) struct Frame<'a> {
+    pub(super) outer: Option<&'a Frame<'a>>,
+    pub(super) defined: Vec<Definition>,
+    pub(super) sources: Vec<Source>,
+    /// The names that the result gives its columns.
+    pub(super) aliases: Vec<Alias>,
+}
+
+pub(super) struct Alias {
+    pub(super) name: Name,
+    /// Which column it is, counted from 1.
+    pub(super) position: usize,
+    pub(super) meaning: Expr,
+}
+
+/// A table that a WITH defines.
+pub(super) struct Definition {
+    pub(super) text: CommonTableExpr,
+    /// What it is called now, if it stays where it is.
+    pub(super) kept: Option<Name>,
+    pub(super) columns: OnceCell<Vec<String>>,
+    /// It is being looked at; who comes to it again goes in a circle.
+    pub(super) is_open: Cell<bool>,
+}
+
+pub(super) struct Source {
+    pub(super) was: Name,
+    pub(super) name: Name,
+    pub(super) columns: Vec<Column>,
+    pub(super) has_rowid: bool,
+}
+
+pub(super) struct Column {
+    pub(super) name: String,
+    /// `*` shows it.
+    pub(super) is_shown: bool,
+    /// USING or NATURAL has made it one with that of a table further left.
+    pub(super) is_merged: bool,
+}
+
+impl<'a> Frame<'a> {
+    pub(super) fn within(outer: &'a Frame<'a>) -> Self {
+        Self {
+            outer: Some(outer),
+            ..Self::default()
+        }
+    }
+
+    /// A table that a WITH has defined, and what is in sight where it has.
+    pub(super) fn definition(&self, name: &str) -> Option<(&Definition, &Frame<'a>)> {
+        let is_it = |one: &&Definition| one.text.tbl_name.as_str().eq_ignore_ascii_case(name);
+        match self.defined.iter().find(is_it) {
+            Some(found) => Some((found, self)),
+            None => self.outer?.definition(name),
+        }
+    }
+
+    /// What a column's name means.
+    pub(super) fn meaning(&self, table: Option<&Name>, column: &Name) -> Result<Expr> {
+        let is_asked = |source: &&Source| {
+            table.is_none_or(|table| source.was.as_str().eq_ignore_ascii_case(table.as_str()))
+        };
+        let mut found = None;
+        let mut tables = 0;
+        for source in self.sources.iter().filter(is_asked) {
+            tables += 1;
+            let Some(one) = source.column(column.as_str()) else {
+                continue;
+            };
+            if one.is_merged && table.is_none() {
+                continue;
+            }
+            if found.replace((source, one.name.clone())).is_some() {
+                return unclear();
+            }
+        }
+        if let Some((source, column)) = found {
+            return Ok(Expr::Qualified(source.name.clone(), Name::exact(column)));
+        }
+        if is_rowid(column.as_str())
+            && let Some(source) = self.sources.iter().find(is_asked)
+        {
+            if tables > 1 || !source.has_rowid {
+                return unclear();
+            }
+            return Ok(Expr::Qualified(source.name.clone(), column.clone()));
+        }
+        if table.is_none()
+            && let Some(alias) = self.alias(column)
+        {
+            return Ok(alias.meaning.clone());
+        }
+        match self.outer {
+            Some(outer) => outer.meaning(table, column),
+            None => unclear(),
+        }
+    }
+
+    pub(super) fn alias(&self, name: &Name) -> Option<&Alias> {
+        let mut aliases = self.aliases.iter();
+        aliases.find(|alias| alias.name.as_str().eq_ignore_ascii_case(name.as_str()))
+    }
+}
+
+impl Source {
+    pub(super) fn column(&self, name: &str) -> Option<&Column> {
+        let mut columns = self.columns.iter();
+        columns.find(|column| column.name.eq_ignore_ascii_case(name))
+    }
+
+    pub(super) fn qualified(&self, column: &Name) -> Option<Box<Expr>> {
+        let column = Name::exact(self.column(column.as_str())?.name.clone());
+        Some(Box::new(Expr::Qualified(self.name.clone(), column)))
+    }
+}

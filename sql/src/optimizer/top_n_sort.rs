@@ -1,0 +1,339 @@
+//! Of rows that are sorted, a LIMIT wants the first alone.
+//!
+//! ```sql
+//! SELECT name FROM book ORDER BY price LIMIT 5
+//! SELECT name FROM book WHERE ferrolite_in_time(price) ORDER BY price, ferrolite_sorted(price, 0, 5) LIMIT 5
+//! ```
+//!
+//! SQLite keeps no more rows while it sorts than are wanted. The engine keeps and sorts all. So `ferrolite_sorted`, which is always NULL
+//! and changes no order, notes the first key of each row that gets as far as to be sorted, and `ferrolite_in_time` leaves out what comes behind
+//! as many of these as are wanted. It does so as soon as the key is there: a join looks for nothing that belongs to such a row.
+//!
+//! The key is a column that compares by bytes. Where an index may give the order nothing is to be sorted, so the column is in none, and is
+//! equal to nothing. Only the query itself is concerned, not those inside of it, which may run more than once.
+
+use std::cmp::Ordering;
+use std::collections::BinaryHeap;
+
+use limbo_core::schema::Schema;
+use limbo_core::{Numeric, Value};
+use turso_parser::ast::{
+    Expr, FromClause, Limit, Literal, OneSelect, Operator, ResultColumn, Select, SortOrder,
+    SortedColumn, Stmt, UnaryOperator,
+};
+
+use crate::ast::properties::{self, ExprProperties, MAIN};
+use crate::ast::scope::{Found, Scope};
+use crate::ast::visit::Result;
+use crate::dialect::context;
+use crate::functions;
+
+/// Whether a row may be among the first.
+pub(crate) const IN_TIME: &str = "ferrolite_in_time";
+/// Notes a row that is sorted: its key, whether the greatest comes first, LIMIT and OFFSET.
+pub(crate) const SORTED: &str = "ferrolite_sorted";
+
+/// If more rows are wanted, all are sorted.
+const MOST: usize = 10_000;
+/// If a key has more bytes, too.
+const LONGEST: usize = 1_000;
+
+/// Has a query leave out rows that it would sort in vain.
+pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
+    let Stmt::Select(select) = stmt else {
+        return Ok(());
+    };
+    if !select.body.compounds.is_empty() {
+        return Ok(());
+    }
+    let Some((key, noted)) = find(select, schema)? else {
+        return Ok(());
+    };
+    if let OneSelect::Select { where_clause, .. } = &mut select.body.select {
+        let in_time = Box::new(functions::expr(IN_TIME, vec![key]));
+        *where_clause = properties::both(where_clause.take(), Some(in_time));
+        select.order_by.push(SortedColumn {
+            expr: Box::new(noted),
+            order: None,
+            nulls: None,
+        });
+    }
+    Ok(())
+}
+
+/// The key, and the call that notes it.
+fn find(select: &mut Select, schema: &Schema) -> Result<Option<(Expr, Expr)>> {
+    let Select {
+        with,
+        body,
+        order_by,
+        limit: Some(limit),
+    } = select
+    else {
+        return Ok(None);
+    };
+    let OneSelect::Select {
+        distinctness: None,
+        columns,
+        from: Some(from),
+        where_clause,
+        group_by: None,
+        window_clause,
+    } = &mut body.select
+    else {
+        return Ok(None);
+    };
+    let (Some(first), Some(wanted)) = (order_by.first(), wanted(limit)) else {
+        return Ok(None);
+    };
+    if first.nulls.is_some() || !window_clause.is_empty() || properties::has_right(from) {
+        return Ok(None);
+    }
+    let descends = first.order == Some(SortOrder::Desc);
+    let (term, is_sorted) = match &*first.expr {
+        // So says another rewrite that an index is not to give the order.
+        Expr::Unary(UnaryOperator::Positive, term) => ((**term).clone(), true),
+        term => (term.clone(), false),
+    };
+    let Some(key) = shown(&term, columns).cloned() else {
+        return Ok(None);
+    };
+    let sorted = order_by.iter_mut().map(|term| &mut *term.expr);
+    let look = ExprProperties::at(properties::shown(columns).chain(sorted), schema)?;
+    if look.aggregates || look.windows {
+        return Ok(None);
+    }
+    let outer = Scope::of(schema);
+    let mut around = Scope::within(&outer);
+    if let Some(with) = with {
+        around.define(with);
+    }
+    let mut scope = Scope::within(&around);
+    scope.add_from(from);
+    // Within an expression a name is a column's first, alone it is the result's.
+    let is_same = |found: &Found<'_>| {
+        let other = scope.column(&term);
+        other.is_some_and(|other| is_one(found, &other))
+    };
+    let is_certain = scope.column(&key).is_some_and(|found| {
+        compares_by_bytes(&found)
+            && (!is_sorted || is_same(&found))
+            && is_never_missing(&found, &scope, from)
+            && (is_sorted
+                || has_no_index(&found, schema)
+                    && !is_equal_to_something(&found, &scope, from, where_clause.as_deref()))
+    });
+    if !is_certain {
+        return Ok(None);
+    }
+    let mut arguments = vec![key.clone(), number(u8::from(descends))];
+    arguments.extend(wanted);
+    Ok(Some((key, functions::expr(SORTED, arguments))))
+}
+
+fn number(number: u8) -> Expr {
+    Expr::Literal(Literal::Numeric(number.to_string()))
+}
+
+/// LIMIT and OFFSET, if they are values.
+fn wanted(limit: &Limit) -> Option<Vec<Expr>> {
+    let is_value = |expr: &&Expr| matches!(expr, Expr::Literal(_) | Expr::Variable(_));
+    let terms = std::iter::once(&limit.expr).chain(&limit.offset);
+    let terms: Vec<Expr> = terms
+        .map(|expr| &**expr)
+        .take_while(is_value)
+        .cloned()
+        .collect();
+    (terms.len() == 1 + usize::from(limit.offset.is_some())).then_some(terms)
+}
+
+/// What a term of ORDER BY stands for: a place in the result, a name that the result gives, or itself.
+pub(crate) fn shown<'e>(term: &'e Expr, columns: &'e [ResultColumn]) -> Option<&'e Expr> {
+    let of = |column: &'e ResultColumn| match column {
+        ResultColumn::Expr(expr, _) => Some(&**expr),
+        ResultColumn::Star | ResultColumn::TableStar(_) => None,
+    };
+    match term {
+        Expr::Literal(Literal::Numeric(place)) => {
+            let place: usize = place.parse().ok()?;
+            let before = columns.get(..place)?;
+            before
+                .iter()
+                .all(|column| of(column).is_some())
+                .then_some(())?;
+            of(before.last()?)
+        }
+        Expr::Id(name) => {
+            let mut columns = columns.iter();
+            let named = columns.find(|column| match column {
+                ResultColumn::Expr(_, Some(alias)) => {
+                    let alias = alias.name().as_str();
+                    alias.eq_ignore_ascii_case(name.as_str())
+                }
+                _ => false,
+            });
+            named.map_or(Some(term), of)
+        }
+        term => Some(term),
+    }
+}
+
+fn is_one(found: &Found<'_>, other: &Found<'_>) -> bool {
+    std::ptr::eq(other.source, found.source) && other.column == found.column
+}
+
+/// Whether it is a column of an ordinary table that compares by its bytes.
+fn compares_by_bytes(found: &Found<'_>) -> bool {
+    found.source.table().is_some_and(|table| {
+        let column = found.column.and_then(|place| table.columns().get(place));
+        table.btree().is_some() && column.is_some_and(|column| !column.has_explicit_collation())
+    })
+}
+
+/// Whether no index may give the order.
+fn has_no_index(found: &Found<'_>, schema: &Schema) -> bool {
+    let Some(table) = found.source.table() else {
+        return false;
+    };
+    let is_it = |name: &str| name.eq_ignore_ascii_case(found.name());
+    let mut indexes = schema.get_indices(MAIN, table.get_name());
+    !found.is_rowid()
+        && !indexes.any(|index| index.columns.iter().any(|column| is_it(&column.name)))
+}
+
+/// Whether a column has a value of its table in each row: a LEFT JOIN comes after its table, if there is one.
+fn is_never_missing(found: &Found<'_>, scope: &Scope<'_>, from: &FromClause) -> bool {
+    let mut joins = from.joins.iter();
+    let is_first = scope.sources.first();
+    is_first.is_some_and(|first| std::ptr::eq(first, found.source))
+        || !joins.any(|join| properties::is_left(join.operator))
+}
+
+/// Whether a condition may make a column the same in all rows, or that of another table.
+fn is_equal_to_something(
+    found: &Found<'_>,
+    scope: &Scope<'_>,
+    from: &FromClause,
+    condition: Option<&Expr>,
+) -> bool {
+    let Some(parts) = properties::all_parts(from, condition) else {
+        return true;
+    };
+    let is_it = |expr: &Expr| {
+        let other = scope.column(expr);
+        other.is_some_and(|other| is_one(found, &other))
+    };
+    parts.into_iter().any(|part| match part {
+        Expr::Binary(left, operator, right) => {
+            matches!(operator, Operator::Equals | Operator::Is) && (is_it(left) || is_it(right))
+        }
+        Expr::InList { lhs, .. } | Expr::InSelect { lhs, .. } => is_it(lhs),
+        Expr::IsNull(inner) => is_it(inner),
+        _ => false,
+    })
+}
+
+/// The keys of rows that are sorted, as far as they are wanted.
+#[derive(Debug, Default)]
+pub(crate) struct First {
+    keys: BinaryHeap<Key>,
+    /// No row is left out.
+    wants_all: bool,
+    is_full: bool,
+}
+
+/// The one that comes last is the greatest.
+#[derive(Debug, PartialEq, Eq)]
+struct Key {
+    value: Value,
+    descends: bool,
+}
+
+impl Key {
+    fn order(&self, value: &Value) -> Ordering {
+        let order = self.value.cmp(value);
+        if self.descends {
+            order.reverse()
+        } else {
+            order
+        }
+    }
+}
+
+impl Ord for Key {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.order(&other.value)
+    }
+}
+
+impl PartialOrd for Key {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl First {
+    fn is_in_time(&self, value: &Value) -> bool {
+        let last = self.keys.peek().filter(|_| self.is_full);
+        last.is_none_or(|last| last.order(value) != Ordering::Less)
+    }
+
+    fn note(&mut self, value: &Value, descends: bool, wanted: usize) {
+        let bytes = match value {
+            Value::Text(text) => text.as_str().len(),
+            Value::Blob(blob) => blob.len(),
+            _ => 0,
+        };
+        if self.wants_all || wanted > MOST || bytes > LONGEST {
+            *self = Self {
+                wants_all: true,
+                ..Self::default()
+            };
+            return;
+        }
+        let last = self.keys.peek().filter(|_| self.is_full);
+        if last.is_some_and(|last| last.order(value) != Ordering::Greater) {
+            return;
+        }
+        self.keys.push(Key {
+            value: value.clone(),
+            descends,
+        });
+        if self.keys.len() > wanted {
+            self.keys.pop();
+        }
+        self.is_full = self.keys.len() >= wanted;
+    }
+}
+
+/// How many rows are wanted; as good as all if that is no number.
+fn sum(limits: &[Value]) -> usize {
+    let integer = |value: &Value| match value {
+        Value::Numeric(Numeric::Integer(integer)) => Some(*integer),
+        _ => None,
+    };
+    let limit = limits.first().and_then(integer);
+    let offset = limits.get(1).map_or(Some(0), integer);
+    let limit = limit.and_then(|limit| usize::try_from(limit).ok());
+    let offset = offset.map(|offset| usize::try_from(offset).unwrap_or(0));
+    let sum = limit
+        .zip(offset)
+        .and_then(|(limit, offset)| limit.checked_add(offset));
+    sum.unwrap_or(usize::MAX)
+}
+
+/// Answers one of the two functions; none if it is another.
+pub(crate) fn answer(name: &str, arguments: &[Value]) -> Option<Value> {
+    match (name, arguments) {
+        (IN_TIME, [key]) => {
+            let is_in_time = context::with_first(|first| first.is_in_time(key));
+            Some(Value::from_i64(is_in_time.unwrap_or(true).into()))
+        }
+        (SORTED, [key, descends, limits @ ..]) => {
+            let descends = *descends != Value::from_i64(0);
+            context::with_first(|first| first.note(key, descends, sum(limits)));
+            Some(Value::Null)
+        }
+        _ => None,
+    }
+}

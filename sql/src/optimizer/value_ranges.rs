@@ -1,0 +1,202 @@
+//! Which values a column can have in a query's result, as far as comparisons with values say so.
+//!
+//! Columns that are equal in every row can have the same values, if they compare alike. So `a.x IN (7, 8) AND a.x = b.y` says
+//! `b.y IN (7, 8)`. Names have to be [certain](super::qualify_names).
+
+use limbo_core::schema::Schema;
+use turso_parser::ast::{Expr, Literal, Operator};
+
+use super::affinity::{self, Tables, Values};
+use crate::ast::properties::{self, ExprProperties};
+use crate::ast::visit::Result;
+
+/// How many of them are looked at.
+const MOST: usize = 64;
+
+/// A comparison of a column with values.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Range {
+    column: Expr,
+    condition: Expr,
+}
+
+impl Range {
+    fn of(condition: &Expr, schema: &Schema) -> Result<Option<Self>> {
+        let (column, values) = match condition {
+            Expr::Binary(left, operator, right) if compares(*operator) => match &**left {
+                Expr::Qualified(..) => (left, vec![right]),
+                _ => (right, vec![left]),
+            },
+            Expr::InList {
+                lhs,
+                not: false,
+                rhs,
+            } => (lhs, rhs.iter().collect()),
+            Expr::Between {
+                lhs,
+                not: false,
+                start,
+                end,
+            } => (lhs, vec![start, end]),
+            _ => return Ok(None),
+        };
+        if !matches!(**column, Expr::Qualified(..)) {
+            return Ok(None);
+        }
+        for value in values {
+            let look = ExprProperties::at([&mut (**value).clone()], schema)?;
+            if !look.is_constant() || look.collates {
+                return Ok(None);
+            }
+        }
+        Ok(Some(Self {
+            column: (**column).clone(),
+            condition: condition.clone(),
+        }))
+    }
+
+    /// Whether it says that the column is one of these values.
+    pub(crate) fn is_value(&self) -> bool {
+        matches!(
+            self.condition,
+            Expr::Binary(_, Operator::Equals, _) | Expr::InList { .. }
+        )
+    }
+
+    /// Whether a whole number may be the column's value; nothing, if that is not plain to see.
+    fn admits(&self, value: i64) -> Option<bool> {
+        match &self.condition {
+            Expr::Binary(left, operator, right) => {
+                let (one, other) = match **left == self.column {
+                    true => (value, whole(right)?),
+                    false => (whole(left)?, value),
+                };
+                match operator {
+                    Operator::Equals => Some(one == other),
+                    Operator::NotEquals => Some(one != other),
+                    Operator::Less => Some(one < other),
+                    Operator::LessEquals => Some(one <= other),
+                    Operator::Greater => Some(one > other),
+                    Operator::GreaterEquals => Some(one >= other),
+                    _ => None,
+                }
+            }
+            Expr::InList { rhs, .. } => {
+                let values: Option<Vec<i64>> = rhs.iter().map(|value| whole(value)).collect();
+                Some(values?.contains(&value))
+            }
+            Expr::Between { start, end, .. } => {
+                Some((whole(start)?..=whole(end)?).contains(&value))
+            }
+            _ => None,
+        }
+    }
+
+    /// The whole number that the column has to be, if it is compared as a number.
+    fn number(&self, tables: &Tables) -> Option<i64> {
+        let (left, right) = properties::sides(&self.condition)?;
+        let value = if *left == self.column { right } else { left };
+        whole(value).filter(|_| {
+            tables
+                .kind(&self.column)
+                .is_some_and(affinity::keeps_numbers)
+        })
+    }
+
+    /// The same, said of another column.
+    pub(crate) fn about(&self, other: &Expr) -> Expr {
+        let mut condition = self.condition.clone();
+        match &mut condition {
+            Expr::Binary(left, _, right) => {
+                let column = if **left == self.column { left } else { right };
+                **column = other.clone();
+            }
+            Expr::InList { lhs, .. } | Expr::Between { lhs, .. } => **lhs = other.clone(),
+            _ => {}
+        }
+        condition
+    }
+}
+
+/// Whether an operator compares two values, so that the result is NULL where one is.
+pub(crate) fn compares(operator: Operator) -> bool {
+    matches!(
+        operator,
+        Operator::Equals
+            | Operator::NotEquals
+            | Operator::Less
+            | Operator::LessEquals
+            | Operator::Greater
+            | Operator::GreaterEquals
+    )
+}
+
+/// A number as it is written, if it is a whole one.
+fn whole(value: &Expr) -> Option<i64> {
+    match value {
+        Expr::Literal(Literal::Numeric(number)) => number.parse().ok(),
+        _ => None,
+    }
+}
+
+pub(crate) struct Ranges(Vec<Range>);
+
+impl Ranges {
+    /// What follows from these conditions.
+    pub(crate) fn of(known: &[Expr], tables: &Tables, schema: &Schema) -> Result<Self> {
+        let mut ranges = Vec::new();
+        let mut same = Vec::new();
+        for condition in known {
+            match properties::sides(condition) {
+                Some((left @ Expr::Qualified(..), right @ Expr::Qualified(..))) => {
+                    same.push((left, right));
+                }
+                _ => ranges.extend(Range::of(condition, schema)?),
+            }
+        }
+        let mut at = 0;
+        while let Some(range) = ranges.get(at).cloned() {
+            at += 1;
+            for (left, right) in &same {
+                let other = match () {
+                    () if **left == range.column => *right,
+                    () if **right == range.column => *left,
+                    () => continue,
+                };
+                let is_alike = tables.are_alike(other, &range.column);
+                let is_number = range.is_value()
+                    && Values::of(&range.condition) == Some(Values::Numbers)
+                    && tables.is_same_number(&range.column, other);
+                let found = Range {
+                    column: other.clone(),
+                    condition: range.about(other),
+                };
+                if (is_alike || is_number) && ranges.len() < MOST && !ranges.contains(&found) {
+                    ranges.push(found);
+                }
+            }
+        }
+        Ok(Self(ranges))
+    }
+
+    /// Whether no row can meet all of them: a column has to be one number, and may not be that.
+    pub(crate) fn leave_nothing(&self, tables: &Tables) -> bool {
+        self.0.iter().any(|range| {
+            range.number(tables).is_some_and(|value| {
+                let mut others = self.about(&range.column);
+                others.any(|other| other.admits(value) == Some(false))
+            })
+        })
+    }
+
+    /// The conditions that say which values a column has.
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Expr> {
+        let values = self.0.iter().filter(|range| range.is_value());
+        values.map(|range| &range.condition)
+    }
+
+    /// What is known of a column.
+    pub(crate) fn about(&self, column: &Expr) -> impl Iterator<Item = &Range> {
+        self.0.iter().filter(move |range| range.column == *column)
+    }
+}

@@ -1,0 +1,125 @@
+//! A consistent copy of a whole database, page by page, while others write.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::database::Database;
+use crate::error::{Error, code};
+use crate::session::{Session, Step};
+use crate::value::ValueRef;
+
+/// The pages of a database as they were at one moment; see [`Database::copy`].
+pub struct PageSnapshot {
+    from: From,
+    pages: u32,
+}
+
+enum From {
+    /// A session with a snapshot.
+    Snapshot(Session),
+    /// The file, of a database that the engine cannot read: nobody changes it.
+    File(Arc<Database>),
+}
+
+impl fmt::Debug for PageSnapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PageSnapshot")
+            .field("pages", &self.pages)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Database {
+    /// Holds on to the database as it is now. For as long as the copy lives, checkpoints leave the pages
+    /// alone that it needs.
+    ///
+    /// # Errors
+    /// [`Error::Closed`], or what the engine says.
+    pub fn copy(self: &Arc<Self>) -> Result<PageSnapshot, Error> {
+        if self.engine().is_err() {
+            return self.copy_of_file();
+        }
+        let session = self.connect()?;
+        // A transaction holds a snapshot from its first read on.
+        single(&session, "BEGIN")?;
+        single(&session, "SELECT count(*) FROM sqlite_schema")?;
+        let pages = single(&session, "PRAGMA page_count")?;
+        let pages = u32::try_from(pages)
+            .map_err(|_| Error::statement(code::CORRUPT, "the database has an impossible size"))?;
+        Ok(PageSnapshot {
+            from: From::Snapshot(session),
+            pages,
+        })
+    }
+
+    fn copy_of_file(self: &Arc<Self>) -> Result<PageSnapshot, Error> {
+        let len = self.view().while_open(|| self.file().len());
+        let len = len.map_err(|_| Error::Closed)?;
+        let len = len.map_err(|error| Error::io(&error.to_string()))?;
+        let pages = len / u64::from(self.view().page_size());
+        let pages = u32::try_from(pages)
+            .map_err(|_| Error::statement(code::CORRUPT, "the database has an impossible size"))?;
+        Ok(PageSnapshot {
+            from: From::File(Arc::clone(self)),
+            pages,
+        })
+    }
+}
+
+fn single(session: &Session, sql: &str) -> Result<i64, Error> {
+    let statement = session.prepare(sql)?;
+    let mut statement = statement.ok_or_else(|| Error::statement(code::MISUSE, "no statement"))?;
+    let mut value = 0;
+    while session.step(&mut statement)? == Step::Row {
+        if let Some(ValueRef::Integer(integer)) = statement.row().next() {
+            value = integer;
+        }
+    }
+    Ok(value)
+}
+
+impl PageSnapshot {
+    /// Number of pages.
+    #[must_use]
+    pub fn pages(&self) -> u32 {
+        self.pages
+    }
+
+    /// Reads page `page_no`, from 1, into `page`, which has the size of one.
+    ///
+    /// # Errors
+    /// [`Error::Closed`]; SQLITE_CORRUPT when there is no such page; or what the engine says.
+    pub fn read(&self, page_no: u32, page: &mut [u8]) -> Result<(), Error> {
+        if page_no == 0 || page_no > self.pages || page.len() != self.page_size() {
+            return Err(Error::statement(
+                code::CORRUPT,
+                format!("there is no page {page_no}"),
+            ));
+        }
+        let is_there = match &self.from {
+            From::Snapshot(session) => session.read_page(page_no, page)?,
+            From::File(database) => {
+                let at = u64::from(page_no - 1) * u64::from(database.view().page_size());
+                let read = || database.file().read_at(at, page);
+                let read = database.view().while_open(read);
+                let read = read.map_err(|_| Error::Closed)?;
+                read.map_err(|error| Error::io(&error.to_string()))? == page.len()
+            }
+        };
+        match is_there {
+            true => Ok(()),
+            false => Err(Error::statement(
+                code::CORRUPT,
+                format!("page {page_no} is missing"),
+            )),
+        }
+    }
+
+    fn page_size(&self) -> usize {
+        let database = match &self.from {
+            From::Snapshot(session) => session.database(),
+            From::File(database) => database,
+        };
+        usize::try_from(database.view().page_size()).unwrap_or(0)
+    }
+}

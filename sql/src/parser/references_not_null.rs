@@ -1,0 +1,97 @@
+//! NOT NULL may stand behind REFERENCES.
+//!
+//! ```sql
+//! CREATE TABLE t(a REFERENCES p(id) NOT NULL)
+//! CREATE TABLE t(a REFERENCES p(id) NOT DEFERRABLE NOT NULL)
+//! ```
+//!
+//! The engine's parser takes a NOT there for that of NOT DEFERRABLE, which is what holds anyway. It reads the schema with the same parser,
+//! so the text is kept with these words.
+
+use super::balance_and_or::Changed;
+use super::schema_text::{self, Token};
+
+const SPELLED_OUT: &str = " NOT DEFERRABLE";
+
+/// The text of a table with these words.
+pub(crate) fn spelled_out(text: String) -> String {
+    changed(&text).map_or(text, |changed| changed.text)
+}
+
+/// The same for an ALTER TABLE, if it needs it.
+pub(crate) fn in_alter(sql: &str) -> Option<Changed> {
+    let begins = schema_text::tokens(sql).next()?.is("alter");
+    begins.then(|| changed(sql)).flatten()
+}
+
+fn changed(sql: &str) -> Option<Changed> {
+    let places = places(sql);
+    let mut changed = Changed::default();
+    let mut done = 0;
+    for place in &places {
+        changed.push(sql.get(done..*place)?, *place);
+        changed.push(SPELLED_OUT, *place);
+        done = *place;
+    }
+    changed.push(sql.get(done..)?, sql.len());
+    (!places.is_empty()).then_some(changed)
+}
+
+/// Where the words are missing.
+fn places(sql: &str) -> Vec<usize> {
+    let mut places = Vec::new();
+    let mut tokens = schema_text::tokens(sql).peekable();
+    while let Some(token) = tokens.next() {
+        if token.is("references")
+            && let Some(end) = end_of_clause(&mut tokens)
+            && tokens.next_if(|token| token.is("not")).is_some()
+            && !tokens.peek().is_some_and(|token| token.is("deferrable"))
+        {
+            places.push(end);
+        }
+    }
+    places
+}
+
+/// Reads on to the end of what REFERENCES says, but for DEFERRABLE.
+fn end_of_clause<'t>(
+    tokens: &mut std::iter::Peekable<impl Iterator<Item = Token<'t>>>,
+) -> Option<usize> {
+    let mut end = tokens.next()?.end();
+    if tokens.next_if(|token| token.is("(")).is_some() {
+        end = tokens.find(|token| token.is(")"))?.end();
+    }
+    while let Some(word) = tokens.next_if(|token| token.is("on") || token.is("match")) {
+        if word.is("on") {
+            let _event = tokens.next()?;
+        }
+        let action = tokens.next()?;
+        end = action.end();
+        if word.is("on") && (action.is("set") || action.is("no")) {
+            end = tokens.next()?.end();
+        }
+    }
+    Some(end)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::dialect::tests::check;
+
+    #[test]
+    fn what_holds_anyway_is_spelled_out() {
+        check(
+            &["CREATE TABLE p(id INTEGER PRIMARY KEY)"],
+            &[
+                (
+                    "CREATE TABLE t(a REFERENCES p NOT NULL, b INT REFERENCES \"p\"(id) ON DELETE SET NULL NOT NULL, c REFERENCES p NOT DEFERRABLE)",
+                    "CREATE TABLE t (a REFERENCES p NOT DEFERRABLE NOT NULL, b INT REFERENCES \"p\" (id) ON DELETE SET NULL NOT DEFERRABLE NOT NULL, c REFERENCES p NOT DEFERRABLE)",
+                ),
+                (
+                    "ALTER TABLE p ADD COLUMN a REFERENCES p NOT NULL DEFAULT 1",
+                    "ALTER TABLE p ADD COLUMN a REFERENCES p NOT DEFERRABLE NOT NULL DEFAULT 1",
+                ),
+            ],
+        );
+    }
+}

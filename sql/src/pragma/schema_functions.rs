@@ -1,0 +1,444 @@
+//! Table functions that tell of the schema: `pragma_table_info('t')`, and what `PRAGMA table_info(t)` answers.
+//!
+//! The engine has most of them, and they find their rows through it. Their rows are SQLite's: a default is shown as it was written, a
+//! foreign key that names no columns names none, and the name of a database may be given as well.
+
+use std::fmt;
+use std::sync::Arc;
+
+use limbo_core::schema::Schema;
+use limbo_core::{Connection, InternalVirtualTable, InternalVirtualTableCursor, LimboError, Value};
+use parking_lot::RwLock;
+use turso_ext::{
+    ConstraintInfo, ConstraintOp, ConstraintUsage, IndexInfo, OrderByInfo, ResultCode,
+};
+
+use super::names::{self, Kind, Names};
+use super::{catalog, defaults, foreign_key_check, setting_functions};
+use crate::dialect::{function_exists, guard_functions};
+use crate::transaction::Nested;
+
+type Result<T> = std::result::Result<T, LimboError>;
+
+/// Rows that are found one after the other.
+pub(super) trait Rows: Send + Sync {
+    fn next(&mut self) -> Result<Option<Vec<Value>>>;
+}
+
+/// Which table or index is asked for, and in which database.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Asked {
+    pub(super) about: Option<String>,
+    pub(super) schema: Option<String>,
+}
+
+struct Function {
+    /// That of the PRAGMA.
+    name: &'static str,
+    columns: &'static [&'static str],
+    /// It says nothing without being told of what.
+    needs_argument: bool,
+}
+
+const TABLE_LIST: &str = "table_list";
+
+const FUNCTIONS: &[Function] = &[
+    Function {
+        name: "collation_list",
+        columns: &["seq", "name"],
+        needs_argument: false,
+    },
+    Function {
+        name: "compile_options",
+        columns: &["compile_options"],
+        needs_argument: false,
+    },
+    Function {
+        name: "foreign_key_check",
+        columns: &["table", "rowid", "parent", "fkid"],
+        needs_argument: false,
+    },
+    Function {
+        name: "foreign_key_list",
+        columns: &[
+            "id",
+            "seq",
+            "table",
+            "from",
+            "to",
+            "on_update",
+            "on_delete",
+            "match",
+        ],
+        needs_argument: true,
+    },
+    Function {
+        name: "function_list",
+        columns: &["name", "builtin", "type", "enc", "narg", "flags"],
+        needs_argument: false,
+    },
+    Function {
+        name: "index_info",
+        columns: &["seqno", "cid", "name"],
+        needs_argument: true,
+    },
+    Function {
+        name: "index_list",
+        columns: &["seq", "name", "unique", "origin", "partial"],
+        needs_argument: true,
+    },
+    Function {
+        name: "index_xinfo",
+        columns: &["seqno", "cid", "name", "desc", "coll", "key"],
+        needs_argument: true,
+    },
+    Function {
+        name: "pragma_list",
+        columns: &["name"],
+        needs_argument: false,
+    },
+    Function {
+        name: "table_info",
+        columns: &["cid", "name", "type", "notnull", "dflt_value", "pk"],
+        needs_argument: true,
+    },
+    Function {
+        name: TABLE_LIST,
+        columns: &["schema", "name", "type", "ncol", "wr", "strict"],
+        needs_argument: false,
+    },
+    Function {
+        name: "table_xinfo",
+        columns: &[
+            "cid",
+            "name",
+            "type",
+            "notnull",
+            "dflt_value",
+            "pk",
+            "hidden",
+        ],
+        needs_argument: true,
+    },
+];
+
+/// These evaluate the expressions of the schema, which the engine's own table functions do without limits. As PRAGMAs they are the engine's.
+const CHECKS: &[Function] = &[
+    Function {
+        name: "integrity_check",
+        columns: &["integrity_check"],
+        needs_argument: false,
+    },
+    Function {
+        name: "quick_check",
+        columns: &["quick_check"],
+        needs_argument: false,
+    },
+];
+
+/// What is so of SQLite's options, in its words.
+const OPTIONS: [&str; 4] = [
+    "ENABLE_MATH_FUNCTIONS",
+    "OMIT_LOAD_EXTENSION",
+    "OMIT_SHARED_CACHE",
+    "THREADSAFE=1",
+];
+
+/// Types that SQLite shows in capitals, however they were written.
+const STANDARD_TYPES: [&str; 6] = ["ANY", "BLOB", "INT", "INTEGER", "REAL", "TEXT"];
+
+/// What to select for a PRAGMA, if it is one of these.
+pub(super) fn select(name: &str, value: Option<&str>, schema: Option<&str>) -> Option<String> {
+    let function = FUNCTIONS.iter().find(|function| function.name == name)?;
+    if function.needs_argument && value.is_none() {
+        return Some(catalog::NOTHING.to_owned());
+    }
+    let text = |text: &str| format!("'{}'", text.replace('\'', "''"));
+    let conditions = [("arg", value), ("schema", schema)];
+    let conditions = conditions.iter().filter_map(|(column, value)| {
+        let value = text((*value)?);
+        Some(format!("{column} = {value}"))
+    });
+    let conditions: Vec<String> = conditions.collect();
+    let mut sql = format!("SELECT * FROM pragma_{name}");
+    if !conditions.is_empty() {
+        sql.push_str(" WHERE ");
+        sql.push_str(&conditions.join(" AND "));
+    }
+    Some(sql)
+}
+
+/// Puts the functions into a schema, in the place of the engine's own.
+pub(crate) fn register(schema: &mut Schema) -> Result<()> {
+    for function in FUNCTIONS.iter().chain(CHECKS) {
+        schema.register_internal_vtab(Table(function))?;
+    }
+    setting_functions::register(schema)
+}
+
+struct Table(&'static Function);
+
+impl fmt::Debug for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Table").field(&self.0.name).finish()
+    }
+}
+
+/// Bits of a scan's number: which of the hidden columns are given.
+const ABOUT: i32 = 1;
+const SCHEMA: i32 = 2;
+
+impl InternalVirtualTable for Table {
+    fn name(&self) -> String {
+        format!("pragma_{}", self.0.name)
+    }
+
+    fn sql(&self) -> String {
+        let columns = self.0.columns.iter();
+        let columns: Vec<String> = columns.map(|name| format!("\"{name}\"")).collect();
+        let columns = columns.join(", ");
+        // That which lists the tables of all databases shows their schema.
+        let schema = if self.0.name == TABLE_LIST {
+            ""
+        } else {
+            ", schema HIDDEN"
+        };
+        format!("CREATE TABLE x({columns}, arg HIDDEN{schema})")
+    }
+
+    fn open(
+        &self,
+        connection: Arc<Connection>,
+    ) -> Result<Arc<RwLock<dyn InternalVirtualTableCursor>>> {
+        Ok(Arc::new(RwLock::new(Cursor {
+            function: self.0,
+            connection,
+            asked: Asked::default(),
+            rows: Box::new(Listed(Vec::new().into_iter())),
+            row: Vec::new(),
+            number: 0,
+        })))
+    }
+
+    fn best_index(
+        &self,
+        constraints: &[ConstraintInfo],
+        _: &[OrderByInfo],
+    ) -> std::result::Result<IndexInfo, ResultCode> {
+        let visible = self.0.columns.len();
+        let mut given = [None, None];
+        for (nth, constraint) in constraints.iter().enumerate() {
+            let column = usize::try_from(constraint.column_index).unwrap_or(0);
+            let place = column
+                .checked_sub(visible)
+                .and_then(|nth| given.get_mut(nth));
+            if let Some(place) = place
+                && constraint.op == ConstraintOp::Eq
+            {
+                if !constraint.usable {
+                    return Err(ResultCode::ConstraintViolation);
+                }
+                *place = Some(nth);
+            }
+        }
+        let [about, schema] = given;
+        let usages = (0..constraints.len()).map(|nth| {
+            let argv_index = match Some(nth) {
+                nth if nth == about => Some(1),
+                nth if nth == schema => Some(1 + u32::from(about.is_some())),
+                _ => None,
+            };
+            ConstraintUsage {
+                argv_index,
+                omit: argv_index.is_some(),
+            }
+        });
+        let about = if about.is_some() { ABOUT } else { 0 };
+        let schema = if schema.is_some() { SCHEMA } else { 0 };
+        Ok(IndexInfo {
+            idx_num: about | schema,
+            constraint_usages: usages.collect(),
+            ..IndexInfo::default()
+        })
+    }
+}
+
+struct Cursor {
+    function: &'static Function,
+    connection: Arc<Connection>,
+    asked: Asked,
+    rows: Box<dyn Rows>,
+    row: Vec<Value>,
+    number: i64,
+}
+
+impl InternalVirtualTableCursor for Cursor {
+    fn next(&mut self) -> Result<bool> {
+        let row = self.rows.next()?;
+        let is_one = row.is_some();
+        self.row = row.unwrap_or_default();
+        self.number += 1;
+        Ok(is_one)
+    }
+
+    fn rowid(&self) -> i64 {
+        self.number
+    }
+
+    fn column(&self, column: usize) -> Result<Value> {
+        let text = |text: &Option<String>| text.clone().map_or(Value::Null, Value::from_text);
+        Ok(match column.checked_sub(self.function.columns.len()) {
+            None => self.row.get(column).cloned().unwrap_or(Value::Null),
+            Some(0) => text(&self.asked.about),
+            Some(_) => text(&self.asked.schema),
+        })
+    }
+
+    fn filter(&mut self, given: &[Value], _: Option<String>, number: i32) -> Result<bool> {
+        let mut given = given.iter();
+        let mut next = |bit: i32| match (number & bit != 0).then(|| given.next()).flatten() {
+            None | Some(Value::Null) => None,
+            Some(value) => Some(value.to_string()),
+        };
+        let (about, schema) = (next(ABOUT), next(SCHEMA));
+        self.asked = Asked { about, schema };
+        self.number = 0;
+        self.rows = match self.function.name {
+            "collation_list" => Box::new(Listed::collations()),
+            "compile_options" => Box::new(Listed::names(OPTIONS)),
+            "pragma_list" => Box::new(Listed::pragmas()),
+            "foreign_key_check" => {
+                Box::new(foreign_key_check::find(&self.connection, &self.asked)?)
+            }
+            _ => Box::new(Listed::of(self.function, &self.connection, &self.asked)?),
+        };
+        self.next()
+    }
+}
+
+/// Rows that are there already.
+struct Listed(std::vec::IntoIter<Vec<Value>>);
+
+impl Rows for Listed {
+    fn next(&mut self) -> Result<Option<Vec<Value>>> {
+        Ok(self.0.next())
+    }
+}
+
+impl Listed {
+    fn collations() -> Self {
+        let names = ["RTRIM", "NOCASE", "BINARY"].into_iter().zip(0..);
+        let rows = names.map(|(name, nth)| vec![Value::from_i64(nth), Value::from_text(name)]);
+        Self(rows.collect::<Vec<_>>().into_iter())
+    }
+
+    fn pragmas() -> Self {
+        let functions = FUNCTIONS.iter().map(|function| function.name);
+        let mut names: Vec<&str> = catalog::names().chain(functions).collect();
+        names.sort_unstable();
+        names.dedup();
+        Self::names(names)
+    }
+
+    fn names(names: impl IntoIterator<Item = &'static str>) -> Self {
+        let rows = names.into_iter().map(|name| vec![Value::from_text(name)]);
+        Self(rows.collect::<Vec<_>>().into_iter())
+    }
+
+    /// What the engine says, in SQLite's words.
+    fn of(function: &Function, connection: &Arc<Connection>, asked: &Asked) -> Result<Self> {
+        let about = match &asked.about {
+            None if function.needs_argument => return Ok(Self(Vec::new().into_iter())),
+            about => about.as_deref().unwrap_or_default(),
+        };
+        if matches!(function.name, "table_info" | "table_xinfo") {
+            crate::dialect::check_view_size(connection, asked.schema.as_deref(), about)?;
+        }
+        let mut rows = ask(connection, function.name, about, asked.schema.as_deref())?;
+        let database = names::database(asked.schema.as_deref(), about);
+        match function.name {
+            "table_info" | "table_xinfo" => {
+                let written = defaults::written(connection, about, asked.schema.as_deref())?;
+                for row in &mut rows {
+                    show_column(row, &written);
+                }
+                names::show_columns_of_view(&mut rows, database, about, connection);
+            }
+            "foreign_key_list" => names::show_keys(&mut rows, database, about, connection)?,
+            "function_list" => {
+                rows.retain(|row| {
+                    row.first()
+                        .is_some_and(|name| function_exists(&name.to_string()))
+                });
+            }
+            "index_info" | "index_xinfo" => names::show_indexed(&mut rows, about, connection),
+            "index_list" => newest_first(&mut rows, &Names::of(Kind::Index, database, connection)?),
+            TABLE_LIST => names::show_tables(&mut rows, connection)?,
+            _ => {}
+        }
+        Ok(Self(rows.into_iter()))
+    }
+}
+
+/// What the engine answers to a PRAGMA.
+pub(super) fn ask(
+    connection: &Arc<Connection>,
+    name: &str,
+    about: &str,
+    schema: Option<&str>,
+) -> Result<Vec<Vec<Value>>> {
+    let schema = schema.map(|schema| format!("{}.", quoted(schema)));
+    let schema = schema.unwrap_or_default();
+    let about = match about {
+        "" => String::new(),
+        about => format!("('{}')", about.replace('\'', "''")),
+    };
+    let sql = format!("PRAGMA {schema}{name}{about}");
+    let _nested = Nested::part(connection);
+    let mut statement = guard_functions(connection.prepare_internal(sql)?)?;
+    statement.run_collect_rows()
+}
+
+/// Puts the rows of `index_list` in SQLite's order: the last index comes first, and those of constraints behind all others.
+fn newest_first(rows: &mut [Vec<Value>], names: &Names) {
+    let is_made = |origin: &Value| matches!(origin, Value::Text(text) if text.as_str() == "c");
+    rows.sort_by_cached_key(|row| {
+        let place = row.get(1).and_then(|name| names.place(&name.to_string()));
+        let is_made = row.get(3).is_some_and(is_made);
+        (!is_made, std::cmp::Reverse(place))
+    });
+    for (row, number) in rows.iter_mut().zip(0..) {
+        if let [seq, name, ..] = row.as_mut_slice() {
+            *seq = Value::from_i64(number);
+            names.put(name);
+        }
+    }
+}
+
+/// Has a row of `table_info` say type and default as SQLite does.
+fn show_column(row: &mut [Value], written: &[(String, String)]) {
+    let [_, name, declared, _, default, ..] = row else {
+        return;
+    };
+    if let Value::Text(own) = declared {
+        let own = own.as_str();
+        let standard = STANDARD_TYPES
+            .iter()
+            .find(|one| one.eq_ignore_ascii_case(own));
+        if let Some(standard) = standard {
+            *declared = Value::from_text(*standard);
+        }
+    }
+    let (Value::Text(name), Value::Text(_)) = (name, &default) else {
+        return;
+    };
+    let mut known = written.iter();
+    let own = known.find(|(column, _)| column.eq_ignore_ascii_case(name.as_str()));
+    if let Some((_, own)) = own {
+        *default = Value::from_text(own.clone());
+    }
+}
+
+pub(super) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}

@@ -1,0 +1,87 @@
+//! Table functions that tell of settings: `SELECT foreign_keys FROM pragma_foreign_keys`.
+
+use std::sync::Arc;
+
+use limbo_core::schema::Schema;
+use limbo_core::{Connection, InternalVirtualTable, InternalVirtualTableCursor, LimboError, Value};
+use parking_lot::RwLock;
+use turso_ext::{ConstraintInfo, ConstraintUsage, IndexInfo, OrderByInfo, ResultCode};
+
+use super::catalog::{self, Is};
+use crate::dialect;
+
+type Result<T> = std::result::Result<T, LimboError>;
+
+/// Puts the functions into a schema, in the place of the engine's own, which knows nothing of these settings.
+pub(super) fn register(schema: &mut Schema) -> Result<()> {
+    for (name, column, is) in catalog::shown() {
+        schema.register_internal_vtab(Shown { name, column, is })?;
+    }
+    Ok(())
+}
+
+#[derive(Debug)]
+struct Shown {
+    name: &'static str,
+    column: &'static str,
+    /// What is so for everybody. Without it, it is what the client has set.
+    is: Option<Is>,
+}
+
+impl InternalVirtualTable for Shown {
+    fn name(&self) -> String {
+        format!("pragma_{}", self.name)
+    }
+
+    fn sql(&self) -> String {
+        format!("CREATE TABLE x(\"{}\")", self.column)
+    }
+
+    fn open(&self, _: Arc<Connection>) -> Result<Arc<RwLock<dyn InternalVirtualTableCursor>>> {
+        let value = match self.is {
+            Some(is) => is.to_value(),
+            None => {
+                let client = dialect::running();
+                let set = client.map(|client| client.settings().get(self.name));
+                Value::from_i64(set.unwrap_or_else(|| catalog::default(self.name)))
+            }
+        };
+        Ok(Arc::new(RwLock::new(One(value))))
+    }
+
+    fn best_index(
+        &self,
+        constraints: &[ConstraintInfo],
+        _: &[OrderByInfo],
+    ) -> std::result::Result<IndexInfo, ResultCode> {
+        let usages = constraints.iter().map(|_| ConstraintUsage {
+            argv_index: None,
+            omit: false,
+        });
+        Ok(IndexInfo {
+            constraint_usages: usages.collect(),
+            ..IndexInfo::default()
+        })
+    }
+}
+
+/// A single row with a single value.
+struct One(Value);
+
+impl InternalVirtualTableCursor for One {
+    fn next(&mut self) -> Result<bool> {
+        Ok(false)
+    }
+
+    fn rowid(&self) -> i64 {
+        1
+    }
+
+    fn column(&self, _: usize) -> Result<Value> {
+        Ok(self.0.clone())
+    }
+
+    fn filter(&mut self, _: &[Value], _: Option<String>, _: i32) -> Result<bool> {
+        Ok(true)
+    }
+}

@@ -1,0 +1,119 @@
+//! How ALTER TABLE makes one table of another.
+//!
+//! Only the schema before and after a transaction is known. So the steps are guessed by the names of the columns, and proved: the old text with
+//! these steps carried out has to mean the same as the new one. Whatever is not explained in this way is another table.
+
+use ferrolite_pager::validate::SchemaEntry;
+
+use super::columns::Table;
+use crate::ddl::means_the_same_but;
+use crate::import_check::quoted;
+use crate::parser::schema_text::Columns;
+
+/// What has happened to the columns of a table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Steps {
+    /// Which of the old columns each new one was; none for one that was added.
+    pub(super) columns: Vec<Option<usize>>,
+    dropped: Vec<String>,
+    /// From what to what.
+    pub(super) renamed: Vec<(String, String)>,
+}
+
+impl Steps {
+    /// What the names of the columns say.
+    pub(super) fn between(old: &Table, new: &Table) -> Option<Self> {
+        let is_in = |table: &Table, name: &str| {
+            let mut columns = table.columns.iter();
+            columns.any(|column| column.name.eq_ignore_ascii_case(name))
+        };
+        let mut steps = Self {
+            columns: Vec::new(),
+            dropped: Vec::new(),
+            renamed: Vec::new(),
+        };
+        let mut next = 0;
+        for column in &new.columns {
+            let is_kept = is_in(old, &column.name);
+            let from = loop {
+                let Some(was) = old.columns.get(next) else {
+                    break None;
+                };
+                next += 1;
+                if was.name.eq_ignore_ascii_case(&column.name) {
+                    break Some(next - 1);
+                }
+                match (is_in(new, &was.name), is_kept) {
+                    (false, true) => steps.dropped.push(was.name.clone()),
+                    (false, false) => {
+                        let names = (was.name.clone(), column.name.clone());
+                        steps.renamed.push(names);
+                        break Some(next - 1);
+                    }
+                    // ALTER TABLE neither adds a column in the middle nor moves one.
+                    (true, _) => return None,
+                }
+            };
+            if from.is_none() && is_kept {
+                return None;
+            }
+            steps.columns.push(from);
+        }
+        let rest = old.columns.get(next..).unwrap_or_default();
+        steps
+            .dropped
+            .extend(rest.iter().map(|column| column.name.clone()));
+        Some(steps)
+    }
+
+    /// The same, but for columns that were dropped and others that were added, in place of others with new names.
+    pub(super) fn without_names(mut self, old: &Table) -> Self {
+        let renamed = std::mem::take(&mut self.renamed);
+        for (from, _) in renamed {
+            let is_it = |place: &Option<usize>| {
+                let was = place.and_then(|place| old.columns.get(place));
+                was.is_some_and(|was| was.name == from)
+            };
+            for place in self.columns.iter_mut().filter(|place| is_it(place)) {
+                *place = None;
+            }
+            self.dropped.push(from);
+        }
+        self
+    }
+
+    /// The statements that make the new table of the old one, if they do so. `is_renamed` knows all names that have become others, those
+    /// of other tables as well.
+    pub(super) fn prove(
+        &self,
+        old: &SchemaEntry,
+        new: &SchemaEntry,
+        is_renamed: impl Fn(&str, &str) -> bool,
+    ) -> Option<Vec<String>> {
+        let (from, to) = (old.sql.as_deref()?, new.sql.as_deref()?);
+        let name = quoted(&new.name);
+        let mut statements = Vec::new();
+        if !old.name.eq_ignore_ascii_case(&new.name) {
+            statements.push(format!(
+                "ALTER TABLE {} RENAME TO {name}",
+                quoted(&old.name)
+            ));
+        }
+        let mut text = from.to_owned();
+        for column in &self.dropped {
+            text = Columns::of(&text)?.without(column)?;
+            statements.push(format!("ALTER TABLE {name} DROP COLUMN {}", quoted(column)));
+        }
+        for (from, to) in &self.renamed {
+            let (from, to) = (quoted(from), quoted(to));
+            statements.push(format!("ALTER TABLE {name} RENAME COLUMN {from} TO {to}"));
+        }
+        let added = self.columns.iter().enumerate();
+        for (column, _) in added.filter(|(_, was)| was.is_none()) {
+            let definition = Columns::of(to)?.definition(column)?.to_owned();
+            text = Columns::of(&text)?.with(&definition)?;
+            statements.push(format!("ALTER TABLE {name} ADD COLUMN {definition}"));
+        }
+        means_the_same_but(&text, to, is_renamed).then_some(statements)
+    }
+}

@@ -1,0 +1,359 @@
+//! The text of a CREATE TABLE, taken apart so far that single words of it can be exchanged.
+//!
+//! What is kept of a table is its text. Where the engine cannot make the table that a text asks for, another text is made of it that
+//! asks for one with the same rows and the same constraints, and that text is compiled and kept. All that need not change stays as it
+//! was written: comments, blanks and names.
+
+mod rowid_type;
+
+use std::ops::Range;
+
+use super::{stored_columns, without_rowid};
+use crate::ast::visit::Result;
+use crate::parser::references_not_null;
+
+/// The text of the first statement, as it is compiled and kept.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Kept {
+    pub(crate) text: String,
+    /// Where the next statement begins in what was sent.
+    pub(crate) next: usize,
+}
+
+/// What is compiled and kept in place of the statement that `sql` begins with. None if it stays as it is.
+///
+/// # Errors
+/// What SQLite says of a table that cannot be.
+pub(crate) fn kept(sql: &str) -> Result<Option<Kept>> {
+    // Few statements need more than this look.
+    let mut words = Words::of(sql);
+    let begins = words.next().is_some_and(|word| word.is("create"));
+    let changing = ["without", "stored", "references", "primary"];
+    if !begins || !changing.iter().any(|word| has_word(sql, word)) {
+        return Ok(None);
+    }
+    let Some(table) = WrittenTable::of(sql) else {
+        return Ok(None);
+    };
+    let edits = edits(&table)?;
+    let written = sql.get(..table.end).unwrap_or(sql);
+    let text = references_not_null::spelled_out(edits.apply(written));
+    Ok((text != written).then_some(Kept {
+        text,
+        next: table.next,
+    }))
+}
+
+/// What is kept of a table, which may be given another name. None if the text is that of something else.
+///
+/// # Errors
+/// As for [`kept`].
+pub(crate) fn kept_as(sql: &str, name: Option<&str>) -> Result<Option<String>> {
+    let Some(table) = WrittenTable::of(sql) else {
+        return Ok(None);
+    };
+    let mut edits = edits(&table)?;
+    if let Some(name) = name {
+        let name = format!("\"{}\"", name.replace('"', "\"\""));
+        edits.replace(table.name.start..table.name.end(), name);
+    }
+    Ok(Some(references_not_null::spelled_out(edits.apply(sql))))
+}
+
+fn edits(table: &WrittenTable<'_>) -> Result<Edits> {
+    let mut edits = Edits::default();
+    without_rowid::edit(table, &mut edits)?;
+    stored_columns::edit(table, &mut edits);
+    rowid_type::edit(table, &mut edits);
+    Ok(edits)
+}
+
+fn has_word(sql: &str, word: &str) -> bool {
+    let mut windows = sql.as_bytes().windows(word.len());
+    windows.any(|window| window.eq_ignore_ascii_case(word.as_bytes()))
+}
+
+/// A word, a quoted name or text, or a sign.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Word<'t> {
+    /// As it is written, with its quotes.
+    pub(crate) text: &'t str,
+    pub(crate) start: usize,
+    /// How many brackets are open around it, counted from the list that it belongs to. Brackets count as outside.
+    depth: usize,
+}
+
+impl<'t> Word<'t> {
+    pub(crate) fn end(&self) -> usize {
+        self.start + self.text.len()
+    }
+
+    /// Whether it is this word, without quotes.
+    pub(crate) fn is(&self, word: &str) -> bool {
+        self.text.eq_ignore_ascii_case(word)
+    }
+
+    /// The name that it stands for.
+    pub(crate) fn name(&self) -> String {
+        let quote = self
+            .text
+            .chars()
+            .next()
+            .filter(|first| QUOTES.contains(first));
+        let Some(open) = quote else {
+            return self.text.to_owned();
+        };
+        let close = if open == '[' { ']' } else { open };
+        let inner = self.text.strip_prefix(open).unwrap_or(self.text);
+        let inner = inner.strip_suffix(close).unwrap_or(inner);
+        if open == '[' {
+            return inner.to_owned();
+        }
+        inner.replace(&format!("{close}{close}"), &close.to_string())
+    }
+}
+
+const QUOTES: [char; 4] = ['"', '\'', '`', '['];
+
+/// The words of a text, with where they stand.
+struct Words<'t> {
+    text: &'t str,
+    at: usize,
+}
+
+impl<'t> Words<'t> {
+    fn of(text: &'t str) -> Self {
+        Self { text, at: 0 }
+    }
+
+    fn rest(&self) -> &'t str {
+        self.text.get(self.at..).unwrap_or_default()
+    }
+
+    fn skip_blanks(&mut self) {
+        loop {
+            let rest = self.rest();
+            let blanks =
+                rest.trim_start_matches(|c: char| c.is_ascii_whitespace() || c == '\u{feff}');
+            let skipped = if blanks.len() < rest.len() {
+                rest.len() - blanks.len()
+            } else if rest.starts_with("--") {
+                rest.find('\n').unwrap_or(rest.len())
+            } else if let Some(comment) = rest.strip_prefix("/*") {
+                comment.find("*/").map_or(rest.len(), |end| end + 4)
+            } else {
+                return;
+            };
+            self.at += skipped;
+        }
+    }
+}
+
+impl<'t> Iterator for Words<'t> {
+    type Item = Word<'t>;
+
+    fn next(&mut self) -> Option<Word<'t>> {
+        self.skip_blanks();
+        let rest = self.rest();
+        let first = rest.chars().next()?;
+        let length = if QUOTES.contains(&first) {
+            quoted_length(rest, first)
+        } else if is_part_of_name(first) {
+            rest.find(|c| !is_part_of_name(c)).unwrap_or(rest.len())
+        } else {
+            first.len_utf8()
+        };
+        let word = Word {
+            text: rest.get(..length)?,
+            start: self.at,
+            depth: 0,
+        };
+        self.at = word.end();
+        Some(word)
+    }
+}
+
+fn is_part_of_name(c: char) -> bool {
+    c.is_ascii_alphanumeric() || c == '_' || c == '$' || !c.is_ascii()
+}
+
+fn quoted_length(text: &str, open: char) -> usize {
+    let close = if open == '[' { b']' } else { open as u8 };
+    let bytes = text.as_bytes();
+    let mut at = 1;
+    while let Some(byte) = bytes.get(at) {
+        at += 1;
+        if *byte != close {
+            continue;
+        }
+        // A quote that stands twice is one of the name.
+        if open == '[' || bytes.get(at) != Some(&close) {
+            return at;
+        }
+        at += 1;
+    }
+    text.len()
+}
+
+/// A CREATE TABLE with its columns named.
+#[derive(Debug)]
+pub(crate) struct WrittenTable<'t> {
+    text: &'t str,
+    /// The name, without that of a schema in front.
+    pub(crate) name: Word<'t>,
+    pub(crate) columns: Vec<Part<'t>>,
+    pub(crate) constraints: Vec<Part<'t>>,
+    /// What stands behind the brackets: STRICT, WITHOUT ROWID.
+    pub(crate) options: Vec<Part<'t>>,
+    /// Where the brackets end.
+    pub(crate) list_end: usize,
+    /// Where the statement ends, without its semicolon.
+    pub(crate) end: usize,
+    next: usize,
+}
+
+/// An element of a list.
+#[derive(Debug, Default)]
+pub(crate) struct Part<'t>(Vec<Word<'t>>);
+
+impl<'t> Part<'t> {
+    /// Its words that stand in no further brackets, and the brackets.
+    pub(crate) fn outer(&self) -> impl DoubleEndedIterator<Item = &Word<'t>> + Clone {
+        self.0.iter().filter(|word| word.depth == 0)
+    }
+
+    /// The words in the first brackets behind a place in the text.
+    pub(crate) fn inner_from(&self, start: usize) -> impl Iterator<Item = &Word<'t>> {
+        let mut behind = self.0.iter().filter(move |word| word.start >= start);
+        let _open = behind.by_ref().find(|word| word.depth == 0 && word.is("("));
+        behind.take_while(|word| !(word.depth == 0 && word.is(")")))
+    }
+
+    /// The first words of the list in those brackets.
+    pub(crate) fn inner_lists(&self, start: usize) -> impl Iterator<Item = &Word<'t>> {
+        let mut is_first = true;
+        let inner = self.inner_from(start);
+        inner.filter(move |word| {
+            let is_comma = word.depth == 1 && word.is(",");
+            std::mem::replace(&mut is_first, is_comma) && !is_comma
+        })
+    }
+
+    pub(crate) fn range(&self) -> Range<usize> {
+        match (self.0.first(), self.0.last()) {
+            (Some(first), Some(last)) => first.start..last.end(),
+            _ => 0..0,
+        }
+    }
+}
+
+impl<'t> WrittenTable<'t> {
+    /// What is written there.
+    pub(crate) fn text(&self, range: Range<usize>) -> &'t str {
+        self.text.get(range).unwrap_or_default()
+    }
+
+    /// Takes a text apart. None if it is something else, or makes a table of a query.
+    pub(crate) fn of(text: &'t str) -> Option<Self> {
+        let mut words = Words::of(text);
+        let _create = words.next()?;
+        let mut word = words.next()?;
+        if word.is("temp") || word.is("temporary") {
+            word = words.next()?;
+        }
+        if !word.is("table") {
+            return None;
+        }
+        let mut name = words.next()?;
+        let open = loop {
+            // IF NOT EXISTS, a schema and a dot may stand before the name.
+            match words.next()? {
+                word if word.is("(") => break word,
+                word if word.is("as") || word.is(";") => return None,
+                word => name = word,
+            }
+        };
+        let (list, list_end) = parts(&mut words, open.end(), 1);
+        let (options, end) = parts(&mut words, list_end, 0);
+        let (constraints, columns) = list.into_iter().partition(is_constraint);
+        let next = words.find(|word| !word.is(";"));
+        Some(Self {
+            text,
+            name,
+            columns,
+            constraints,
+            options: options
+                .into_iter()
+                .filter(|part| !part.0.is_empty())
+                .collect(),
+            list_end,
+            end,
+            next: next.map_or(text.len(), |word| word.start),
+        })
+    }
+}
+
+fn is_constraint(part: &Part<'_>) -> bool {
+    let begins = ["constraint", "primary", "unique", "check", "foreign"];
+    let first = part.0.first();
+    first.is_some_and(|first| begins.iter().any(|begin| first.is(begin)))
+}
+
+/// The elements up to the bracket that closes the list, or to the end of the statement; and where it ends.
+fn parts<'t>(words: &mut Words<'t>, start: usize, open: usize) -> (Vec<Part<'t>>, usize) {
+    let mut parts = vec![Part::default()];
+    let mut end = start;
+    let mut depth = open;
+    for mut word in words.by_ref() {
+        if word.is(";") {
+            return (parts, end);
+        }
+        end = word.end();
+        if word.is(")") {
+            depth = depth.saturating_sub(1);
+            if depth == 0 && open == 1 {
+                return (parts, end);
+            }
+        }
+        word.depth = depth.saturating_sub(open);
+        if word.is("(") {
+            depth += 1;
+        }
+        if word.is(",") && word.depth == 0 {
+            parts.push(Part::default());
+        } else if let Some(part) = parts.last_mut() {
+            part.0.push(word);
+        }
+    }
+    (parts, end)
+}
+
+/// Changes of a text, each of a range of its own.
+#[derive(Debug, Default)]
+pub(crate) struct Edits(Vec<(Range<usize>, String)>);
+
+impl Edits {
+    pub(crate) fn replace(&mut self, range: Range<usize>, by: impl Into<String>) {
+        self.0.push((range, by.into()));
+    }
+
+    pub(crate) fn insert(&mut self, at: usize, new: impl Into<String>) {
+        self.replace(at..at, new);
+    }
+
+    fn apply(mut self, text: &str) -> String {
+        self.0.sort_by_key(|(range, _)| range.start);
+        let mut edited = String::with_capacity(text.len() + 64);
+        let mut done = 0;
+        for (range, new) in self.0 {
+            edited.push_str(text.get(done..range.start).unwrap_or_default());
+            edited.push_str(&new);
+            done = range.end;
+        }
+        edited.push_str(text.get(done..).unwrap_or_default());
+        edited
+    }
+}
+
+#[cfg(test)]
+mod tests;

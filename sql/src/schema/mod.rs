@@ -1,0 +1,8 @@
+//! Table features that are emulated, and the temporary schema.
+
+pub(crate) mod autoincrement;
+pub(crate) mod create_table_text;
+pub(crate) mod sqlite_sequence;
+pub(crate) mod stored_columns;
+pub(crate) mod temporary;
+pub(crate) mod without_rowid;

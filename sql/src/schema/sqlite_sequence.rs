@@ -1,0 +1,117 @@
+//! The counters of AUTOINCREMENT have the names of their tables as those were written.
+//!
+//! Programs look for a counter by its table's name, and so does SQLite when it opens the file. The engine finds one whatever its
+//! case, but writes the name of a new one in lower case. So an INSERT into a table with capitals in its name is followed by a look at
+//! its counter, once: until a client changes counters itself, or goes back to before one was made.
+
+use std::num::NonZero;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use limbo_core::schema::{Schema, Sequence, autoincrement_sequence_name};
+use limbo_core::{Connection, LimboError, NamespaceId, Value};
+
+use crate::ddl::{begun, nested};
+use crate::error::Error;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+/// How names of tables begin in which the engine counts what `sqlite_sequence` counts already.
+const ENGINES: &str = "__turso_internal_seq___turso_internal_autoincrement_";
+
+/// The counter of a table that a statement inserts into.
+#[derive(Debug)]
+pub(crate) struct Counter {
+    pub(crate) database: &'static str,
+    /// The table's name as it was written.
+    pub(crate) table: String,
+    /// What [`Changes`] were when its name was right.
+    pub(crate) seen: Option<u64>,
+}
+
+/// How often the counters of a database may have become others than an INSERT has left.
+#[derive(Debug, Default)]
+pub(crate) struct Changes(AtomicU64);
+
+impl Changes {
+    pub(crate) fn note(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+impl Counter {
+    /// Sees to it that the counter, which is there, has its name.
+    pub(crate) fn name(
+        &mut self,
+        connection: &Arc<Connection>,
+        changes: &Changes,
+    ) -> Result<(), Error> {
+        let now = Some(changes.0.load(Ordering::Relaxed));
+        if self.seen == now {
+            return Ok(());
+        }
+        let name = Value::build_text(self.table.clone());
+        let database = self.database;
+        if !has_name(connection, database, &name)? {
+            let rename = format!(
+                "UPDATE {database}.sqlite_sequence SET name = ?1 WHERE name = ?1 COLLATE NOCASE"
+            );
+            begun(connection, "BEGIN IMMEDIATE", || {
+                Ok(nested(connection, &rename, &[name])?)
+            })?;
+        }
+        self.seen = now;
+        Ok(())
+    }
+}
+
+fn has_name(
+    connection: &Arc<Connection>,
+    database: &str,
+    name: &Value,
+) -> Result<bool, LimboError> {
+    let select = format!("SELECT 1 FROM {database}.sqlite_sequence WHERE name = ?1");
+    let mut select = connection.prepare(select)?;
+    select.bind_at(NonZero::<usize>::MIN, name.clone())?;
+    Ok(!select.run_collect_rows()?.is_empty())
+}
+
+/// Has the engine remember the name of a table with AUTOINCREMENT as it was written; see the [module](self).
+pub(crate) fn name_counter(connection: &Arc<Connection>, table: &str) -> Result<(), LimboError> {
+    let name = autoincrement_sequence_name(table);
+    let has_one = connection.current_schema().has_sequence(MAIN, &name);
+    if has_one && table.contains(|c: char| c.is_ascii_uppercase()) {
+        let sequence = Sequence::new(name, Some(1), Some(1), None, None, false)?;
+        connection.with_schema_mut(|schema| schema.add_sequence(MAIN, sequence))?;
+    }
+    Ok(())
+}
+
+/// Has a database give up the tables that the engine made for AUTOINCREMENT while nobody kept it from that.
+pub(crate) fn give_up_counters(connection: &Arc<Connection>) -> Result<(), Error> {
+    begun(connection, "BEGIN IMMEDIATE", || {
+        Ok(drop_counters(connection)?)
+    })
+}
+
+/// Drops the tables in which the engine counts for AUTOINCREMENT. Nothing reads them: the counters are in `sqlite_sequence`.
+pub(crate) fn drop_counters(connection: &Arc<Connection>) -> Result<(), LimboError> {
+    let schema = connection.current_schema();
+    let names: Vec<String> = counters(&schema)
+        .map(|name| name.replace('"', "\"\""))
+        .collect();
+    drop(schema);
+    names
+        .iter()
+        .try_for_each(|name| nested(connection, &format!("DROP TABLE \"{name}\""), &[]))
+}
+
+/// Whether there are such tables.
+pub(crate) fn has_counters(connection: &Arc<Connection>) -> bool {
+    counters(&connection.current_schema()).next().is_some()
+}
+
+fn counters(schema: &Schema) -> impl Iterator<Item = &str> {
+    schema
+        .table_names(MAIN)
+        .filter(|name| name.starts_with(ENGINES))
+}

@@ -1,0 +1,179 @@
+//! Changes the engine's in-memory temporary schema.
+//!
+//! The engine has no function for that, but it has instructions: one that forgets a table, and one that loads the objects which a
+//! query returns. A program made of these reads and writes no page.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use limbo_core::schema::BTreeTable;
+use limbo_core::vdbe::BranchOffset;
+use limbo_core::vdbe::insn::Insn;
+use limbo_core::{
+    Connection, LimboError, MAIN_DB_ID, PreparedProgram, QueryMode, Statement, TEMP_DB_ID,
+};
+
+use super::ROOT;
+use crate::ast::visit::Result;
+use crate::budget;
+use crate::transaction::Nested;
+
+thread_local! {
+    /// The tables of the [`Reload`] that is running.
+    static TABLES: RefCell<Vec<Arc<BTreeTable>>> = const { RefCell::new(Vec::new()) };
+}
+
+/// The table that is being loaded under this name. The engine passes the name where it would pass the table's text.
+pub(crate) fn loaded_table(name: &str) -> Option<BTreeTable> {
+    TABLES.with_borrow(|tables| {
+        let table = tables.iter().find(|table| table.name == name)?;
+        Some(BTreeTable::clone(table))
+    })
+}
+
+/// Empties [`TABLES`], also when the engine panics.
+struct Loading;
+
+impl Drop for Loading {
+    fn drop(&mut self) {
+        TABLES.take();
+    }
+}
+
+/// Objects that the engine is to forget, and those that it is to load instead.
+#[derive(Default)]
+pub(crate) struct Reload {
+    forgotten: Vec<Insn>,
+    tables: Vec<Arc<BTreeTable>>,
+    /// The rows of the tables and indexes, which are loaded together.
+    rows: Vec<String>,
+    /// Views and triggers, which are loaded one by one afterwards.
+    others: Vec<Insn>,
+}
+
+impl Reload {
+    /// Forgets a table, its indexes, and the triggers on any table or view of this name.
+    pub(crate) fn forget_table(&mut self, name: &str) {
+        self.forgotten.push(Insn::DropTable {
+            db: TEMP_DB_ID,
+            namespace: ROOT,
+            _p2: 0,
+            _p3: 0,
+            table_name: name.to_ascii_lowercase(),
+        });
+    }
+
+    pub(crate) fn table(&mut self, table: Arc<BTreeTable>) {
+        let name = &table.name;
+        self.rows
+            .push(row("table", name, name, table.root_page, Some(name)));
+        self.tables.push(table);
+    }
+
+    pub(crate) fn index(&mut self, name: &str, table: &str, root_page: i64, sql: Option<&str>) {
+        let [name, table] = [name, table].map(str::to_ascii_lowercase);
+        self.rows.push(row("index", &name, &table, root_page, sql));
+    }
+
+    /// Replaces a view.
+    pub(crate) fn view(&mut self, name: &str, sql: &str) {
+        let name = name.to_ascii_lowercase();
+        let row = row("view", &name, &name, 0, Some(sql));
+        self.others.push(Insn::DropView {
+            db: TEMP_DB_ID,
+            namespace: ROOT,
+            view_name: name,
+        });
+        self.others.push(load(&row, None));
+    }
+
+    /// Adds a trigger, which runs before those that were added earlier.
+    pub(crate) fn trigger(&mut self, name: &str, sql: &str, is_on_permanent: bool) {
+        let target = if is_on_permanent {
+            MAIN_DB_ID
+        } else {
+            TEMP_DB_ID
+        };
+        let row = row("trigger", name, "", 0, Some(sql));
+        self.others.push(load(&row, Some(target)));
+    }
+
+    /// Makes the change. Statements that were prepared before are compiled again.
+    pub(crate) fn run(self, connection: &Arc<Connection>) -> Result {
+        let tables = (!self.rows.is_empty()).then(|| load(&self.rows.join(", "), None));
+        let instructions = self.forgotten.into_iter().chain(tables).chain(self.others);
+        let _loading = Loading;
+        TABLES.set(self.tables);
+        let in_transaction = !connection.get_auto_commit();
+        let _nested = in_transaction.then(|| Nested::query(connection));
+        budget::unstoppable(|| {
+            // This query begins and ends the transaction in which the instructions run.
+            let query = connection.prepare("SELECT 1 FROM temp.sqlite_schema WHERE 0")?;
+            edited(query, |program| append(program, instructions))?.run_ignore_rows()
+        })
+    }
+}
+
+fn row(kind: &str, name: &str, table: &str, root_page: i64, sql: Option<&str>) -> String {
+    let literal = |text: &str| format!("'{}'", text.replace('\'', "''"));
+    let sql = sql.map_or_else(|| "NULL".to_owned(), literal);
+    let [name, table] = [name, table].map(literal);
+    format!("('{kind}', {name}, {table}, {root_page}, {sql})")
+}
+
+/// The instruction that loads these rows instead of those of the schema table.
+fn load(rows: &str, trigger_target_database_id: Option<usize>) -> Insn {
+    Insn::ParseSchema {
+        db: TEMP_DB_ID,
+        where_clause: Some(format!("0 UNION ALL SELECT * FROM (VALUES {rows})")),
+        trigger_target_database_id,
+    }
+}
+
+/// Adds instructions that run just before the program halts.
+fn append(program: &mut PreparedProgram, instructions: impl Iterator<Item = Insn>) -> Result {
+    let end = u32::try_from(program.insns.len()).map_err(|_| LimboError::TooBig)?;
+    let mut all = program.insns.iter_mut();
+    let Some((halt, origin)) = all.find(|(it, _)| matches!(it, Insn::Halt { .. })) else {
+        return Err(LimboError::InternalError("a query never halts".to_owned()));
+    };
+    let target_pc = BranchOffset::Offset(end);
+    let (halt, origin) = (std::mem::replace(halt, Insn::Goto { target_pc }), *origin);
+    let appended = instructions.chain([halt]).map(|it| (it, origin));
+    program.insns.extend(appended);
+    Ok(())
+}
+
+fn edited(
+    statement: Statement,
+    edit: impl FnOnce(&mut PreparedProgram) -> Result,
+) -> Result<Statement> {
+    let program = statement.get_program();
+    let (connection, prepared) = (
+        Arc::clone(&program.connection),
+        Arc::clone(program.prepared()),
+    );
+    let (pager, tail) = (Arc::clone(statement.get_pager()), statement.tail_offset());
+    drop(statement);
+    let mut program = Arc::unwrap_or_clone(prepared);
+    edit(&mut program)?;
+    let program = Arc::new(program).bind(connection);
+    Ok(Statement::new(program, pager, QueryMode::Normal, tail))
+}
+
+/// Lets a write to a temporary table fail without ending its transaction. The engine undoes a statement by itself only if it is
+/// declared to write to the main database; the declaration takes no lock.
+pub(crate) fn undoable(statement: Statement) -> Result<Statement> {
+    let program = statement.get_program().prepared();
+    let written = &program.write_databases;
+    if !written.get(TEMP_DB_ID)
+        || written.get(MAIN_DB_ID)
+        || !program.change_cnt_on
+        || statement.get_query_mode() != QueryMode::Normal
+    {
+        return Ok(statement);
+    }
+    edited(statement, |program| {
+        Ok(program.write_databases.set(MAIN_DB_ID)?)
+    })
+}

@@ -1,0 +1,350 @@
+//! A table WITHOUT ROWID is an ordinary table that behaves like one.
+//!
+//! ```sql
+//! CREATE TABLE t(a TEXT, b, PRIMARY KEY (a)) WITHOUT ROWID
+//! CREATE TABLE t(a TEXT NOT NULL, b, CONSTRAINT "without rowid" PRIMARY KEY (a))
+//! ```
+//!
+//! The engine can only insert into tables whose rows are kept by their key, and read them. An ordinary table has the same rows. What
+//! is different is seen to here:
+//!
+//! - The key takes no NULL. An `INTEGER PRIMARY KEY` is a column like others, not the rowid: it is kept as `INT`.
+//! - The table has no column `rowid`, and an insert leaves `last_insert_rowid()` alone.
+//! - A query of such a table alone that asks for no order has that of the key.
+//!
+//! The name of the constraint says which tables these are. It is part of the text that is kept, so it outlives every change of the
+//! table, copies of the file, and nodes that know nothing of it. A name that the constraint has already stays in front.
+
+use limbo_core::schema::{BTreeTable, Schema, Table};
+use limbo_core::{
+    Dialect as _, Func, LimboError, NamespaceId, SqliteDialect, WalkControl, walk_expr_mut,
+};
+use turso_parser::ast::{
+    Expr, InsertBody, Name, OneSelect, ResultColumn, Select, SelectTable, SortOrder, SortedColumn,
+    Stmt, Update,
+};
+
+use super::create_table_text::{Edits, Part, Word, WrittenTable};
+use super::temporary;
+use crate::ast::scope::{self, Scope};
+use crate::ast::visit::{Descend, Result, Visitor};
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// How the name of the primary key ends.
+const MARK: &str = "without rowid";
+/// The same, where the key is a column whose type is written INTEGER.
+const INTEGER_MARK: &str = "integer without rowid";
+
+/// Words that may follow the type of a column.
+const AFTER_TYPE: [&str; 12] = [
+    "constraint",
+    "primary",
+    "not",
+    "null",
+    "unique",
+    "check",
+    "default",
+    "collate",
+    "references",
+    "generated",
+    "as",
+    "on",
+];
+
+/// Whether SQLite would say that the table has a rowid.
+pub(crate) fn has_rowid(table: &BTreeTable) -> bool {
+    let name = table.primary_key_constraint_name.as_deref();
+    table.has_rowid && !name.is_some_and(|name| name.ends_with(MARK))
+}
+
+fn lacks_rowid(table: &Table) -> bool {
+    table.btree().is_some_and(|table| !has_rowid(&table))
+}
+
+fn refuse(message: String) -> LimboError {
+    LimboError::ParseError(message)
+}
+
+/// Makes an ordinary table of one WITHOUT ROWID.
+pub(crate) fn edit(table: &WrittenTable<'_>, edits: &mut Edits) -> Result {
+    let is_asked = |option: &&Part<'_>| {
+        let mut words = option.outer();
+        words.next().is_some_and(|word| word.is("without"))
+            && words.next().is_some_and(|word| word.is("rowid"))
+            && words.next().is_none()
+    };
+    if !table.options.iter().any(|option| is_asked(&option)) {
+        return Ok(());
+    }
+    let Some((part, primary)) = primary_key(table) else {
+        let name = table.name.text;
+        return Err(refuse(format!("PRIMARY KEY missing on table {name}")));
+    };
+    let mut words = part.outer().chain(part.inner_from(primary.start));
+    if words.any(|word| word.is("autoincrement")) {
+        return Err(refuse(
+            "AUTOINCREMENT not allowed on WITHOUT ROWID tables".to_owned(),
+        ));
+    }
+    let options = table.options.iter().filter(|option| !is_asked(option));
+    let options: Vec<&str> = options.map(|option| table.text(option.range())).collect();
+    let space = if options.is_empty() { "" } else { " " };
+    edits.replace(
+        table.list_end..table.end,
+        format!("{space}{}", options.join(", ")),
+    );
+    let key = key_columns(table, part, primary);
+    for column in &key {
+        not_null(column, edits);
+    }
+    let was_integer = matches!(key.as_slice(), [only] if not_the_rowid(only, edits));
+    let mark = if was_integer { INTEGER_MARK } else { MARK };
+    name_key(part, primary, mark, edits);
+    Ok(())
+}
+
+/// The column or the constraint that says what the key is, and the word with which it does.
+fn primary_key<'w, 't>(table: &'w WrittenTable<'t>) -> Option<(&'w Part<'t>, &'w Word<'t>)> {
+    let parts = table.columns.iter().chain(&table.constraints);
+    parts.into_iter().find_map(|part| {
+        let pairs = part.outer().zip(part.outer().skip(1));
+        let mut keys = pairs.filter(|(word, next)| word.is("primary") && next.is("key"));
+        keys.next().map(|(primary, _)| (part, primary))
+    })
+}
+
+/// Gives the key a name that says what the table is.
+fn name_key(part: &Part<'_>, primary: &Word<'_>, mark: &str, edits: &mut Edits) {
+    let mut before = part
+        .outer()
+        .rev()
+        .skip_while(|word| word.start >= primary.start);
+    match (before.next(), before.next()) {
+        (Some(name), Some(constraint)) if constraint.is("constraint") => {
+            let name = (name.start..name.end(), name.name());
+            if !name.1.ends_with(MARK) {
+                let marked = Name::exact(format!("{} {mark}", name.1));
+                edits.replace(name.0, marked.as_ident());
+            }
+        }
+        _ => edits.insert(primary.start, format!("CONSTRAINT \"{mark}\" ")),
+    }
+}
+
+/// The columns that the key consists of.
+fn key_columns<'w, 't>(
+    table: &'w WrittenTable<'t>,
+    part: &'w Part<'t>,
+    primary: &Word<'_>,
+) -> Vec<&'w Part<'t>> {
+    let is_called = |column: &&Part<'_>, name: &str| {
+        let first = column.outer().next();
+        first.is_some_and(|first| first.name().eq_ignore_ascii_case(name))
+    };
+    let columns = table.columns.iter();
+    if let Some(column) = columns.clone().find(|column| std::ptr::eq(*column, part)) {
+        return vec![column];
+    }
+    let names = part.inner_lists(primary.start);
+    names
+        .filter_map(|name| {
+            columns
+                .clone()
+                .find(|column| is_called(column, &name.name()))
+        })
+        .collect()
+}
+
+/// Has a column of the key take no NULL.
+fn not_null(column: &Part<'_>, edits: &mut Edits) {
+    let mut pairs = column.outer().zip(column.outer().skip(1));
+    if !pairs.any(|(word, next)| word.is("not") && next.is("null")) {
+        edits.insert(column.range().end, " NOT NULL");
+    }
+}
+
+/// Keeps the only column of a key from being the rowid. Whether it would have been.
+fn not_the_rowid(column: &Part<'_>, edits: &mut Edits) -> bool {
+    let mut words = column.outer().skip(1);
+    let is_whole = |next: &Word<'_>| AFTER_TYPE.iter().any(|word| next.is(word));
+    if let Some(kind) = words.next()
+        && kind.name().eq_ignore_ascii_case("integer")
+        && words.next().is_none_or(is_whole)
+    {
+        edits.replace(kind.start..kind.end(), "INT");
+        return true;
+    }
+    false
+}
+
+/// Gives a key that is kept as `INT` the type that was written.
+pub(crate) fn restore_type(table: &mut BTreeTable) {
+    let name = table.primary_key_constraint_name.as_deref();
+    if !name.is_some_and(|name| name.ends_with(INTEGER_MARK)) {
+        return;
+    }
+    for column in table.columns_mut().iter_mut() {
+        if column.primary_key() && column.ty_str.eq_ignore_ascii_case("int") {
+            // What is written anew, by a change of the table, is this.
+            column.written_ty_str =
+                Some(std::mem::replace(&mut column.ty_str, "INTEGER".to_owned()));
+        }
+    }
+}
+
+/// Refuses to set `rowid` where SQLite finds no column of that name.
+pub(crate) fn check_target(stmt: &Stmt, schema: &Schema) -> Result {
+    let is_set = |columns: &[Name]| {
+        let mut names = columns.iter().map(Name::as_str);
+        names.find(|name| scope::is_rowid(name)).map(str::to_owned)
+    };
+    let (table, set) = match stmt {
+        Stmt::Insert {
+            tbl_name, columns, ..
+        } => (tbl_name, is_set(columns)),
+        Stmt::Update(Update { tbl_name, sets, .. }) => {
+            (tbl_name, sets.iter().find_map(|set| is_set(&set.col_names)))
+        }
+        _ => return Ok(()),
+    };
+    let Some(column) = set else { return Ok(()) };
+    let table = schema.get_table(MAIN, table.name.as_str());
+    let has_none =
+        |table: &Table| lacks_rowid(table) && table.get_column_by_name(&column).is_none();
+    match table.filter(|table| has_none(table)) {
+        None => Ok(()),
+        Some(table) if matches!(stmt, Stmt::Insert { .. }) => Err(refuse(format!(
+            "table {} has no column named {column}",
+            table.get_name()
+        ))),
+        Some(_) => Err(refuse(format!("no such column: {column}"))),
+    }
+}
+
+/// Refuses `rowid` where SQLite finds no column of that name.
+pub(crate) struct NoRowid;
+
+impl Visitor for NoRowid {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let (table, name) = match expr {
+            Expr::Id(name) => (None, name),
+            Expr::Qualified(table, name) | Expr::DoublyQualified(_, table, name) => {
+                (Some(table.as_str()), name)
+            }
+            _ => return Ok(Descend::Yes),
+        };
+        let column = name.as_str();
+        if !scope::is_rowid(column) || !scope.tables(table).any(lacks_rowid) {
+            return Ok(Descend::Yes);
+        }
+        match (scope.find(table, column), table) {
+            // The engine would take the nearest table's, or find several.
+            (Some(found), None) if found.column.is_none() => {
+                let table = Name::exact(found.source.name.clone());
+                *expr = Expr::Qualified(table, name.clone());
+            }
+            (None, None) if scope.lacks(column) && !scope.is_alias(column) => {
+                return Err(refuse(format!("no such column: {column}")));
+            }
+            (None, Some(table)) => {
+                return Err(refuse(format!("no such column: {table}.{column}")));
+            }
+            _ => {}
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+/// Whether a statement inserts into such a table.
+pub(crate) fn is_target(stmt: &Stmt, schema: &Schema) -> bool {
+    let Stmt::Insert { tbl_name, .. } = stmt else {
+        return false;
+    };
+    let table = schema.get_table(MAIN, tbl_name.name.as_str());
+    table.is_some_and(|table| lacks_rowid(&table))
+}
+
+/// Gives a query of one such table the order of its key, if it asks for none.
+pub(crate) fn order(stmt: &mut Stmt, schema: &Schema) {
+    match stmt {
+        Stmt::Select(select) => order_query(select, schema),
+        // A table of the statement's WITH may hide the one of the schema.
+        Stmt::Insert {
+            with: None,
+            body: InsertBody::Select(select, _),
+            ..
+        } => order_query(select, schema),
+        _ => {}
+    }
+}
+
+fn order_query(select: &mut Select, schema: &Schema) {
+    let OneSelect::Select {
+        distinctness: None,
+        columns,
+        from: Some(from),
+        group_by: None,
+        ..
+    } = &mut select.body.select
+    else {
+        return;
+    };
+    let SelectTable::Table(name, alias, _) = &*from.select else {
+        return;
+    };
+    let is_alone = select.body.compounds.is_empty() && from.joins.is_empty();
+    if !is_alone || !select.order_by.is_empty() || select.with.is_some() {
+        return;
+    }
+    let Some(table) = temporary::table(schema, name, false).and_then(|table| table.btree()) else {
+        return;
+    };
+    if !table.has_rowid || has_rowid(&table) || columns.iter_mut().any(aggregates) {
+        return;
+    }
+    let called = alias
+        .as_ref()
+        .map_or(&name.name, |alias| alias.name())
+        .clone();
+    let key = table.primary_key_columns.iter();
+    select.order_by = key
+        .map(|(column, order)| SortedColumn {
+            expr: Box::new(Expr::Qualified(called.clone(), Name::exact(column.clone()))),
+            order: Some(*order).filter(|order| *order == SortOrder::Desc),
+            nulls: None,
+        })
+        .collect();
+}
+
+/// Whether a column of a result makes one row of all.
+fn aggregates(column: &mut ResultColumn) -> bool {
+    let ResultColumn::Expr(expr, _) = column else {
+        return false;
+    };
+    let mut found = false;
+    // This way does not lead into queries, whose aggregates are their own.
+    let walked = walk_expr_mut(expr, &mut |expr| {
+        let called = match expr {
+            Expr::FunctionCall {
+                name,
+                args,
+                filter_over,
+                ..
+            } if filter_over.over_clause.is_none() => Some((name, args.len())),
+            Expr::FunctionCallStar { name, filter_over } if filter_over.over_clause.is_none() => {
+                Some((name, 0))
+            }
+            _ => None,
+        };
+        let function = called.and_then(|(name, arguments)| {
+            SqliteDialect
+                .resolve_function(name.as_str(), arguments)
+                .ok()
+                .flatten()
+        });
+        found |= matches!(function, Some(Func::Agg(_)));
+        Ok(WalkControl::Continue)
+    });
+    found || walked.is_err()
+}

@@ -1,0 +1,124 @@
+//! DROP TABLE deletes the rows first, as far as foreign keys are concerned.
+//!
+//! So SQLite says, and means it: what happens to children when their parents are deleted happens then, too. The engine sees to the
+//! children itself, but finds [only some of them](crate::dialect), and gives nobody time for those whose keys are deferred.
+//! Where that makes a difference, the rows are really deleted first, without setting off the table's triggers. So it is where a foreign
+//! key leads to the table and to none of its keys, for which the engine would refuse to drop it.
+
+use limbo_core::NamespaceId;
+
+use super::{Session, Statement, Step};
+use crate::dialect;
+use crate::error::Error;
+use crate::guard::{Kind, Words};
+use crate::parser::schema_text;
+use crate::pragma::catalog;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+impl Session {
+    /// The table whose rows have to be deleted before the statement drops it, and whether it is temporary.
+    pub(super) fn to_be_emptied(&self, statement: &Statement) -> Option<(String, bool)> {
+        if statement.kind != Kind::Other || !self.connection.foreign_keys_enabled() {
+            return None;
+        }
+        let (table, is_temporary) = dropped(statement.inner.get_sql(), &self.client)?;
+        let schema = match is_temporary {
+            true => self.client.temporary.schema()?,
+            false => self.connection.current_schema(),
+        };
+        let known = schema.get_btree_table(MAIN, &table)?;
+        let mut keys = known.foreign_keys.iter();
+        let is_tree = keys.any(|key| key.parent_table.eq_ignore_ascii_case(&table));
+        let is_deferred = self.in_transaction()
+            && (self.client.is_on(catalog::DEFER_FOREIGN_KEYS)
+                || dialect::has_deferred_children(&schema, &table));
+        let is_concerned = is_deferred
+            || is_tree
+            || dialect::may_miss_children(&schema, &table)
+            || dialect::has_mismatch(&self.client, &schema, &table);
+        is_concerned.then_some((table, is_temporary))
+    }
+
+    /// Deletes the rows of a table, and runs the statement that drops it.
+    pub(super) fn empty_and_drop(
+        &self,
+        table: &str,
+        is_temporary: bool,
+        statement: &mut Statement,
+    ) -> Result<Step, Error> {
+        let run = |sql: &str| {
+            let ran = self.connection.execute(sql);
+            ran.map_err(|error| self.explain_write(error))
+        };
+        let is_alone = self.connection.get_auto_commit();
+        run("SAVEPOINT ferrolite_drop")?;
+        let mut drop = || {
+            let database = if is_temporary {
+                dialect::before_emptying_temporary(&self.client, table)?;
+                "temp"
+            } else {
+                self.before_emptying(table)?;
+                "main"
+            };
+            run(&format!(
+                "DELETE FROM {database}.{}",
+                schema_text::quoted(table)
+            ))?;
+            self.advance(statement)
+        };
+        let dropped: Result<Step, Error> = drop();
+        let dropped = match dialect::show_foreign_keys(&self.client) {
+            Ok(()) => dropped,
+            Err(error) => dropped.and(Err(error.into())),
+        };
+        if dropped.is_err() && !self.connection.get_auto_commit() {
+            run("ROLLBACK TO ferrolite_drop")?;
+        }
+        if !self.connection.get_auto_commit()
+            && let Err(error) = run("RELEASE ferrolite_drop")
+        {
+            // Children whose keys are deferred are left, and it is the end of a transaction.
+            if is_alone {
+                run("ROLLBACK")?;
+            }
+            return Err(error);
+        }
+        dropped
+    }
+
+    /// Takes the triggers of a permanent table out of the session's schema, and the foreign keys that would be in the way.
+    fn before_emptying(&self, table: &str) -> Result<(), Error> {
+        dialect::drop_own_foreign_keys(&self.client, table)?;
+        dialect::hide_foreign_keys(&self.client, table)?;
+        Ok(self.connection.with_schema_mut(|schema| {
+            let triggers = schema.get_triggers_for_table(MAIN, table);
+            let others = triggers.filter(|trigger| !dialect::is_ours(trigger));
+            let others: Vec<String> = others.map(|trigger| trigger.name.clone()).collect();
+            let mut others = others.iter();
+            others.try_for_each(|name| schema.remove_trigger(MAIN, name))
+        })??)
+    }
+}
+
+/// The table that a statement drops, if it does, and whether it is temporary.
+fn dropped(sql: &str, client: &dialect::SessionContext) -> Option<(String, bool)> {
+    let mut words = Words::of(sql);
+    let mut next_is = |wanted: &str| {
+        let word = words.next();
+        word.is_some_and(|word| word.eq_ignore_ascii_case(wanted))
+    };
+    if !next_is("drop") || !next_is("table") {
+        return None;
+    }
+    let mut name = words.next()?;
+    if name.eq_ignore_ascii_case("if") && !words.is_quoted() {
+        words.next();
+        name = words.next()?;
+    }
+    if !words.rest().trim_start().starts_with('.') {
+        return Some((name.to_owned(), client.temporary.has(name)));
+    }
+    words.next();
+    Some((words.next()?.to_owned(), name.eq_ignore_ascii_case("temp")))
+}

@@ -1,0 +1,560 @@
+//! A client's session with a database: statements, a transaction, and the write lock that goes with it.
+//!
+//! The session enforces one rule: *whoever writes has the write lock*. A statement says whether it
+//! [needs it](Statement::needs_write_lock); [`Session::step`] refuses to run it without. The write lock stays with
+//! the session for as long as its transaction is open. When the transaction has ended,
+//! [`Session::settle`] hands out what it committed, and only then gives the write lock on, so that
+//! transactions reach the log in the order in which the engine committed them.
+
+mod cascades;
+mod drop_table;
+mod limits;
+pub(crate) mod migrate_without_rowid;
+mod savepoints;
+mod self_referencing;
+mod settings;
+mod snapshot_upgrade;
+mod statement;
+mod statement_fk_check;
+mod statement_rollback;
+mod transaction_end;
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+
+use limbo_core::{Connection, LimboError, StepResult};
+
+use crate::budget::{self, Budget};
+use crate::database::Database;
+use crate::dialect::{self, SessionContext, ViewTriggers};
+use crate::engine::io::Gate;
+use crate::engine::page_caches::Share;
+use crate::engine::write_lock::WriteLock;
+use crate::error::{Error, code};
+use crate::error_messages::{self, unique};
+use crate::guard::{self, Inspected, Kind, Marks};
+use crate::transaction::{self, Admitted, Nested, Transaction};
+use crate::{parameters, vacuum};
+use savepoints::Savepoints;
+use settings::Versions;
+
+pub use statement::{Columns, Statement};
+
+/// A client's session with a database. It rolls back and gives up its write lock when it is dropped.
+pub struct Session {
+    database: Arc<Database>,
+    connection: Arc<Connection>,
+    client: Arc<SessionContext>,
+    cache: Share,
+    budget: Arc<Budget>,
+    /// The budget's limit for values, which each step needs.
+    max_value_bytes: AtomicUsize,
+    temporary_journal_lost: AtomicBool,
+    lock: Option<WriteLock>,
+    transaction: Transaction,
+    savepoints: Savepoints,
+    versions: Versions,
+    /// The engine is not to be asked for anything more.
+    abandoned: bool,
+}
+
+impl fmt::Debug for Session {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Session")
+            .field("write_lock", &self.lock)
+            .finish_non_exhaustive()
+    }
+}
+
+/// What a step of a statement brought.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    /// A row, to be read with [`Statement::row`].
+    Row,
+    /// The statement is done.
+    Done,
+}
+
+impl Session {
+    pub(crate) fn new(database: Arc<Database>, client: Arc<SessionContext>) -> Self {
+        let session = Self {
+            cache: database.share(),
+            budget: Arc::default(),
+            max_value_bytes: AtomicUsize::new(0),
+            temporary_journal_lost: AtomicBool::new(false),
+            versions: Versions::new(database.view().commits()),
+            connection: Arc::clone(&client.connection),
+            client,
+            database,
+            lock: None,
+            transaction: Transaction::default(),
+            savepoints: Savepoints::default(),
+            abandoned: false,
+        };
+        session.set_limits(session.database.limits());
+        session
+    }
+
+    /// The database.
+    #[must_use]
+    pub fn database(&self) -> &Arc<Database> {
+        &self.database
+    }
+
+    /// Prepares the first statement of `sql`; `None` if there is none but blanks and comments.
+    ///
+    /// # Errors
+    /// When it does not parse, names what does not exist, or is refused.
+    pub fn prepare(&self, sql: &str) -> Result<Option<Statement>, Error> {
+        self.prepare_within(sql, None)
+    }
+
+    /// [`prepare`](Self::prepare) in about the time that `allowance` instructions take.
+    ///
+    /// # Errors
+    /// As there, or [`Error::AllowanceExceeded`].
+    pub fn prepare_within(
+        &self,
+        sql: &str,
+        allowance: Option<u64>,
+    ) -> Result<Option<Statement>, Error> {
+        if self.database.is_closed() {
+            return Err(Error::Closed);
+        }
+        let _budget = self.enter_budget();
+        self.budget.begin_compilation(allowance);
+        let prepared = self.prepare_first(sql, allowance.is_some());
+        // A rewrite may have recovered from the stop.
+        let stop = self.stop();
+        self.budget.end_run();
+        stop.map_or(prepared, Err)
+    }
+
+    fn prepare_first(&self, sql: &str, is_urgent: bool) -> Result<Option<Statement>, Error> {
+        let Inspected { kind, marks, place } = guard::inspect(sql)?;
+        let start = place.start;
+        let sql = sql.get(place).unwrap_or_default();
+        self.admit_text(sql, is_urgent)?;
+        let quoted = dialect::with_quotes(sql)?;
+        let sql = quoted.as_ref().map_or(sql, |quoted| &quoted.text);
+        let prepared = if kind == Kind::Pragma {
+            self.prepare_pragma(sql, marks)
+        } else {
+            self.compile(sql, kind, marks)
+        };
+        Ok(prepared?.map(|statement| {
+            let tail = quoted.map_or(statement.tail, |quoted| quoted.origin(statement.tail));
+            Statement {
+                tail: start + tail,
+                ..statement
+            }
+        }))
+    }
+
+    fn compile(&self, sql: &str, kind: Kind, marks: Marks) -> Result<Option<Statement>, Error> {
+        let parse = || self.connection.consume_stmt(sql);
+        let (prepared, findings) = self.client.with_context(sql.as_ptr().addr(), parse);
+        if kind == Kind::Other {
+            dialect::show_foreign_keys(&self.client)?;
+        }
+        match prepared {
+            Ok(Some((inner, tail))) => Ok(Some(Statement {
+                parameter_count: parameters::count(
+                    sql.get(..tail).unwrap_or(sql),
+                    inner.parameters_count(),
+                ),
+                inner: dialect::finish(inner)?,
+                kind,
+                marks,
+                tail,
+                pragma: None,
+                findings: findings.unwrap_or_default(),
+                shape: None,
+                counters: limits::Counters::default(),
+                largest_parameter_bytes: 0,
+                columns: None,
+            })),
+            Ok(None) => Ok(None),
+            Err(error) => Err(self.say(sql, self.database.explain(error))),
+        }
+    }
+
+    /// The error of a statement as SQLite gives it.
+    fn say(&self, sql: &str, error: Error) -> Error {
+        let error = unique::refine(&self.connection, error);
+        error_messages::refine(&self.connection, sql, error)
+    }
+
+    /// Gives the session the write lock for its next transaction.
+    pub fn take_write_lock(&mut self, lock: WriteLock) {
+        self.lock = Some(lock);
+        self.versions
+            .take_write_lock(self.database.view().commits());
+        self.cache.fit(&self.connection, true);
+    }
+
+    /// Takes the write lock from the session, whose transaction has ended.
+    pub(crate) fn hand_over_write_lock(&mut self) -> Option<WriteLock> {
+        self.lock.take()
+    }
+
+    pub(crate) fn connection(&self) -> &Arc<Connection> {
+        &self.connection
+    }
+
+    /// Whether the session has the write lock.
+    #[must_use]
+    pub fn has_write_lock(&self) -> bool {
+        self.lock.is_some()
+    }
+
+    /// Whether an explicit transaction is open: the client has begun it, and not ended it. The engine may have, because of an
+    /// error; then nothing but ROLLBACK is taken for it.
+    #[must_use]
+    pub fn in_transaction(&self) -> bool {
+        self.transaction.is_lost() || !self.connection.get_auto_commit()
+    }
+
+    /// Whether the session has to be given the write lock before it can run the statement.
+    #[must_use]
+    pub fn lacks_write_lock(&self, statement: &Statement) -> bool {
+        let refused = self.transaction.is_lost()
+            || self.is_query_only()
+            || self.transaction.is_outdated() && statement.kind != Kind::BeginWrite;
+        self.lock.is_none() && !refused && statement.needs_write_lock()
+    }
+
+    /// Whether the client has to end a transaction before it can write by itself, or has to show that it knows of its end.
+    #[must_use]
+    pub fn is_bound(&self) -> bool {
+        self.in_transaction() || self.transaction.is_outdated()
+    }
+
+    /// Whether the open transaction has read, and so has its snapshot.
+    #[must_use]
+    pub fn has_snapshot(&self) -> bool {
+        self.connection.get_pager().holds_read_lock()
+    }
+
+    /// Runs `statement` to its next row or its end.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] without running anything when the statement needs the write lock and the session does
+    /// not have it; [`Error::Interrupted`]; [`Error::Closed`]; or what the statement failed with. After
+    /// an error the statement is reset, and has changed nothing. Its transaction is as it was before, or
+    /// [lost](Self::lose).
+    pub fn step(&self, statement: &mut Statement) -> Result<Step, Error> {
+        let needs_lock = statement.needs_write_lock();
+        let admitted = self.transaction.admit(statement.kind, needs_lock)?;
+        if admitted == Admitted::Done {
+            return Ok(Step::Done);
+        }
+        if needs_lock && self.is_query_only() {
+            return Err(Error::statement(
+                code::READONLY,
+                "attempt to write a readonly database",
+            ));
+        }
+        if needs_lock && self.lacks_write_lock(statement) {
+            return Err(Error::Busy);
+        }
+        self.cache.wake(&self.connection);
+        let _budget = self.enter_budget();
+        let begins_write = needs_lock && statement.inner.row().is_none();
+        let stepped = match self.step_admitted(statement, needs_lock) {
+            Err(error) if begins_write => self.retry_after_checkpoint(statement, error),
+            stepped => stepped,
+        };
+        if !matches!(stepped, Ok(Step::Row)) {
+            self.budget.end_run();
+        }
+        stepped
+    }
+
+    fn step_admitted(&self, statement: &mut Statement, needs_lock: bool) -> Result<Step, Error> {
+        let is_first = statement.inner.row().is_none();
+        let was_open = self.in_transaction();
+        if is_first {
+            budget::unstoppable(|| {
+                self.before(statement)?;
+                self.keep_last_rowid(statement)
+            })?;
+            self.begin_run(statement, was_open)?;
+        }
+        if statement.kind == Kind::Vacuum {
+            vacuum::check(&self.connection, self.database.view())?;
+        }
+        // Only a statement that controls a transaction looks at the savepoints, or begins one.
+        if !was_open && statement.is_transaction_control() {
+            self.savepoints.forget();
+        }
+        if let Some(triggers) = &statement.findings.triggers {
+            return self.make(triggers, statement.kind);
+        }
+        let keeps_rowid = statement.findings.keeps_rowid;
+        let last_rowid = keeps_rowid.then(|| self.last_insert_rowid());
+        let is_query =
+            statement.kind == Kind::Query && !needs_lock && !statement.writes_temporary();
+        let result = if is_query {
+            let _nested = was_open.then(|| Nested::query(&self.connection));
+            self.advance(statement)
+        } else if let Some((table, is_temporary)) = self.to_be_emptied(statement) {
+            self.empty_and_drop(&table, is_temporary, statement)
+        } else {
+            self.run(statement)
+        };
+        if let Some(last_rowid) = last_rowid {
+            self.client.last_rowid.hide(&self.connection, last_rowid);
+        } else if statement.kind == Kind::Insert && self.connection.changes() > 0 {
+            self.client.last_rowid.show();
+        }
+        if !matches!(result, Ok(Step::Row)) {
+            budget::unstoppable(|| self.after(statement));
+        }
+        match result {
+            Ok(step) => {
+                let began = !was_open && !is_query && self.in_transaction();
+                self.transaction.ran(statement.kind, began);
+                if statement.kind == Kind::Control {
+                    self.savepoints.ran(statement.inner.get_sql(), was_open);
+                }
+                Ok(step)
+            }
+            Err(error) => Err(budget::unstoppable(|| {
+                self.fail(statement, error, was_open)
+            })),
+        }
+    }
+
+    /// Cleans up after `statement` has failed, and returns the error for its client.
+    fn fail(&self, statement: &mut Statement, error: Error, was_open: bool) -> Error {
+        statement.inner.reset_best_effort();
+        self.database.counters.note();
+        self.undo_remains(statement, was_open);
+        let error = self.stop().unwrap_or(error);
+        let program = statement.inner.get_program().prepared();
+        if self.connection.get_auto_commit()
+            && (was_open || statement.may_change_schema() || transaction::counts_children(program))
+        {
+            self.complete_rollback();
+        }
+        if was_open {
+            self.keep_transaction(&error, statement.kind);
+        }
+        self.say(statement.inner.get_sql(), error)
+    }
+
+    /// When the engine rolls back after an error, it keeps the count of deferred foreign key violations and the changes to the
+    /// temporary schema. Only an explicit ROLLBACK resets them.
+    fn complete_rollback(&self) {
+        let begun = self.connection.execute("BEGIN");
+        if let Err(error) = begun.and_then(|()| self.connection.execute("ROLLBACK")) {
+            log::warn!(error:%; "a session could not be reset after a failed transaction");
+        }
+    }
+
+    /// Of an upsert the engine's last rowid alone says whether it has inserted, so that has to be right before.
+    fn keep_last_rowid(&self, statement: &Statement) -> Result<(), Error> {
+        let last_rowid = &self.client.last_rowid;
+        let may_update = statement.kind == Kind::Insert && statement.marks.conflict;
+        if !may_update || statement.findings.keeps_rowid || !last_rowid.is_hidden() {
+            return Ok(());
+        }
+        let rowid = self.last_insert_rowid();
+        self.take_over(rowid, self.changes(), self.total_changes())?;
+        last_rowid.show();
+        Ok(())
+    }
+
+    fn make(&self, triggers: &ViewTriggers, kind: Kind) -> Result<Step, Error> {
+        let was_open = self.in_transaction();
+        let make = || {
+            if !was_open {
+                self.connection.execute("BEGIN IMMEDIATE")?;
+            }
+            triggers.run(&self.client)?;
+            if !was_open {
+                self.connection.execute("COMMIT")?;
+            }
+            Ok(())
+        };
+        match make() {
+            Ok(()) => {
+                self.transaction.ran(kind, false);
+                Ok(Step::Done)
+            }
+            Err(error) => {
+                let error = self.explain_write(error);
+                if was_open {
+                    self.keep_transaction(&error, kind);
+                } else {
+                    self.end_in_engine();
+                }
+                Err(error)
+            }
+        }
+    }
+
+    fn run(&self, statement: &mut Statement) -> Result<Step, Error> {
+        if statement.kind == Kind::Commit {
+            // All sessions get the schema that is committed.
+            dialect::after_change(&self.client)?;
+            return self.commit(statement);
+        }
+        if statement.kind == Kind::Control && self.savepoints.ends_with(statement.inner.get_sql()) {
+            self.check_owed()?;
+        }
+        let Some(definition) = statement.findings.definition.clone() else {
+            let step = match self.prune(statement)? {
+                Some(step) => step,
+                None => match self.advance_whole(statement) {
+                    Err(error) => self.mend(statement, error)?,
+                    Ok(step) => step,
+                },
+            };
+            if step == Step::Done {
+                // The statement may be committed already.
+                budget::unstoppable(|| self.see_to_counters(statement))?;
+            }
+            // Where keys act, all children without parents are noted.
+            if statement.findings.acts
+                && (statement.writes_temporary()
+                    || !dialect::has_deferred_actions(&self.connection.current_schema()))
+            {
+                self.client.owed.doubt();
+            }
+            return Ok(step);
+        };
+        definition.run(&self.client, || {
+            let done = self.advance(statement);
+            if done.is_err() {
+                statement.inner.reset_best_effort();
+            }
+            done
+        })
+    }
+
+    fn see_to_counters(&self, statement: &mut Statement) -> Result<(), Error> {
+        let changes = &self.database.counters;
+        let undoes = matches!(statement.kind, Kind::Rollback | Kind::Control);
+        if undoes || statement.findings.changes_counters {
+            changes.note();
+        }
+        match &mut statement.findings.counter {
+            Some(counter) => counter.name(&self.connection, changes),
+            None => Ok(()),
+        }
+    }
+
+    fn advance(&self, statement: &mut Statement) -> Result<Step, Error> {
+        loop {
+            match self.step_engine(statement) {
+                Ok(StepResult::Row) => return Ok(Step::Row),
+                Ok(StepResult::Done) => return Ok(Step::Done),
+                Ok(StepResult::Interrupt) => return Err(self.explain_write(LimboError::Interrupt)),
+                Ok(StepResult::Busy) => return Err(self.explain_write(LimboError::Busy)),
+                // All of our I/O is complete when it returns; what is left are the engine's own pauses.
+                Ok(StepResult::IO | StepResult::Yield | StepResult::Sleep { .. }) => {
+                    if let Err(error) = statement.inner._io().step() {
+                        return Err(self.explain_write(error));
+                    }
+                }
+                Err(error) if statement.kind == Kind::Vacuum && Gate::refused(&error) => {
+                    // VACUUM commits, and then wants to checkpoint by itself. The gate keeps it from
+                    // that; the commit stands.
+                    statement.inner.reset_best_effort();
+                    return Ok(Step::Done);
+                }
+                Err(error) => return Err(self.explain_write(error)),
+            }
+        }
+    }
+
+    fn step_engine(&self, statement: &mut Statement) -> Result<StepResult, LimboError> {
+        if statement.inner.row().is_some() && !statement.marks.observes {
+            return statement.inner.step();
+        }
+        // The engine compiles a statement anew where it begins, if the schema has changed.
+        let (stepped, findings) = dialect::step_guarded(&self.client, &mut statement.inner);
+        statement.findings = findings.unwrap_or_else(|| std::mem::take(&mut statement.findings));
+        stepped
+    }
+
+    /// The real cause of an engine error. The engine reports a stop in several ways, and a write that the view refused for its size
+    /// as a bare I/O error.
+    fn explain_write(&self, error: LimboError) -> Error {
+        use limbo_core::CompletionError::IOError;
+        if let Some(stop) = self.stop() {
+            return stop;
+        }
+        if let LimboError::CompletionError(IOError(std::io::ErrorKind::FileTooLarge, _)) = error {
+            return Error::TransactionTooLarge {
+                limit_bytes: self.database.view().limit_bytes(),
+            };
+        }
+        self.database.explain(error)
+    }
+
+    /// Reads a page of the snapshot that the session holds; false if there is none of that number.
+    pub(crate) fn read_page(&self, page_no: u32, page: &mut [u8]) -> Result<bool, Error> {
+        self.connection
+            .try_wal_watermark_read_page(page_no, page, None)
+            .map_err(|error| self.database.explain(error))
+    }
+
+    /// Makes the session answer `last_insert_rowid()`, `changes()` and `total_changes()` as if it had done what other
+    /// sessions did for it: in all `total` changes since it was connected, `changes` by the last statement, and an insert of
+    /// this rowid.
+    ///
+    /// # Errors
+    /// What the engine says.
+    pub fn take_over(&self, rowid: i64, changes: i64, total: i64) -> Result<(), Error> {
+        // The engine has no other way to set the last rowid than to insert a row.
+        for sql in [
+            "CREATE TEMP TABLE IF NOT EXISTS ferrolite_taken_over(rowid INTEGER PRIMARY KEY)",
+            &format!("INSERT OR REPLACE INTO temp.ferrolite_taken_over VALUES ({rowid})"),
+            "DROP TABLE temp.ferrolite_taken_over",
+        ] {
+            self.connection
+                .execute(sql)
+                .map_err(|error| self.database.explain(error))?;
+        }
+        self.set_counters(changes, total);
+        Ok(())
+    }
+
+    fn set_counters(&self, changes: i64, total: i64) {
+        self.connection.set_changes(changes);
+        self.client.total_changes.set(&self.connection, total);
+    }
+
+    /// Rowid of the session's last successful insert.
+    #[must_use]
+    pub fn last_insert_rowid(&self) -> i64 {
+        self.client.last_rowid.get(&self.connection)
+    }
+
+    /// Rows that all INSERTs, UPDATEs and DELETEs of the session changed.
+    #[must_use]
+    pub fn total_changes(&self) -> i64 {
+        self.client.total_changes.get(&self.connection)
+    }
+
+    /// Rows that the last INSERT, UPDATE or DELETE changed.
+    #[must_use]
+    pub fn changes(&self) -> i64 {
+        self.connection.changes()
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        if self.abandoned || std::thread::panicking() {
+            // The engine failed in the middle of something: it must not be asked for more.
+            self.lock = None;
+            return;
+        }
+        self.roll_back();
+    }
+}

@@ -1,0 +1,95 @@
+//! Rows are deleted from a large [tree](crate::dialect), or get other keys, without a look through all of it for each.
+
+use super::{Session, Statement, Step};
+use crate::dialect::Orphans;
+use crate::error::{Error, code};
+use crate::pragma::catalog;
+
+/// Up to so many rows are looked through sooner than a statement is compiled anew.
+const FEW_ROWS: usize = 1000;
+
+impl Session {
+    /// Runs such a statement. None, and nothing is done, if the engine has to see to it by itself.
+    pub(super) fn prune(&self, statement: &mut Statement) -> Result<Option<Step>, Error> {
+        let Some(tree) = statement.findings.tree.clone() else {
+            return Ok(None);
+        };
+        // EXPLAIN deletes nothing, and has rows.
+        if statement.inner.num_columns() > 0
+            || !self.connection.foreign_keys_enabled()
+            || self.client.is_on(catalog::DEFER_FOREIGN_KEYS)
+            || !self.has_many_rows(&tree.table)?
+        {
+            return Ok(None);
+        }
+        let run = |sql: &str| {
+            let ran = self.connection.execute(sql);
+            ran.map_err(|error| self.explain_write(error))
+        };
+        let is_alone = self.connection.get_auto_commit();
+        run("SAVEPOINT ferrolite_tree")?;
+        let aside = self.client.owed.set_aside();
+        let done = tree.without_keys(&self.client, || {
+            let done = self.advance(statement);
+            if done.is_err() {
+                statement.inner.reset_best_effort();
+            }
+            done
+        });
+        let changes = self.connection.changes();
+        // It was compiled for a table that is no tree.
+        statement.findings.tree = Some(tree.clone());
+        let mut left = match done {
+            Ok(Ok(_)) => tree.orphans(&self.client).map_err(Error::from),
+            Ok(Err(error)) => Err(error),
+            Err(error) => Err(error.into()),
+        };
+        self.client.owed.put_back(aside);
+        if self.connection.get_auto_commit() {
+            // The engine has ended the transaction.
+            return left.map(|_| Some(Step::Done));
+        }
+        let stands = matches!(left, Ok(Orphans::None));
+        if !stands {
+            run("ROLLBACK TO ferrolite_tree")?;
+            if let Ok(Orphans::Left(now)) = left
+                && tree
+                    .count_orphans(&self.client)
+                    .is_ok_and(|before| now > before)
+            {
+                left = Ok(Orphans::New);
+            }
+        }
+        if let Err(error) = run("RELEASE ferrolite_tree") {
+            if is_alone {
+                run("ROLLBACK")?;
+            }
+            return Err(error);
+        }
+        match left {
+            Ok(Orphans::None) => {
+                self.connection.set_changes(changes);
+                Ok(Some(Step::Done))
+            }
+            Ok(Orphans::New) => Err(Error::statement(
+                code::CONSTRAINT_FOREIGNKEY,
+                "FOREIGN KEY constraint failed",
+            )),
+            // Others may have hurt another key, and mended it.
+            Err(error) if error.code() != code::CONSTRAINT_FOREIGNKEY => Err(error),
+            Ok(Orphans::Left(_) | Orphans::Unknown) | Err(_) => {
+                statement.inner.reset()?;
+                Ok(None)
+            }
+        }
+    }
+
+    fn has_many_rows(&self, table: &str) -> Result<bool, Error> {
+        let table = table.replace('"', "\"\"");
+        let sql = format!("SELECT 1 FROM main.\"{table}\" LIMIT 1 OFFSET {FEW_ROWS}");
+        let rows = self.connection.prepare(sql);
+        let rows = rows.and_then(|mut rows| rows.run_collect_rows());
+        let rows = rows.map_err(|error| self.explain_write(error))?;
+        Ok(!rows.is_empty())
+    }
+}

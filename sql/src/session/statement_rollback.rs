@@ -1,0 +1,121 @@
+//! Statements of which the engine would keep something that SQLite undoes.
+//!
+//! - OR FAIL keeps the rows before the one that fails by a constraint. A rowid that is no number hurts none: there SQLite undoes the whole
+//!   statement, and the engine keeps those rows as well. It also keeps them where they have hurt a foreign key, for which SQLite undoes them.
+//! - Where a deferred foreign key acts, the engine [counts children wrong](crate::dialect), and commits a statement that leaves some without
+//!   parents.
+//!
+//! So such a statement runs behind a savepoint. One that gives rows does so for a trial, and then once more: they are for its client only
+//! when it stands.
+
+use turso_parser::ast::ResolveType;
+
+use super::{Session, Statement, Step};
+use crate::error::{Error, code};
+use crate::pragma::foreign_key_check;
+use crate::{dialect, transaction};
+
+impl Session {
+    /// Runs a statement to its next row or its end.
+    pub(super) fn advance_whole(&self, statement: &mut Statement) -> Result<Step, Error> {
+        let is_alone = self.connection.get_auto_commit();
+        let goes_on = statement.inner.row().is_some();
+        if goes_on || !statement.changes_rows() {
+            return self.advance(statement);
+        }
+        let gives_rows = statement.inner.num_columns() > 0;
+        let program = statement.inner.get_program().prepared();
+        let may_mismatch = transaction::converts(program);
+        let is_fail = program.resolve_type == ResolveType::Fail;
+        let hurt = match is_fail && self.connection.foreign_keys_enabled() {
+            true => dialect::may_hurt(&self.client, statement.inner.get_sql()),
+            false => None,
+        };
+        let may_keep = is_fail
+            && (may_mismatch
+                || hurt.is_some()
+                // The engine sees to those itself.
+                || !transaction::counts_children(program) && !gives_rows);
+        // In a transaction, COMMIT looks for them.
+        let owes = is_alone && statement.findings.acts && self.connection.foreign_keys_enabled();
+        if !may_keep && !owes {
+            return self.advance(statement);
+        }
+        let run = |sql: &str| {
+            let ran = self.connection.execute(sql);
+            ran.map_err(|error| self.explain_write(error))
+        };
+        run("SAVEPOINT ferrolite_whole")?;
+        let mut done = self.advance(statement);
+        while let Ok(Step::Row) = done {
+            done = self.advance(statement);
+        }
+        if done.is_ok() && owes {
+            done = self.check_owed().map(|()| Step::Done);
+        }
+        let changes = self.connection.changes();
+        let stands = match &done {
+            Ok(_) => !gives_rows,
+            Err(error) => {
+                statement.inner.reset_best_effort();
+                if self.connection.get_auto_commit() {
+                    return done;
+                }
+                may_keep && error.code() & 0xff != code::MISMATCH && self.stop().is_none()
+            }
+        };
+        if !stands {
+            run("ROLLBACK TO ferrolite_whole")?;
+        } else if let (Err(_), Some(tables)) = (&done, &hurt) {
+            done = self.keep_sound(statement, done, tables)?;
+        }
+        if let Err(error) = run("RELEASE ferrolite_whole") {
+            if is_alone {
+                run("ROLLBACK")?;
+            }
+            return Err(error);
+        }
+        if done.is_ok() && gives_rows {
+            statement.inner.reset()?;
+            return self.advance(statement);
+        }
+        self.connection.set_changes(changes);
+        done
+    }
+
+    /// Undoes what a statement has kept when it failed, if there are children without parents in it.
+    fn keep_sound(
+        &self,
+        statement: &mut Statement,
+        failed: Result<Step, Error>,
+        tables: &[String],
+    ) -> Result<Result<Step, Error>, Error> {
+        let is_touched = |name: &str| tables.iter().any(|own| own.eq_ignore_ascii_case(name));
+        let orphans = || {
+            let counted = foreign_key_check::count(&self.connection, |child, key| {
+                !key.deferred && (is_touched(&child.name) || is_touched(&key.parent_table))
+            });
+            counted.map_err(|error| self.explain_write(error))
+        };
+        let left = orphans()?;
+        if left == 0 {
+            return Ok(failed);
+        }
+        let undone = self.connection.execute("ROLLBACK TO ferrolite_whole");
+        undone.map_err(|error| self.explain_write(error))?;
+        if left > orphans()? {
+            return Ok(Err(Error::statement(
+                code::CONSTRAINT_FOREIGNKEY,
+                "FOREIGN KEY constraint failed",
+            )));
+        }
+        // They were there before.
+        statement.inner.reset()?;
+        let mut again = self.advance(statement);
+        while let Ok(Step::Row) = again {
+            again = self.advance(statement);
+        }
+        statement.inner.reset_best_effort();
+        Ok(again)
+    }
+}

@@ -1,0 +1,162 @@
+//! `||` makes a text, also of two blobs.
+//!
+//! ```sql
+//! SELECT x'61' || ?
+//! SELECT ferrolite_joined(x'61' || ?)
+//! ```
+//!
+//! The engine makes a blob of two blobs. Where one operand cannot be a blob, a text comes out by itself, and nothing is changed. What a
+//! definition says stays as it is, for its words are stored. So that an index on such an expression still answers, columns that are
+//! declared for texts or numbers are then taken at their word.
+//!
+//! A text of the engine holds nothing but UTF-8. Other bytes stay a blob.
+
+use limbo_core::NamespaceId;
+use limbo_core::schema::Schema;
+use turso_parser::ast::{Expr, Literal, Operator};
+
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::functions;
+
+/// Functions that may answer with a blob.
+const MAY_BE_BLOB: [&str; 20] = [
+    "coalesce",
+    "first_value",
+    "group_concat",
+    "if",
+    "ifnull",
+    "iif",
+    "lag",
+    "last_value",
+    "lead",
+    "likely",
+    "max",
+    "min",
+    "nth_value",
+    "nullif",
+    "randomblob",
+    "substr",
+    "substring",
+    "unhex",
+    "unlikely",
+    "zeroblob",
+];
+
+pub(crate) struct JoinedBlobs {
+    /// An index has what `||` makes of something.
+    is_indexed: bool,
+}
+
+impl JoinedBlobs {
+    pub(crate) fn new(schema: &Schema) -> Result<Self> {
+        let mut found = Joins(false);
+        let indexes = schema.indexes(NamespaceId::ROOT);
+        for expr in indexes.flat_map(|index| index.columns.iter().filter_map(|it| it.expr.as_ref()))
+        {
+            visit::expr(&mut (**expr).clone(), &Scope::of(schema), &mut found)?;
+        }
+        Ok(Self {
+            is_indexed: found.0,
+        })
+    }
+}
+
+struct Joins(bool);
+
+impl Visitor for Joins {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        self.0 |= matches!(expr, Expr::Binary(_, Operator::Concat, _));
+        Ok(Descend::Yes)
+    }
+}
+
+/// Whether both operands look as if they might be blobs.
+pub(crate) fn may_concern(expr: &Expr) -> bool {
+    match expr {
+        Expr::Binary(left, Operator::Concat, right) => may_be_blob(left) && may_be_blob(right),
+        _ => false,
+    }
+}
+
+fn may_be_blob(expr: &Expr) -> bool {
+    match expr {
+        Expr::Literal(literal) => matches!(literal, Literal::Blob(_)),
+        Expr::Parenthesized(list) => matches!(list.as_slice(), [one] if may_be_blob(one)),
+        Expr::Cast { type_name, .. } => type_name
+            .as_ref()
+            .is_none_or(|name| name.name.eq_ignore_ascii_case("blob")),
+        Expr::FunctionCall { name, .. } => {
+            let mut known = MAY_BE_BLOB.iter();
+            known.any(|known| known.eq_ignore_ascii_case(name.as_str()))
+        }
+        Expr::Binary(left, Operator::Concat, right) => may_be_blob(left) && may_be_blob(right),
+        Expr::Id(_)
+        | Expr::Name(_)
+        | Expr::Qualified(..)
+        | Expr::DoublyQualified(..)
+        | Expr::Variable(_)
+        | Expr::Subquery(_)
+        | Expr::Case { .. }
+        | Expr::Collate(..) => true,
+        _ => false,
+    }
+}
+
+impl Visitor for JoinedBlobs {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if !may_concern(expr) {
+            return Ok(Descend::Yes);
+        }
+        let Expr::Binary(left, _, right) = expr else {
+            return Ok(Descend::Yes);
+        };
+        if self.is_indexed && (is_typed(left, scope) || is_typed(right, scope)) {
+            return Ok(Descend::Yes);
+        }
+        visit::expr(left, scope, self)?;
+        visit::expr(right, scope, self)?;
+        if may_concern(expr) {
+            let joined = std::mem::replace(expr, Expr::Literal(Literal::Null));
+            *expr = functions::expr(functions::JOINED, vec![joined]);
+        }
+        Ok(Descend::No)
+    }
+}
+
+/// Whether it is a column that is declared for texts or numbers.
+fn is_typed(expr: &Expr, scope: &Scope<'_>) -> bool {
+    let origin = scope.column(expr).and_then(|found| found.origin());
+    origin.is_some_and(|origin| match origin.column {
+        None => true,
+        Some(column) => origin
+            .table
+            .columns()
+            .get(column)
+            .is_some_and(|column| !column.affinity().short_type_name().is_empty()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::dialect::tests::check;
+
+    #[test]
+    fn two_blobs_make_a_text() {
+        check(
+            &["CREATE TABLE t(a, b BLOB, c TEXT)"],
+            &[
+                (
+                    "SELECT a || b || a, a || c, a || '-' || b FROM t WHERE zeroblob(1) || ?1 = 'ab'",
+                    "SELECT ferrolite_joined (a || b) || a, ferrolite_joined (a || c), a || '-' || b FROM t WHERE ferrolite_joined (zeroblob (1) || ?1) = 'ab'",
+                ),
+                (
+                    "CREATE INDEX i ON t(a || b)",
+                    "CREATE INDEX i ON t (a || b)",
+                ),
+            ],
+        );
+    }
+}

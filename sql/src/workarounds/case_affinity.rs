@@ -1,0 +1,98 @@
+//! CASE compares its value with one WHEN after the other.
+//!
+//! ```sql
+//! SELECT CASE ? WHEN name THEN 1 WHEN 2 THEN 5 END FROM t
+//! SELECT CASE WHEN ? = name THEN 1 WHEN ? = 2 THEN 5 END FROM t
+//! ```
+//!
+//! Where a WHEN has a type, the value is converted for that comparison. The engine leaves it so for those that follow, unless it is a
+//! column. A value that is worked out by a query, or is another each time, stays where it is.
+
+use turso_parser::ast::{Expr, Operator};
+
+use crate::ast::properties::ExprProperties;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{Descend, Result, Visitor};
+
+pub(crate) struct Cases;
+
+/// Whether a comparison may change the value for the next one.
+pub(crate) fn may_concern(expr: &Expr) -> bool {
+    let Expr::Case {
+        base: Some(base),
+        when_then_pairs,
+        ..
+    } = expr
+    else {
+        return false;
+    };
+    let Some((_, earlier)) = when_then_pairs.split_last() else {
+        return false;
+    };
+    !is_column(base) && earlier.iter().any(|(when, _)| !is_given(when))
+}
+
+fn is_column(expr: &Expr) -> bool {
+    matches!(
+        expr,
+        Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..)
+    )
+}
+
+fn is_given(expr: &Expr) -> bool {
+    matches!(expr, Expr::Literal(_) | Expr::Variable(_))
+}
+
+impl Visitor for Cases {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if !may_concern(expr) {
+            return Ok(Descend::Yes);
+        }
+        if let Expr::Case {
+            base,
+            when_then_pairs,
+            ..
+        } = expr
+            && let Some(value) = base
+        {
+            let look = ExprProperties::at([&mut **value], scope.schema)?;
+            if !look.volatile && !look.queries {
+                for (when, _) in when_then_pairs {
+                    let with = std::mem::replace(&mut **when, Expr::Parenthesized(Vec::new()));
+                    let sides = [(**value).clone(), with].map(|side| match side {
+                        side if is_column(&side) || is_given(&side) => Box::new(side),
+                        side => Box::new(Expr::Parenthesized(vec![Box::new(side)])),
+                    });
+                    let [left, right] = sides;
+                    **when = Expr::Binary(left, Operator::Equals, right);
+                }
+                *base = None;
+            }
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::dialect::tests::check;
+
+    #[test]
+    fn each_when_is_compared_with_the_value_as_it_is() {
+        check(
+            &["CREATE TABLE t(a TEXT, b)"],
+            &[
+                (
+                    "SELECT CASE 2 WHEN a THEN 1 WHEN 2 THEN 5 END FROM t",
+                    "SELECT CASE WHEN 2 = a THEN 1 WHEN 2 = 2 THEN 5 END FROM t",
+                ),
+                (
+                    "SELECT CASE b WHEN a THEN 1 WHEN 2 THEN 5 END, CASE 2 WHEN 1 THEN 1 WHEN a THEN 5 END FROM t",
+                    "SELECT CASE b WHEN a THEN 1 WHEN 2 THEN 5 END, CASE 2 WHEN 1 THEN 1 WHEN a THEN 5 END FROM t",
+                ),
+            ],
+        );
+    }
+}

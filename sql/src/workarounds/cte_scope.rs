@@ -1,0 +1,212 @@
+//! A query in ON, or on the left side of IN, brings along the tables that it asks of a WITH.
+//!
+//! ```sql
+//! WITH w AS MATERIALIZED (SELECT …) SELECT * FROM a JOIN b ON b.id IN (SELECT id FROM w)
+//! WITH w AS MATERIALIZED (SELECT …) SELECT * FROM a JOIN b ON b.id IN (WITH w AS MATERIALIZED (SELECT …) SELECT id FROM w)
+//! ```
+//!
+//! In these places the engine does not know what a WITH around has defined. Most of those tables are gone by now, because they were
+//! [put into the queries](crate::optimizer) that ask them.
+
+use turso_parser::ast::{
+    CommonTableExpr, Expr, FromClause, JoinConstraint, QualifiedName, Select, SelectTable, Stmt,
+    Update, With,
+};
+
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::compat::expand_views;
+
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let mut carried = Carried::default();
+    if let Stmt::Insert { with, .. }
+    | Stmt::Delete { with, .. }
+    | Stmt::Update(Update { with, .. }) = stmt
+    {
+        carried.around.extend(with.clone());
+    }
+    visit::statement(stmt, scope, &mut carried)
+}
+
+/// How often tables are brought along in one statement. A recursive one that asks for itself in such a place would never end.
+const MOST: usize = 64;
+
+/// The WITHs around, from the outermost on.
+#[derive(Default)]
+struct Carried {
+    around: Vec<With>,
+    /// How often tables were brought along.
+    times: usize,
+}
+
+impl Visitor for Carried {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        match expr {
+            Expr::InSelect { lhs, .. } if !self.around.is_empty() => self.give(lhs, scope)?,
+            _ => {}
+        }
+        Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, select: &mut Select, scope: &Scope<'_>) -> Result {
+        self.around.extend(select.with.clone());
+        if self.around.is_empty() {
+            return Ok(());
+        }
+        let mut froms = expand_views::froms(select);
+        froms.try_for_each(|from| self.joins(from, scope))
+    }
+
+    fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        if select.with.is_some() {
+            self.around.pop();
+        }
+        Ok(())
+    }
+}
+
+impl Carried {
+    fn joins(&mut self, from: &mut FromClause, scope: &Scope<'_>) -> Result {
+        let joined = from.joins.iter_mut().map(|join| &mut join.table);
+        for table in std::iter::once(&mut from.select).chain(joined) {
+            if let SelectTable::Sub(inner, _) = &mut **table {
+                self.joins(inner, scope)?;
+            }
+        }
+        for join in &mut from.joins {
+            if let Some(JoinConstraint::On(condition)) = &mut join.constraint {
+                self.give(condition, scope)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the queries in an expression what they ask.
+    fn give(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result {
+        let mut giving = Giving {
+            around: &self.around,
+            times: &mut self.times,
+        };
+        visit::expr(expr, scope, &mut giving)
+    }
+}
+
+struct Giving<'w> {
+    around: &'w [With],
+    times: &'w mut usize,
+}
+
+impl Visitor for Giving<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let query = match expr {
+            Expr::Exists(query) | Expr::Subquery(query) => query,
+            Expr::InSelect { lhs, rhs, .. } => {
+                visit::expr(lhs, scope, self)?;
+                rhs
+            }
+            _ => return Ok(Descend::Yes),
+        };
+        self.bring(query, scope)?;
+        Ok(Descend::No)
+    }
+}
+
+impl Giving<'_> {
+    fn bring(&mut self, query: &mut Select, scope: &Scope<'_>) -> Result {
+        let mut asks = Asks(Vec::new());
+        visit::select(query, scope, &mut asks)?;
+        // What is defined last may ask for what was defined before it.
+        let mut brought: Vec<CommonTableExpr> = Vec::new();
+        let mut recursive = false;
+        for with in self.around.iter().rev() {
+            for table in with.ctes.iter().rev() {
+                let is_known = |known: &CommonTableExpr| is_called(known, table.tbl_name.as_str());
+                if asks.0.iter().any(|name| is_called(table, name)) && !brought.iter().any(is_known)
+                {
+                    recursive |= with.recursive;
+                    let mut table = table.clone();
+                    visit::select(&mut table.select, scope, &mut asks)?;
+                    brought.push(table);
+                }
+            }
+        }
+        let own = query.with.iter().flat_map(|with| &with.ctes);
+        let own: Vec<String> = own.map(|own| own.tbl_name.as_str().to_owned()).collect();
+        brought.retain(|table| !own.iter().any(|own| is_called(table, own)));
+        if brought.is_empty() || *self.times == MOST {
+            return Ok(());
+        }
+        *self.times += 1;
+        brought.reverse();
+        let with = query.with.get_or_insert_with(|| With {
+            recursive,
+            ctes: Vec::new(),
+        });
+        with.recursive |= recursive;
+        with.ctes.splice(0..0, brought);
+        Ok(())
+    }
+}
+
+fn is_called(table: &CommonTableExpr, name: &str) -> bool {
+    table.tbl_name.as_str().eq_ignore_ascii_case(name)
+}
+
+/// Collects the names of tables that may be those of a WITH.
+struct Asks(Vec<String>);
+
+impl Asks {
+    fn note(&mut self, name: &QualifiedName) {
+        if name.namespace.is_none() {
+            self.0.push(name.name.as_str().to_owned());
+        }
+    }
+}
+
+impl Visitor for Asks {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        if let Expr::InTable { rhs, .. } = expr {
+            self.note(rhs);
+        }
+        Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        for from in expand_views::froms(select) {
+            expand_views::tables(from, &mut |table| {
+                if let SelectTable::Table(name, ..) = table {
+                    self.note(name);
+                }
+            });
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::dialect::tests::check;
+
+    #[test]
+    fn queries_in_on_bring_their_tables_along() {
+        check(
+            &["CREATE TABLE a(x)", "CREATE TABLE b(y)"],
+            &[
+                (
+                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a LEFT OUTER JOIN b ON y IN (SELECT x FROM w)",
+                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a LEFT OUTER JOIN b ON y IN (WITH w AS MATERIALIZED (SELECT x FROM a) SELECT x FROM w)",
+                ),
+                (
+                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a LEFT OUTER JOIN b ON y IN (SELECT x FROM a) WHERE x IN (SELECT x FROM w)",
+                    "WITH w AS MATERIALIZED (SELECT x FROM a) SELECT 1 FROM a LEFT OUTER JOIN b ON y IN (SELECT x FROM a) WHERE x IN (SELECT x FROM w)",
+                ),
+            ],
+        );
+    }
+}

@@ -1,0 +1,109 @@
+//! A column without a name is called by what was written there.
+//!
+//! ```sql
+//! SELECT (SELECT max(b) FROM u) FROM t
+//! SELECT (SELECT max(b) FROM u) AS "(SELECT max(b) FROM u)" FROM t
+//! ```
+//!
+//! The engine does so by itself, but where it makes a join of a query, which is then called `max(b)`. In a subquery it even forgets
+//! aggregates without a name that stand beside a function over a window.
+
+use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select};
+
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+
+#[derive(Default)]
+pub(crate) struct Unnamed {
+    /// How many queries it is inside of.
+    depth: usize,
+}
+
+pub(crate) fn may_concern(expr: &Expr) -> bool {
+    matches!(expr, Expr::Subquery(_)) || has_window(expr)
+}
+
+fn has_window(expr: &Expr) -> bool {
+    match expr {
+        Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. } => {
+            filter_over.over_clause.is_some()
+        }
+        _ => false,
+    }
+}
+
+/// Gives columns without a name their text, if they are to have one.
+fn name(columns: &mut [ResultColumn], needs: impl Fn(&Expr) -> bool) {
+    for column in columns {
+        if let ResultColumn::Expr(shown, alias) = column
+            && !alias.as_ref().is_some_and(As::is_explicit)
+            && !matches!(**shown, Expr::Id(_) | Expr::Qualified(..))
+            && needs(shown)
+        {
+            let written = alias.as_ref().map(|alias| alias.name().clone());
+            let name = written.unwrap_or_else(|| Name::exact(shown.to_string()));
+            *alias = Some(As::As(name));
+        }
+    }
+}
+
+impl Visitor for Unnamed {
+    const NEEDS_NAMES: bool = false;
+
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        self.depth += 1;
+        let OneSelect::Select { columns, .. } = &mut select.body.select else {
+            return Ok(());
+        };
+        let mut windows = Windows(false);
+        for column in &mut *columns {
+            if let ResultColumn::Expr(shown, _) = column {
+                visit::expr(shown, outer, &mut windows)?;
+            }
+        }
+        let needs_all = self.depth > 1 && windows.0;
+        name(columns, |shown| {
+            needs_all || matches!(shown, Expr::Subquery(_))
+        });
+        Ok(())
+    }
+
+    fn select_done(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
+        self.depth -= 1;
+        Ok(())
+    }
+}
+
+struct Windows(bool);
+
+impl Visitor for Windows {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        self.0 |= has_window(expr);
+        let is_query = matches!(expr, Expr::Exists(_) | Expr::Subquery(_));
+        Ok(if is_query { Descend::No } else { Descend::Yes })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::dialect::tests::check;
+
+    #[test]
+    fn columns_are_called_by_their_text() {
+        check(
+            &["CREATE TABLE t(a)"],
+            &[
+                (
+                    "SELECT (SELECT a  FROM t), a + 1 FROM t",
+                    "SELECT (SELECT a FROM t) AS \"(SELECT a  FROM t)\", a + 1 FROM t",
+                ),
+                (
+                    "SELECT * FROM (SELECT count(*), max(a) AS m, count(*) OVER () FROM t) AS s",
+                    "SELECT * FROM (SELECT count (*) AS \"count(*)\", max (a) AS m, count (*) OVER () AS \"count(*) OVER ()\" FROM t) AS s",
+                ),
+            ],
+        );
+    }
+}

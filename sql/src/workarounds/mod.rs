@@ -1,0 +1,10 @@
+//! Workarounds for features that the engine implements incorrectly.
+
+pub(crate) mod blob_concat;
+pub(crate) mod case_affinity;
+pub(crate) mod cte_scope;
+pub(crate) mod expression_column_names;
+pub(crate) mod having_subquery;
+pub(crate) mod replace_index_entry;
+pub(crate) mod rowid_auto_index;
+pub(crate) mod upsert_replace_constraint;

@@ -1,0 +1,73 @@
+//! Where both the rowid and a UNIQUE say ON CONFLICT REPLACE.
+//!
+//! ```sql
+//! CREATE TABLE t(id INTEGER PRIMARY KEY ON CONFLICT REPLACE, a UNIQUE ON CONFLICT REPLACE)
+//! INSERT INTO t VALUES (1, NULL)                  -- a second time
+//! INSERT OR REPLACE INTO t VALUES (1, NULL)
+//! ```
+//!
+//! The engine writes the entry of the UNIQUE first, and deletes the former row with that rowid then. If both have the same entry, as they may
+//! where NULL is in it, the new row is left without one, and the index does not find it. With OR REPLACE the former row goes first. That
+//! is the same for such a table, unless it has defaults for NOT NULL, or triggers that write: there the statement is refused.
+
+use limbo_core::schema::{Index, Schema, Trigger};
+use limbo_core::{LimboError, NamespaceId};
+use turso_parser::ast::{InsertBody, ResolveType, Stmt, TriggerCmd, TriggerEvent};
+
+use crate::ast::visit::Result;
+use crate::foreign_keys::parent_affinity;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+const REPLACE: Option<ResolveType> = Some(ResolveType::Replace);
+
+pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
+    let Stmt::Insert {
+        or_conflict: or_conflict @ None,
+        tbl_name,
+        body: InsertBody::DefaultValues | InsertBody::Select(_, None),
+        ..
+    } = stmt
+    else {
+        return Ok(());
+    };
+    let table = tbl_name.name.as_str();
+    let Some(known) = schema.get_btree_table(MAIN, table) else {
+        return Ok(());
+    };
+    if known.rowid_alias_conflict_clause != REPLACE {
+        return Ok(());
+    }
+    let may_have_null = |index: &Index| {
+        let mut columns = index.columns.iter();
+        index.where_clause.is_some()
+            || columns.any(|column| {
+                let own = known.get_column(&column.name);
+                column.expr.is_some() || own.is_none_or(|(_, own)| !own.notnull())
+            })
+    };
+    let unique = || schema.get_indices(MAIN, table).filter(|it| it.unique);
+    if !unique().any(|index| index.on_conflict == REPLACE && may_have_null(index)) {
+        return Ok(());
+    }
+    let writes = |trigger: &Trigger| {
+        let mut commands = trigger.commands.iter();
+        trigger.event == TriggerEvent::Insert
+            && !parent_affinity::is_ours(trigger)
+            && commands
+                .any(|it| matches!(it, TriggerCmd::Insert { .. } | TriggerCmd::Update { .. }))
+    };
+    let mut columns = known.columns().iter();
+    if unique().any(|index| index.on_conflict != REPLACE)
+        || columns.any(|it| it.notnull() && !it.is_rowid_alias() && it.default.is_some())
+        || schema
+            .get_triggers_for_table(MAIN, table)
+            .any(|trigger| writes(trigger))
+    {
+        return Err(LimboError::ParseError(format!(
+            "INSERT without OR is not possible for {table}, where the PRIMARY KEY and a UNIQUE both say ON CONFLICT REPLACE: the SQL engine \
+             might lose an entry of its index; write INSERT OR REPLACE"
+        )));
+    }
+    *or_conflict = REPLACE;
+    Ok(())
+}

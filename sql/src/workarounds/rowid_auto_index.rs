@@ -1,0 +1,56 @@
+//! A rowid that has a name of its own is called by that.
+//!
+//! ```sql
+//! SELECT count(*) FROM a JOIN c ON c.rowid = a.rowid
+//! SELECT count(*) FROM a JOIN c ON c.id = a.id        -- id INTEGER PRIMARY KEY
+//! ```
+//!
+//! Both mean the same to SQLite. The engine may build an index for a join, of those columns that the statement names. The rowid is not
+//! among them, and it then compares with another column; after ANALYZE it does so for small tables. `rowid` stays where no column
+//! stands for it, and where it is not certain which table's is meant.
+
+use turso_parser::ast::{Expr, Name};
+
+use crate::ast::scope::{Scope, Source, is_rowid};
+use crate::ast::visit::{Descend, Result, Visitor};
+
+pub(crate) struct RowidAlias;
+
+impl Visitor for RowidAlias {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let (Expr::Id(name) | Expr::Qualified(_, name)) = expr else {
+            return Ok(Descend::Yes);
+        };
+        if !is_rowid(name.as_str()) {
+            return Ok(Descend::No);
+        }
+        let Some(found) = scope.column(expr) else {
+            return Ok(Descend::No);
+        };
+        // NEW has no rowid yet where a trigger runs before its row is there.
+        let is_certain = matches!(expr, Expr::Qualified(..)) || scope.sources.len() == 1;
+        if found.column.is_some() || !is_certain || found.source.is_new_or_old() {
+            return Ok(Descend::No);
+        }
+        if let Some(alias) = found.source.rowid_alias()
+            && let Expr::Id(name) | Expr::Qualified(_, name) = expr
+        {
+            *name = Name::exact(alias);
+        }
+        Ok(Descend::No)
+    }
+}
+
+impl Source {
+    /// The name of the column that stands for the rowid.
+    pub(crate) fn rowid_alias(&self) -> Option<String> {
+        let table = self.table()?.btree()?;
+        table.get_rowid_alias_column()?.1.name.clone()
+    }
+
+    fn is_new_or_old(&self) -> bool {
+        ["new", "old"]
+            .iter()
+            .any(|name| self.name.eq_ignore_ascii_case(name))
+    }
+}

@@ -1,0 +1,144 @@
+//! DO takes the place of what a constraint says itself.
+//!
+//! ```sql
+//! CREATE TABLE t(id INTEGER PRIMARY KEY, up UNIQUE ON CONFLICT REPLACE)
+//! INSERT INTO t VALUES (?, ?) ON CONFLICT(up) DO NOTHING
+//! INSERT OR ABORT INTO t VALUES (?, ?) ON CONFLICT(up) DO NOTHING
+//! ```
+//!
+//! The engine looks at the constraints that DO is for first, and panics when one that says REPLACE comes before one that does not. With
+//! OR ABORT none of them is asked what it says. That is what holds for all others, unless they or triggers say something else: there the
+//! statement is refused.
+
+use limbo_core::schema::{Index, Schema, Trigger};
+use limbo_core::{LimboError, NamespaceId};
+use turso_parser::ast::{
+    Expr, InsertBody, ResolveType, SortedColumn, Stmt, TriggerCmd, TriggerEvent, Upsert,
+};
+
+use crate::ast::scope::is_rowid;
+use crate::ast::visit::Result;
+use crate::foreign_keys::parent_affinity;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
+    let Stmt::Insert {
+        or_conflict: or_conflict @ None,
+        tbl_name,
+        body: InsertBody::Select(_, Some(upsert)),
+        ..
+    } = stmt
+    else {
+        return Ok(());
+    };
+    let table = tbl_name.name.as_str();
+    if !names_one_that_replaces(upsert, schema, table) {
+        return Ok(());
+    }
+    if say_something_else(schema, table) {
+        return Err(LimboError::ParseError(format!(
+            "ON CONFLICT … DO is not possible for a constraint of {table} that says ON CONFLICT REPLACE itself, where other constraints \
+             or triggers resolve conflicts in ways of their own"
+        )));
+    }
+    *or_conflict = Some(ResolveType::Abort);
+    Ok(())
+}
+
+fn names_one_that_replaces(upsert: &Upsert, schema: &Schema, table: &str) -> bool {
+    let replace = Some(ResolveType::Replace);
+    let mut upserts = std::iter::successors(Some(upsert), |upsert| upsert.next.as_deref());
+    upserts.any(|upsert| {
+        let Some(named) = &upsert.index else {
+            return false;
+        };
+        let is_of = |index: &Index| {
+            let mut own = index.columns.iter();
+            index.columns.len() == named.targets.len()
+                && own.all(|own| {
+                    let mut named = named.targets.iter().filter_map(column);
+                    named.any(|named| named.eq_ignore_ascii_case(&own.name))
+                })
+        };
+        let mut indexes = schema.get_indices(MAIN, table);
+        let known = schema.get_btree_table(MAIN, table);
+        let key = known.filter(|known| known.rowid_alias_conflict_clause == replace);
+        let key = key.and_then(|known| known.get_rowid_alias_column()?.1.name.clone());
+        let is_key = || match (key.as_deref(), named.targets.as_slice()) {
+            (Some(key), [only]) => {
+                column(only).is_some_and(|name| name.eq_ignore_ascii_case(key) || is_rowid(name))
+            }
+            _ => false,
+        };
+        indexes.any(|index| index.on_conflict == replace && is_of(index)) || is_key()
+    })
+}
+
+fn column(named: &SortedColumn) -> Option<&str> {
+    let mut expr = &*named.expr;
+    while let Expr::Collate(inner, _) = expr {
+        expr = inner;
+    }
+    match expr {
+        Expr::Id(name) | Expr::Name(name) => Some(name.as_str()),
+        _ => None,
+    }
+}
+
+/// Whether OR ABORT would change what others do about conflicts.
+fn say_something_else(schema: &Schema, table: &str) -> bool {
+    let is_other = |own: Option<ResolveType>| {
+        own.is_some_and(|own| !matches!(own, ResolveType::Abort | ResolveType::Replace))
+    };
+    let known = schema.get_btree_table(MAIN, table);
+    let mut indexes = schema.get_indices(MAIN, table);
+    let mut triggers = schema.get_triggers_for_table(MAIN, table);
+    let says = |trigger: &Trigger| {
+        let mut commands = trigger.commands.iter();
+        trigger.event == TriggerEvent::Insert
+            && !parent_affinity::is_ours(trigger)
+            && commands.any(|command| match command {
+                TriggerCmd::Insert { or_conflict, .. } | TriggerCmd::Update { or_conflict, .. } => {
+                    or_conflict.is_some_and(|says| says != ResolveType::Abort)
+                }
+                TriggerCmd::Delete { .. } | TriggerCmd::Select(_) => false,
+            })
+    };
+    indexes.any(|index| is_other(index.on_conflict))
+        || triggers.any(|trigger| says(trigger))
+        || known.is_some_and(|known| {
+            let mut columns = known.columns().iter();
+            is_other(known.rowid_alias_conflict_clause)
+                || columns.any(|column| column.notnull_conflict_clause.is_some())
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::dialect::tests::check;
+
+    #[test]
+    fn only_a_constraint_that_replaces_needs_it() {
+        check(
+            &[
+                "CREATE TABLE t(id INTEGER PRIMARY KEY, up UNIQUE ON CONFLICT REPLACE, a UNIQUE)",
+                "CREATE TABLE u(id INTEGER PRIMARY KEY ON CONFLICT REPLACE, a UNIQUE)",
+            ],
+            &[
+                (
+                    "INSERT INTO t VALUES (1, 2, 3) ON CONFLICT (up) DO NOTHING",
+                    "INSERT OR ABORT INTO t VALUES (1, 2, 3) ON CONFLICT (up) DO NOTHING",
+                ),
+                (
+                    "INSERT INTO t VALUES (1, 2, 3) ON CONFLICT (a) DO NOTHING",
+                    "INSERT INTO t VALUES (1, 2, 3) ON CONFLICT (a) DO NOTHING",
+                ),
+                (
+                    "INSERT INTO u VALUES (1, 2) ON CONFLICT (id) DO NOTHING",
+                    "INSERT OR ABORT INTO u VALUES (1, 2) ON CONFLICT (id) DO NOTHING",
+                ),
+            ],
+        );
+    }
+}
