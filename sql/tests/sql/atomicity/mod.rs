@@ -1,0 +1,4 @@
+//! Statement atomicity: the effect of a failed statement on its transaction.
+
+mod random_statements;
+mod statement_rollback;

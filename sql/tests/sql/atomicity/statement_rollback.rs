@@ -1,0 +1,375 @@
+//! Statements that fail in the middle: what they leave behind, and what becomes of their transaction.
+
+use ferrolite_sql::error::code;
+use ferrolite_sql::{Error, Step};
+
+use crate::support::{open, play, run};
+
+/// Protects: that a statement which fails in the middle leaves nothing behind, alone and in a transaction.
+#[test]
+fn a_failed_statement_changes_nothing() {
+    play(
+        "CREATE TABLE k(id INTEGER PRIMARY KEY)
+        INSERT INTO k VALUES (1), (2), (3), (10)
+        UPDATE k SET id = id + 7 => !UNIQUE constraint failed: k.id
+        SELECT id FROM k => 1 2 3 10
+        BEGIN
+        INSERT INTO k VALUES (100)
+        UPDATE k SET id = id + 7 => !UNIQUE constraint failed: k.id
+        INSERT INTO k VALUES (5), (6), (3) => !UNIQUE constraint failed: k.id
+        COMMIT
+        SELECT id FROM k => 1 2 3 10 100",
+    );
+    play(
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, u UNIQUE, v UNIQUE)
+        BEGIN
+        INSERT INTO t VALUES (1, 1, 1)
+        INSERT INTO t VALUES ('x', 2, 2) => !datatype mismatch
+        INSERT INTO t VALUES (2, 3, 1) => !UNIQUE constraint failed: t.v
+        INSERT INTO t VALUES (3, 3, 3), ('x', 4, 4) => !datatype mismatch
+        REPLACE INTO t VALUES ('x', 1, 1) => !datatype mismatch
+        UPDATE t SET id = 'x' => !datatype mismatch
+        COMMIT
+        SELECT * FROM t => 1|1|1
+        PRAGMA integrity_check => ok",
+    );
+}
+
+/// Protects: that what follows an error in a transaction is not committed by itself. The engine ends the transaction for errors
+/// of functions.
+#[test]
+fn a_failed_query_leaves_its_transaction_open() {
+    for query in [
+        "SELECT json_extract('bad', '$.a') => !malformed JSON",
+        "SELECT json_extract(b, '$.a') FROM t => !malformed JSON",
+        "SELECT sum(a) FROM t => !integer overflow",
+        "SELECT abs(-9223372036854775808) => !integer overflow",
+    ] {
+        for begin in ["BEGIN", "BEGIN IMMEDIATE", "SAVEPOINT s"] {
+            play(&format!(
+                "CREATE TABLE t(a, b)
+                INSERT INTO t VALUES (9223372036854775807, 'bad'), (1, 'bad')
+                {begin}
+                {query}
+                INSERT INTO t VALUES (2, 2)
+                {query}
+                {query}
+                INSERT INTO t VALUES (3, 3)
+                ROLLBACK
+                SELECT a FROM t => 9223372036854775807 1
+                {begin}
+                {query}
+                INSERT INTO t VALUES (4, 4)
+                SELECT count(*) FROM t => 3
+                {query}
+                COMMIT
+                SELECT a FROM t => 9223372036854775807 1 4"
+            ));
+        }
+    }
+}
+
+/// Protects: the same for a change that changes one row, and that the engine keeps no journal for.
+#[test]
+fn a_failed_change_leaves_its_transaction_open() {
+    play(
+        "CREATE TABLE t(a, b)
+        CREATE INDEX i ON t(abs(b))
+        BEGIN
+        INSERT INTO t VALUES (1, 1)
+        INSERT INTO t VALUES (2, -9223372036854775808) => !integer overflow
+        INSERT INTO t VALUES (abs(-9223372036854775808), 2) => !integer overflow
+        INSERT INTO t VALUES (json('bad'), 2) => !malformed JSON
+        INSERT INTO t SELECT sum(a), 2 FROM (SELECT 9223372036854775807 AS a UNION ALL SELECT 1) => !integer overflow
+        UPDATE t SET a = abs(-9223372036854775808) => !integer overflow
+        UPDATE t SET b = -9223372036854775808 => !integer overflow
+        DELETE FROM t WHERE abs(-9223372036854775807 - a) => !integer overflow
+        SAVEPOINT s
+        INSERT INTO t VALUES (3, 3)
+        INSERT INTO t VALUES (json('bad'), 2) => !malformed JSON
+        ROLLBACK TO s
+        INSERT INTO t VALUES (4, 4)
+        COMMIT
+        SELECT * FROM t => 1|1 4|4
+        PRAGMA integrity_check => ok",
+    );
+}
+
+/// Protects: those who come after a statement that has failed and would have left a row without its parent. The engine counts
+/// such rows until the transaction ends.
+#[test]
+fn a_failed_change_leaves_no_missing_parent() {
+    play(
+        "CREATE TABLE p(id INTEGER PRIMARY KEY)
+        CREATE TABLE c(id, late REFERENCES p(id) DEFERRABLE INITIALLY DEFERRED, now REFERENCES p(id))
+        INSERT INTO c VALUES (1, 7, 7) => !FOREIGN KEY constraint failed
+        SELECT count(*) FROM c => 0
+        BEGIN
+        INSERT INTO c VALUES (1, 7, 7) => !FOREIGN KEY constraint failed
+        COMMIT
+        SELECT count(*) FROM c => 0",
+    );
+}
+
+/// Protects: that a client which has asked for the end of its transaction gets it, as from SQLite.
+#[test]
+fn or_rollback_ends_the_transaction() {
+    play(
+        "CREATE TABLE t(a UNIQUE)
+        INSERT INTO t VALUES (1)
+        BEGIN
+        INSERT INTO t VALUES (2)
+        INSERT OR ROLLBACK INTO t VALUES (1) => !UNIQUE constraint failed: t.a
+        ROLLBACK => !cannot rollback - no transaction is active
+        SELECT a FROM t => 1",
+    );
+}
+
+/// Protects: transactions in which a change of the schema fails.
+#[test]
+fn a_failed_change_of_the_schema_leaves_its_transaction_open() {
+    play(
+        "CREATE TABLE a(x, y)
+        CREATE TABLE b(x)
+        CREATE VIEW v AS SELECT a.x FROM a JOIN b ON a.x = b.x
+        DROP TABLE b
+        ALTER TABLE a DROP COLUMN y => !error in view v: no such table
+        BEGIN IMMEDIATE
+        INSERT INTO a VALUES (1, 1)
+        ALTER TABLE a DROP COLUMN y => !error in view v: no such table
+        INSERT INTO a VALUES (2, 2)
+        COMMIT
+        SELECT * FROM a => 1|1 2|2",
+    );
+    play(
+        "CREATE TABLE a(x, y)
+        INSERT INTO a VALUES (1, 1), (1, 2)
+        BEGIN
+        CREATE UNIQUE INDEX i ON a(x) => !UNIQUE constraint failed: a.x
+        CREATE INDEX i ON a(abs(x - 9223372036854775807 - 2)) => !integer overflow
+        ALTER TABLE a ADD COLUMN z NOT NULL => !Cannot add a NOT NULL column
+        INSERT INTO a VALUES (1, 3)
+        CREATE INDEX i ON a(x)
+        COMMIT
+        SELECT * FROM a => 1|1 1|2 1|3
+        PRAGMA integrity_check => ok",
+    );
+}
+
+/// Protects: that other writers need not wait for the client of a transaction that is lost, nor it for them.
+#[test]
+fn a_lost_transaction_gives_up_the_turn() {
+    let (_directory, database, mut session) = open();
+    run(&mut session, "CREATE TABLE t(a)").unwrap();
+    run(&mut session, "BEGIN").unwrap();
+    run(&mut session, "INSERT INTO t VALUES (1)").unwrap();
+    assert!(database.write_queue().try_take().is_none());
+    session.lose();
+    session.settle(drop);
+    let lock = database.write_queue().try_take().unwrap();
+    assert!(session.in_transaction());
+    for sql in ["INSERT INTO t VALUES (3)", "SELECT a FROM t", "BEGIN"] {
+        let error = run(&mut session, sql).unwrap_err();
+        assert_eq!(error.code(), code::ABORT_ROLLBACK, "{sql}");
+    }
+    run(&mut session, "ROLLBACK").unwrap();
+    assert!(!session.in_transaction());
+    drop(lock);
+    assert_eq!(run(&mut session, "SELECT a FROM t").unwrap(), "");
+}
+
+/// Protects: that the writes of a client which has not noticed the end of its snapshot are not committed by themselves.
+#[test]
+fn a_client_without_its_snapshot_begins_again() {
+    for again in ["ROLLBACK", "BEGIN", "BEGIN IMMEDIATE", "COMMIT"] {
+        for is_told in [false, true] {
+            let (_directory, _database, mut session) = open();
+            run(&mut session, "CREATE TABLE t(a)").unwrap();
+            run(&mut session, "BEGIN").unwrap();
+            run(&mut session, "SELECT a FROM t").unwrap();
+            session.lose_snapshot(is_told);
+            if !is_told {
+                let error = run(&mut session, "SELECT a FROM t").unwrap_err();
+                assert_eq!(error, Error::SnapshotTooOld);
+            }
+            run(&mut session, "SELECT a FROM t").unwrap();
+            let insert = "INSERT INTO t VALUES (1)";
+            assert_eq!(
+                run(&mut session, insert).unwrap_err(),
+                Error::SnapshotTooOld
+            );
+            assert!(session.is_bound());
+            assert_eq!(run(&mut session, again).is_err(), again == "COMMIT");
+            run(&mut session, insert).unwrap();
+            assert_eq!(session.in_transaction(), again.starts_with("BEGIN"));
+        }
+    }
+}
+
+/// Protects: that foreign keys cannot be switched off in the middle of a transaction, nor by preparing a statement.
+#[test]
+fn foreign_keys_are_switched_between_transactions() {
+    play(
+        "CREATE TABLE pool(id INTEGER PRIMARY KEY)
+        CREATE TABLE setting(id INTEGER PRIMARY KEY, pool REFERENCES pool(id) ON DELETE CASCADE)
+        INSERT INTO pool VALUES (1), (2)
+        INSERT INTO setting VALUES (10, 1), (20, 2)
+        BEGIN
+        PRAGMA foreign_keys = OFF
+        PRAGMA foreign_keys => 1
+        DELETE FROM pool WHERE id = 1
+        COMMIT
+        SELECT * FROM setting => 20|2
+        PRAGMA foreign_keys(off)
+        PRAGMA foreign_keys => 0
+        BEGIN
+        PRAGMA main.foreign_keys = 1
+        COMMIT
+        PRAGMA foreign_keys => 0",
+    );
+    let (_directory, _database, mut session) = open();
+    let mut off = session.prepare("PRAGMA foreign_keys = 0").unwrap().unwrap();
+    assert_eq!(run(&mut session, "PRAGMA foreign_keys").unwrap(), "1");
+    for wanted in ["0", "0"] {
+        assert_eq!(session.step(&mut off).unwrap(), Step::Done);
+        assert_eq!(run(&mut session, "PRAGMA foreign_keys").unwrap(), wanted);
+    }
+}
+
+/// Protects: that a child whose key has another type than its parent's is found when the parent goes.
+#[test]
+fn foreign_keys_of_another_type() {
+    for (parent, child) in [
+        ("INT", "TEXT"),
+        ("INTEGER", "TEXT"),
+        ("TEXT", "INTEGER"),
+        ("TEXT", "NUMERIC"),
+    ] {
+        play(&format!(
+            "CREATE TABLE kind(id {parent} PRIMARY KEY, name)
+            CREATE TABLE plug(name, kind {child} REFERENCES kind(id))
+            CREATE TABLE cord(name, kind {child} REFERENCES kind(id) ON DELETE CASCADE)
+            INSERT INTO kind VALUES (1, 'round'), (2, 'flat')
+            INSERT INTO plug VALUES ('a', 1)
+            INSERT INTO cord VALUES ('b', 2)
+            DELETE FROM kind WHERE id = 2
+            SELECT count(*) FROM cord => 0
+            DELETE FROM kind WHERE id = 1 => !FOREIGN KEY constraint failed
+            UPDATE kind SET id = 5 WHERE id = 1 => !FOREIGN KEY constraint failed
+            SELECT count(*) FROM kind => 1"
+        ));
+    }
+}
+
+/// Protects: that no unique index gets two rows with one key, when REPLACE deletes a row and a trigger puts it back.
+#[test]
+fn replace_and_triggers_that_put_a_row_back() {
+    let schema = "CREATE TABLE p(id INTEGER PRIMARY KEY, k UNIQUE, n)
+        CREATE TABLE c(id INTEGER PRIMARY KEY, p REFERENCES p(k) ON DELETE CASCADE)
+        INSERT INTO p VALUES (1, 'a', 1)
+        INSERT INTO c VALUES (1, 'a')";
+    for (back, statement) in [
+        (
+            "CREATE TRIGGER back AFTER DELETE ON c BEGIN INSERT INTO p VALUES (50, old.p, 0); END",
+            "REPLACE INTO p VALUES (2, 'a', 2)",
+        ),
+        (
+            "CREATE TRIGGER back AFTER DELETE ON c BEGIN UPDATE p SET k = old.p; END",
+            "UPDATE OR REPLACE p SET k = 'a' WHERE id = 1",
+        ),
+    ] {
+        play(&format!(
+            "{schema}
+            {back}
+            {statement} => !REPLACE is not allowed for rows of p
+            INSERT INTO p VALUES (3, 'b', 3)
+            SELECT k FROM p => a b
+            CREATE TABLE q(a)
+            CREATE TRIGGER far AFTER INSERT ON q BEGIN INSERT OR REPLACE INTO p VALUES (new.a, 'a', 4); END
+            INSERT INTO q VALUES (9) => !REPLACE is not allowed for rows of p
+            PRAGMA integrity_check => ok"
+        ));
+    }
+    // One that only counts does no harm.
+    play(&format!(
+        "{schema}
+        CREATE TRIGGER counts AFTER DELETE ON c BEGIN UPDATE p SET n = n - 1 WHERE k = old.p; END
+        REPLACE INTO p VALUES (2, 'a', 2)
+        SELECT * FROM p => 2|a|2
+        SELECT * FROM c
+        PRAGMA integrity_check => ok"
+    ));
+}
+
+/// Protects: the same of a statement that was prepared before another session made such a trigger; and one that was refused is
+/// taken once the trigger is gone.
+#[test]
+fn a_trigger_that_comes_after_the_statement_was_prepared() {
+    let (_directory, database, mut session) = open();
+    let mut other = database.connect().unwrap();
+    for sql in [
+        "CREATE TABLE p(id INTEGER PRIMARY KEY, k UNIQUE)",
+        "CREATE TABLE c(id INTEGER PRIMARY KEY, p REFERENCES p(k) ON DELETE CASCADE)",
+        "INSERT INTO p VALUES (1, 'a')",
+        "INSERT INTO c VALUES (1, 'a')",
+    ] {
+        run(&mut other, sql).unwrap();
+    }
+    let replace = "REPLACE INTO p VALUES (2, 'a')";
+    let mut prepared = session.prepare(replace).unwrap().unwrap();
+    let trigger =
+        "CREATE TRIGGER back AFTER DELETE ON c BEGIN INSERT INTO p VALUES (50, old.p); END";
+    run(&mut other, trigger).unwrap();
+    session.take_write_lock(database.write_queue().try_take().unwrap());
+    let refused = session.step(&mut prepared).unwrap_err();
+    assert!(
+        refused.to_string().contains("REPLACE is not allowed"),
+        "{refused}"
+    );
+    session.settle(drop);
+    assert_eq!(run(&mut other, "SELECT * FROM p").unwrap(), "1|a");
+
+    run(&mut other, "DROP TRIGGER back").unwrap();
+    session.take_write_lock(database.write_queue().try_take().unwrap());
+    assert_eq!(session.step(&mut prepared).unwrap(), Step::Done);
+    session.settle(drop);
+    assert_eq!(run(&mut other, "SELECT * FROM p").unwrap(), "2|a");
+    assert_eq!(run(&mut other, "PRAGMA integrity_check").unwrap(), "ok");
+}
+
+/// Protects: the rows before one whose key is no number, which SQLite keeps for no constraint, and so not for that.
+#[test]
+fn or_fail_keeps_what_constraints_leave() {
+    crate::support::play(
+        "CREATE TABLE t(id INTEGER PRIMARY KEY)
+        INSERT OR FAIL INTO t VALUES (1), ('word'), (2) => !datatype mismatch
+        SELECT count(*) FROM t => 0
+        INSERT OR FAIL INTO t VALUES (1), (1), (2) => !UNIQUE constraint failed
+        SELECT id FROM t => 1
+        BEGIN
+        INSERT OR FAIL INTO t VALUES (2), ('word') => !datatype mismatch
+        INSERT OR FAIL INTO t VALUES (3), (3) => !UNIQUE constraint failed
+        COMMIT
+        SELECT id FROM t => 1 3
+        CREATE TABLE u(id INTEGER PRIMARY KEY, t REFERENCES t(id))
+        INSERT OR FAIL INTO u VALUES (1, 1), (2, 7), (3, 3) => !FOREIGN KEY constraint failed
+        SELECT count(*) FROM u => 0",
+    );
+}
+
+/// Protects: that OR FAIL leaves nothing behind when a row has a rowid that is no number, also where its client asks for the rows.
+#[test]
+fn or_fail_with_returning() {
+    for (begin, end) in [("SELECT 1 => 1", "SELECT 1 => 1"), ("BEGIN", "COMMIT")] {
+        play(&format!(
+            "CREATE TABLE t(id INTEGER PRIMARY KEY, a)
+            {begin}
+            INSERT OR FAIL INTO t VALUES (1, 1), ('x', 2) RETURNING id => !datatype mismatch
+            SELECT count(*) FROM t => 0
+            INSERT OR FAIL INTO t VALUES (1, 1), (2, 2) RETURNING id => 1 2
+            INSERT OR FAIL INTO t VALUES (3, 3), (1, 2) RETURNING id => !UNIQUE constraint failed: t.id
+            {end}
+            SELECT id FROM t => 1 2 3"
+        ));
+    }
+}

@@ -1,0 +1,6 @@
+//! Foreign key enforcement, compared with SQLite's results.
+
+mod enforcement;
+mod parent_affinity;
+mod partial_indexes;
+mod replace;

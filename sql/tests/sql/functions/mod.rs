@@ -1,0 +1,7 @@
+//! SQL functions and operators stay within the limits of their statement.
+
+mod extreme_arguments;
+mod json;
+mod limits;
+#[path = "../../../../fuzz/src/functions.rs"]
+mod target;

@@ -1,0 +1,4 @@
+//! Checking and converting database files written by other programs.
+
+mod check;
+mod convert;

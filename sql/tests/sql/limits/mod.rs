@@ -1,0 +1,4 @@
+//! Limits on the time, memory and size of a statement.
+
+mod expansion;
+mod resources;

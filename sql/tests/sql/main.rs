@@ -1,0 +1,26 @@
+//! Integration tests of `ferrolite-sql`. They form one program, so that the engine is linked only once.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    clippy::cast_possible_truncation,
+    missing_docs
+)]
+
+mod atomicity;
+mod errors;
+mod foreign_keys;
+mod functions;
+mod import;
+mod limits;
+mod pragmas;
+mod queries;
+mod rows;
+mod schema;
+mod storage;
+mod support;
+
+// The fuzz targets that `functions` and `queries` include expect these two items at the crate root.
+#[path = "../../../fuzz/src/tape.rs"]
+pub mod tape;
+pub type Target = fn(&[u8]);

@@ -1,0 +1,11 @@
+//! Queries and data changes, compared with SQLite's results.
+
+mod compat;
+mod conditions;
+mod fuzz_rewriter;
+mod having;
+mod instruction_counts;
+mod min_max;
+mod rowids;
+mod top_n;
+mod views;

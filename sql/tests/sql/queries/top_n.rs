@@ -1,0 +1,136 @@
+//! Queries that sort many rows and want a few.
+
+use std::fmt::Write as _;
+
+use crate::support::{open, run};
+use fastrand::Rng;
+use ferrolite_sql::{Session, Step, ValueRef};
+
+const KEYS: [&str; 8] = ["NULL", "0", "-1", "2.5", "'a'", "'B'", "'b'", "x'00'"];
+
+fn fill(session: &mut Session, rng: &mut Rng, rows: usize) {
+    run(
+        session,
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, k, n TEXT COLLATE NOCASE, f INT)",
+    )
+    .unwrap();
+    run(session, "CREATE TABLE u(t_id INT, w)").unwrap();
+    run(session, "CREATE INDEX u_t ON u(t_id)").unwrap();
+    run(session, "CREATE INDEX t_f ON t(f)").unwrap();
+    run(session, "CREATE VIEW both AS SELECT t.id, t.f, t.k, u.w, u.rowid AS u FROM u JOIN t ON t.id = u.t_id").unwrap();
+    let mut values = [String::new(), String::new()];
+    for row in 0..rows {
+        let key = if rng.bool() {
+            (*rng.choice(&KEYS).unwrap()).to_owned()
+        } else {
+            rng.i32(-99..99).to_string()
+        };
+        let comma = if row == 0 { "" } else { ", " };
+        write!(values[0], "{comma}({row}, {key}, {key}, {})", rng.u8(0..4)).unwrap();
+        write!(values[1], "{comma}({}, {key})", rng.usize(0..rows)).unwrap();
+    }
+    for (table, values) in ["t", "u"].iter().zip(values) {
+        run(session, &format!("INSERT INTO {table} VALUES {values}")).unwrap();
+    }
+}
+
+fn rows(session: &Session, sql: &str, params: &[i64]) -> Vec<String> {
+    let mut statement = session.prepare(sql).unwrap().unwrap();
+    let mut rows = Vec::new();
+    // What the first run has noted is nothing to the second.
+    for _ in 0..2 {
+        rows.clear();
+        statement
+            .bind(params.iter().map(|param| ValueRef::Integer(*param)))
+            .unwrap();
+        while session.step(&mut statement).unwrap() == Step::Row {
+            rows.push(format!("{:?}", statement.row().collect::<Vec<_>>()));
+        }
+        statement.reset().unwrap();
+    }
+    rows
+}
+
+/// Protects: every list of the newest, the greatest, the next page.
+#[test]
+fn the_first_rows_are_those_of_all_rows() {
+    let mut rng = Rng::with_seed(7);
+    for size in [3, 40, 300] {
+        let (_directory, _database, mut session) = open();
+        fill(&mut session, &mut rng, size);
+        for query in [
+            "SELECT id, k FROM t ORDER BY k, id",
+            "SELECT id, k AS s FROM t WHERE f > 0 ORDER BY s DESC, id",
+            "SELECT k, id FROM t ORDER BY 1, 2 DESC",
+            "SELECT id FROM t ORDER BY n, id",
+            "SELECT id, k FROM t ORDER BY k NULLS LAST, id",
+            "SELECT DISTINCT k, f FROM t ORDER BY k, f",
+            "SELECT f, max(k) AS k FROM t GROUP BY f ORDER BY k, f",
+            "SELECT t.id, u.w FROM t JOIN u ON u.t_id = t.id AND u.w > t.f ORDER BY t.k, t.id, u.rowid",
+            "SELECT t.id, u.w FROM t JOIN u ON u.t_id = t.id WHERE t.f <> 2 ORDER BY u.w DESC, t.id, u.rowid",
+            "SELECT t.id, u.w FROM t LEFT JOIN u ON u.t_id = t.id ORDER BY u.w, t.id, u.rowid",
+            "SELECT t.id, u.w FROM t LEFT JOIN u ON u.t_id = t.id ORDER BY t.k DESC, t.id, u.rowid",
+            "SELECT id, k FROM t WHERE k IN (SELECT w FROM u) ORDER BY f, id",
+            "SELECT id, k FROM t WHERE f = 1 ORDER BY id DESC",
+            "SELECT -id AS id, k FROM t WHERE f = 1 ORDER BY id",
+            "SELECT * FROM both ORDER BY u",
+            "SELECT * FROM both WHERE f = 2 ORDER BY u DESC",
+            "SELECT * FROM both WHERE f <> 2 ORDER BY k, u",
+            "SELECT t.id, t.f, u.w FROM t, u WHERE u.t_id = t.id AND t.k > 'a' ORDER BY t.f DESC, t.id, u.rowid",
+            "SELECT id, (SELECT w FROM u ORDER BY w, rowid LIMIT 1) FROM t ORDER BY k, id",
+            "WITH c AS (SELECT id, f AS k FROM t) SELECT id, k FROM c ORDER BY k, id",
+        ] {
+            let all = rows(&session, query, &[]);
+            for (limit, offset) in [
+                (0, 0),
+                (1, 0),
+                (5, 0),
+                (7, 3),
+                (-1, 2),
+                (5, -1),
+                (20_000, 0),
+            ] {
+                let skipped = usize::try_from(offset).unwrap_or(0);
+                let wanted = usize::try_from(limit).unwrap_or(usize::MAX);
+                let wanted: Vec<_> = all.iter().skip(skipped).take(wanted).cloned().collect();
+                let some = rows(
+                    &session,
+                    &format!("{query} LIMIT ? OFFSET ?"),
+                    &[limit, offset],
+                );
+                assert_eq!(some, wanted, "{query}: {limit}, {offset}");
+                let some = rows(
+                    &session,
+                    &format!("{query} LIMIT {limit} OFFSET {offset}"),
+                    &[],
+                );
+                assert_eq!(some, wanted, "{query}: {limit}, {offset}");
+            }
+        }
+    }
+}
+
+/// Protects: lists of the newest from a sort of everything for each.
+#[test]
+fn few_rows_are_sorted_for_a_few() {
+    let (_directory, _database, mut session) = open();
+    run(
+        &mut session,
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, at INT, name TEXT)",
+    )
+    .unwrap();
+    run(&mut session, "INSERT INTO t SELECT value, value * 7919 % 10007, 'n' || value FROM generate_series(1, 3000)").unwrap();
+    let instructions = |sql: &str| {
+        let mut statement = session.prepare(sql).unwrap().unwrap();
+        while session.step(&mut statement).unwrap() == Step::Row {}
+        statement.instructions()
+    };
+    let one = instructions("SELECT count(*) FROM t WHERE length(name) = 0");
+    for order in ["at", "at DESC", "2, id"] {
+        let sorted = instructions(&format!(
+            "SELECT id, at, name FROM t ORDER BY {order} LIMIT 5"
+        ));
+        // To sort a row takes at least five more.
+        assert!(sorted < one + 3000 / 2, "{order}: {sorted} and {one}");
+    }
+}

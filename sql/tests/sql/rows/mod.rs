@@ -1,0 +1,302 @@
+//! The rows that a transaction has changed, as they are read off its pages: each script runs on an engine, and a copy gets nothing but the
+//! events of its transactions. Both have to hold the same.
+
+mod corrupt_pages;
+mod random_transactions;
+mod replica;
+
+use std::io::Cursor;
+
+use ferrolite_pager::content::{Builder, Kind, Settings, Value, encode};
+use ferrolite_sql::rows::Reader;
+use replica::{Followed, Pages, told};
+
+/// Protects: values as a query shows them, and not as they are stored.
+#[test]
+fn values_are_those_of_sql() {
+    let mut followed = Followed::new(4096);
+    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, r REAL, n, g AS (n * 2), s TEXT AS (upper(r)) STORED)");
+    followed.told();
+    followed.run("INSERT INTO t(id, r, n) VALUES (-9223372036854775808, 3, 9223372036854775807), (7, 0.5, x'00ff')");
+    assert_eq!(
+        followed.told(),
+        [
+            "+t -9223372036854775808: -9223372036854775808|3.0|9223372036854775807|1.8446744073709552e19|'3.0'",
+            "+t 7: 7|0.5|x'00ff'|0|'0.5'",
+        ]
+    );
+    followed.run("UPDATE t SET r = 4, id = 8 WHERE id = 7");
+    assert_eq!(
+        followed.told(),
+        ["-t 7: 7|0.5|x'00ff'|0|'0.5'", "+t 8: 8|4.0|x'00ff'|0|'4.0'"]
+    );
+    followed.run("UPDATE t SET n = NULL WHERE id = 8");
+    assert_eq!(
+        followed.told(),
+        ["=t 8: 8|4.0|x'00ff'|0|'4.0' -> 8|4.0|NULL|NULL|'4.0'"]
+    );
+}
+
+/// Protects: rows from before a column was added. They have its default, whether they were written since or not.
+#[test]
+fn columns_come_and_go() {
+    let mut followed = Followed::new(4096);
+    followed.run("CREATE TABLE t(a INTEGER PRIMARY KEY, b, c)");
+    followed.run("INSERT INTO t VALUES (1, 'x', 1), (2, 'y', 2)");
+    followed.told();
+    followed.run("ALTER TABLE t ADD COLUMN d TEXT DEFAULT 5");
+    assert_eq!(
+        followed.told(),
+        ["ALTER TABLE \"t\" ADD COLUMN d TEXT DEFAULT 5"]
+    );
+    followed.run("UPDATE t SET b = 'z' WHERE a = 1");
+    assert_eq!(followed.told(), ["=t 1: 1|'x'|1|'5' -> 1|'z'|1|'5'"]);
+    followed.run("UPDATE t SET d = '5'");
+    assert_eq!(followed.told(), [""; 0], "it was so");
+    followed.run("ALTER TABLE t DROP COLUMN b");
+    assert_eq!(followed.told(), ["ALTER TABLE \"t\" DROP COLUMN \"b\""]);
+    followed.run("ALTER TABLE t RENAME COLUMN c TO e");
+    assert_eq!(
+        followed.told(),
+        ["ALTER TABLE \"t\" RENAME COLUMN \"c\" TO \"e\""]
+    );
+    followed.run("BEGIN");
+    followed.run("ALTER TABLE t ADD COLUMN f DEFAULT 1.5");
+    followed.run("UPDATE t SET f = e WHERE a = 2");
+    followed.run("ALTER TABLE t RENAME TO u");
+    followed.run("COMMIT");
+    assert_eq!(
+        followed.told(),
+        [
+            "ALTER TABLE \"t\" RENAME TO \"u\"",
+            "ALTER TABLE \"u\" ADD COLUMN f DEFAULT 1.5",
+            "=u 2: 2|2|'5'|1.5 -> 2|2|'5'|2",
+        ]
+    );
+}
+
+/// Protects: that a table WITHOUT ROWID, which is kept as an ordinary one, looks like what it is.
+#[test]
+fn tables_without_rowid_are_known_by_their_key() {
+    let mut followed = Followed::new(4096);
+    followed.run("CREATE TABLE kv(k TEXT, v, PRIMARY KEY (k)) WITHOUT ROWID");
+    followed.told();
+    followed.run("INSERT INTO kv VALUES ('a', 1), ('b', 2)");
+    assert_eq!(followed.told(), ["+kv: 'a'|1", "+kv: 'b'|2"]);
+    followed.run("REPLACE INTO kv VALUES ('a', 3)");
+    assert_eq!(followed.told(), ["=kv: 'a'|1 -> 'a'|3"]);
+    followed.run("UPDATE kv SET k = 'c' WHERE k = 'a'");
+    assert_eq!(followed.told(), ["-kv: 'a'|3", "+kv: 'c'|3"]);
+}
+
+/// Protects: a copy to which rows are applied as they come. No row is ever in the way of one that has to stay.
+#[test]
+fn keys_change_places() {
+    let mut followed = Followed::new(4096);
+    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, k UNIQUE)");
+    followed.run("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd')");
+    followed.run("BEGIN");
+    followed.run("DELETE FROM t WHERE id = 4");
+    followed.run("UPDATE t SET k = k || '!'");
+    followed.run("UPDATE t SET k = CASE id WHEN 1 THEN 'b' WHEN 2 THEN 'c' ELSE 'a' END");
+    followed.run("INSERT INTO t VALUES (0, 'd')");
+    followed.run("COMMIT");
+    followed.told();
+}
+
+/// Protects: that moving rows is no change of them: neither between pages, nor of all of them.
+#[test]
+fn what_only_moves_is_not_told() {
+    let mut followed = Followed::new(512);
+    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a, long)");
+    followed.run("CREATE TABLE u(a, b)");
+    followed.run("CREATE INDEX i ON t(a)");
+    followed.told();
+    followed.run("BEGIN");
+    for id in 0..300 {
+        let insert = format!(
+            "INSERT INTO t VALUES ({}, {id}, zeroblob({}))",
+            id * 10,
+            id * 7
+        );
+        followed.run(&insert);
+        followed.run(&format!("INSERT INTO u VALUES ({id}, 'some text')"));
+    }
+    followed.run("COMMIT");
+    assert_eq!(followed.told().len(), 600);
+    followed.run("INSERT INTO t VALUES (1505, 1, zeroblob(150))");
+    assert_eq!(followed.told().len(), 1);
+    followed.run("DELETE FROM u WHERE a BETWEEN 100 AND 250");
+    assert_eq!(followed.told().len(), 151);
+    followed.run("VACUUM");
+    assert_eq!(followed.told(), [""; 0]);
+    followed.run("UPDATE t SET long = zeroblob(length(long)) || x'01' WHERE id = 2000");
+    assert_eq!(followed.told().len(), 1);
+    followed.run("DELETE FROM t");
+    assert_eq!(followed.told().len(), 301);
+}
+
+/// Protects: DDL in the order in which a copy can follow it.
+#[test]
+fn definitions_are_statements_for_a_copy() {
+    let mut followed = Followed::new(4096);
+    followed.run("CREATE TABLE p(id INTEGER PRIMARY KEY, a)");
+    followed.run("CREATE TABLE c(p REFERENCES p(id), b)");
+    followed.run("CREATE INDEX i ON c(b)");
+    followed.run("CREATE VIEW v AS SELECT a FROM p");
+    followed.run("INSERT INTO p VALUES (1, 1), (2, 1)");
+    followed.told();
+    followed.run("BEGIN");
+    followed.run("UPDATE p SET a = id");
+    followed.run("CREATE UNIQUE INDEX u ON p(a)");
+    followed.run("COMMIT");
+    assert_eq!(
+        followed.told(),
+        ["=p 2: 2|1 -> 2|2", "CREATE UNIQUE INDEX u ON p(a)"]
+    );
+    followed.run("ALTER TABLE p RENAME TO parents");
+    assert_eq!(followed.told(), ["ALTER TABLE \"p\" RENAME TO \"parents\""]);
+    followed.run("DROP TABLE c");
+    assert_eq!(followed.told(), ["DROP TABLE \"c\""]);
+    followed.run("DROP VIEW v");
+    assert_eq!(followed.told(), ["DROP VIEW \"v\""]);
+    followed.run("CREATE TABLE n(id INTEGER PRIMARY KEY AUTOINCREMENT, a)");
+    followed.run("INSERT INTO n(a) VALUES (1)");
+    assert_eq!(
+        followed.told(),
+        [
+            "CREATE TABLE n(id INTEGER PRIMARY KEY AUTOINCREMENT, a)",
+            "+n 1: 1|1"
+        ]
+    );
+}
+
+/// Protects: the way in which SQLite's documentation has tables changed for which ALTER TABLE is not enough.
+#[test]
+fn a_table_that_is_made_anew() {
+    let mut followed = Followed::new(4096);
+    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a)");
+    followed.run("CREATE INDEX i ON t(a)");
+    followed.run("INSERT INTO t VALUES (1, 'x'), (2, 'y')");
+    followed.told();
+    followed.run("BEGIN");
+    followed.run("CREATE TABLE new(id INTEGER PRIMARY KEY, a CHECK (a != 'z'))");
+    followed.run("INSERT INTO new SELECT * FROM t");
+    followed.run("DROP TABLE t");
+    followed.run("ALTER TABLE new RENAME TO t");
+    followed.run("CREATE INDEX i ON t(a)");
+    followed.run("COMMIT");
+    assert_eq!(
+        followed.told(),
+        [
+            "DROP TABLE \"t\"",
+            "CREATE TABLE \"t\"(id INTEGER PRIMARY KEY, a CHECK (a != 'z'))",
+            "+t 1: 1|'x'",
+            "+t 2: 2|'y'",
+            "CREATE INDEX i ON t(a)",
+        ]
+    );
+    followed.run("BEGIN");
+    followed.run("ALTER TABLE t RENAME TO t_old");
+    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a CHECK (a != 'z'))");
+    followed.run("COMMIT");
+    assert_eq!(
+        followed.told(),
+        [
+            "ALTER TABLE \"t\" RENAME TO \"t_old\"",
+            "CREATE TABLE t(id INTEGER PRIMARY KEY, a CHECK (a != 'z'))",
+        ]
+    );
+}
+
+/// Protects: a reader that joins later, and one that is given a whole database as an import is.
+#[test]
+fn a_reader_begins_anywhere() {
+    let mut followed = Followed::new(4096);
+    followed.run("CREATE TABLE t(a)");
+    followed.run("INSERT INTO t VALUES (1), (2)");
+    followed.told();
+    assert_eq!(
+        followed.all_from_nothing(),
+        ["CREATE TABLE t(a)", "+t 1: 1", "+t 2: 2"]
+    );
+    assert_eq!(
+        followed.up_to(1).len(),
+        3,
+        "rows side by side are one place"
+    );
+    assert_eq!(followed.up_to(0), ["Replaced"]);
+    followed.begin_anew();
+    followed.run("DELETE FROM t WHERE a = 1");
+    assert_eq!(followed.told(), ["-t 1: 1"]);
+}
+
+/// Protects: the pace of small transactions in large databases, when large values take the places of others.
+#[test]
+fn what_is_read_is_what_was_written() {
+    let mut followed = Followed::new(512);
+    followed.run("CREATE TABLE large(a, b)");
+    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a UNIQUE, b)");
+    let numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2000)";
+    followed.run(&format!(
+        "INSERT INTO large {numbers} SELECT i, zeroblob(250) FROM n"
+    ));
+    for sql in [
+        "INSERT INTO t VALUES (1, printf('%.*c', 900, 'x'), zeroblob(5000)), (2, 'y', zeroblob(3000))",
+        "DELETE FROM t",
+        "INSERT INTO t VALUES (3, printf('%.*c', 800, 'z'), zeroblob(4000)), (4, 'y', zeroblob(2000))",
+        "UPDATE t SET b = b || x'01', a = a || 'a'",
+    ] {
+        followed.run("BEGIN");
+        followed.run(sql);
+        // Values change their places while there are free ones.
+        followed.run("UPDATE t SET b = b || x'02'");
+        followed.run("DELETE FROM t WHERE id = 1");
+        followed
+            .run("INSERT OR IGNORE INTO t VALUES (1, printf('%.*c', 700, 'v'), zeroblob(4500))");
+        followed.run("COMMIT");
+        let (read, written) = (followed.read, followed.written);
+        assert!(
+            read < 20 * written + 100,
+            "{sql}: {read} read, {written} written"
+        );
+    }
+    followed.told();
+}
+
+/// Protects: a feed from rows that a query cannot show.
+#[test]
+fn a_generated_column_may_make_no_sense() {
+    let mut followed = Followed::new(4096);
+    followed.run("CREATE TABLE t(a)");
+    followed.run("INSERT INTO t VALUES ('{')");
+    followed.run("ALTER TABLE t ADD COLUMN b AS (json_extract(a, '$.b'))");
+    assert!(followed.rows_of("SELECT b FROM t").is_err());
+    assert_eq!(followed.all_from_nothing()[1..], ["+t 1: '{'|NULL"]);
+}
+
+/// Protects: a feed over an upgrade. Releases up to 0.1 kept tables WITHOUT ROWID by their key, and these are made anew.
+#[test]
+fn tables_of_old_releases_are_made_anew() {
+    let mut record = Vec::new();
+    encode(&[Value::Text(b"a"), Value::Integer(1)], &mut record);
+    let state = |kind, text: &str| {
+        let mut builder = Builder::new(Cursor::new(Vec::new()), 512).unwrap();
+        let mut tree = builder.tree(kind);
+        let row_id = (kind == Kind::Table).then_some(1);
+        tree.push(row_id, &record).unwrap();
+        let root = tree.finish().unwrap();
+        let mut schema = ["table", "t", "t", "", text].map(|text| Value::Text(text.as_bytes()));
+        schema[3] = Value::Integer(root.into());
+        let file = builder.finish([schema], &Settings::default()).unwrap();
+        Pages::new(&file.into_inner(), 512)
+    };
+    let old = "CREATE TABLE t(k PRIMARY KEY, v) WITHOUT ROWID";
+    let new = "CREATE TABLE t(k NOT NULL, v, CONSTRAINT \"without rowid\" PRIMARY KEY (k))";
+    let before = state(Kind::Index, old);
+    let after = state(Kind::Table, new);
+    assert_eq!(
+        told(Reader::new(), &before, &after),
+        ["DROP TABLE \"t\"", new, "+t: 'a'|1"]
+    );
+}

@@ -1,0 +1,8 @@
+//! Schema changes and the contents of `sqlite_schema`.
+
+mod definitions;
+mod emulated_tables;
+mod large_schema;
+mod portability;
+mod temporary_cache;
+mod temporary_definitions;

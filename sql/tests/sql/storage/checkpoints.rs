@@ -1,0 +1,128 @@
+//! Checkpoints beside open transactions.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::support::{open, run};
+use ferrolite_sql::error::code;
+use ferrolite_sql::{Database, Step};
+
+fn checkpoint(database: &Database) {
+    let frames = database.view().frame_count();
+    assert_eq!(database.checkpoint(frames).unwrap(), frames);
+}
+
+const SCHEMA: [&str; 5] = [
+    "CREATE TABLE t(a INTEGER PRIMARY KEY, parent REFERENCES t ON DELETE CASCADE)",
+    "CREATE TABLE other(a)",
+    "CREATE VIEW v AS SELECT a FROM t",
+    "CREATE TRIGGER i INSTEAD OF INSERT ON v BEGIN INSERT INTO t(a) VALUES (new.a); END",
+    "INSERT INTO t VALUES (1, NULL), (2, 1)",
+];
+
+/// Each kind of first write has the same outcome with and without a checkpoint before it, and can be rolled back.
+#[test]
+fn a_checkpoint_does_not_change_the_outcome() {
+    for write in [
+        "INSERT INTO t VALUES (3, 1) RETURNING a",
+        "REPLACE INTO t VALUES (1, NULL)",
+        "INSERT INTO t VALUES (1, NULL)",
+        "INSERT INTO v VALUES (4)",
+        "UPDATE t SET parent = 2",
+        "DELETE FROM t WHERE a = 1",
+        "CREATE INDEX p ON t(parent)",
+        "CREATE TRIGGER d INSTEAD OF DELETE ON v BEGIN SELECT 1; END",
+        "ALTER TABLE t ADD COLUMN b DEFAULT 7",
+        "DROP TABLE other",
+        "PRAGMA user_version = 3",
+        "ANALYZE",
+    ] {
+        for (begin, end) in [
+            ("BEGIN", &["COMMIT"][..]),
+            ("BEGIN", &["ROLLBACK"]),
+            ("SAVEPOINT s", &["RELEASE s"]),
+            ("SAVEPOINT s", &["ROLLBACK TO s", "RELEASE s"]),
+        ] {
+            let outcome = |checkpoints: bool| {
+                let (_directory, database, mut session) = open();
+                let mut run = |sql: &str| run(&mut session, sql).map_err(|it| it.to_string());
+                for sql in SCHEMA.iter().chain(&[begin, "SELECT * FROM t"]) {
+                    run(sql).unwrap();
+                }
+                if checkpoints {
+                    checkpoint(&database);
+                }
+                let after = [
+                    "SELECT * FROM t",
+                    "SELECT sql FROM sqlite_schema",
+                    "PRAGMA user_version",
+                    "PRAGMA integrity_check",
+                ];
+                let script = [&[write], end, &after].concat();
+                script.into_iter().map(run).collect::<Vec<_>>()
+            };
+            assert_eq!(outcome(true), outcome(false), "{begin}; {write}; {end:?}");
+        }
+    }
+}
+
+/// A commit of another session still makes the snapshot stale, and the transaction keeps reading it.
+#[test]
+fn a_commit_is_still_a_conflict() {
+    let (_directory, database, mut session) = open();
+    let mut other = database.connect().unwrap();
+    for sql in ["CREATE TABLE t(a)", "BEGIN", "SELECT * FROM t"] {
+        run(&mut session, sql).unwrap();
+    }
+    checkpoint(&database);
+    run(&mut other, "INSERT INTO t VALUES (1)").unwrap();
+    let refused = run(&mut session, "INSERT INTO t VALUES (2)").unwrap_err();
+    assert_eq!(refused.code(), code::BUSY_SNAPSHOT);
+    assert_eq!(run(&mut session, "SELECT count(*) FROM t").unwrap(), "0");
+}
+
+/// A query that is still open keeps its snapshot, and returns all of its rows.
+#[test]
+fn an_open_query_keeps_its_rows() {
+    let (_directory, database, mut session) = open();
+    for sql in SCHEMA.iter().chain(&["BEGIN"]) {
+        run(&mut session, sql).unwrap();
+    }
+    let mut query = session.prepare("SELECT a FROM t").unwrap().unwrap();
+    assert_eq!(session.step(&mut query).unwrap(), Step::Row);
+    checkpoint(&database);
+    let refused = run(&mut session, "INSERT INTO other VALUES (1)").unwrap_err();
+    assert_eq!(refused.code(), code::BUSY_SNAPSHOT);
+    assert_eq!(session.step(&mut query).unwrap(), Step::Row);
+    assert_eq!(session.step(&mut query).unwrap(), Step::Done);
+    run(&mut session, "INSERT INTO other VALUES (1)").unwrap();
+}
+
+/// A single writer is never refused, wherever the checkpoints of another thread fall.
+#[test]
+fn concurrent_checkpoints_refuse_no_write() {
+    const ROUNDS: usize = 500;
+    let (_directory, database, mut session) = open();
+    run(&mut session, "CREATE TABLE t(a)").unwrap();
+    let is_done = AtomicBool::new(false);
+    let written = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            while !is_done.load(Ordering::Relaxed) {
+                let view = database.view();
+                let submitted = view.frame_count().saturating_sub(view.staged_frames());
+                if let Err(error) = database.checkpoint(submitted) {
+                    assert!(error.is_busy(), "{error}");
+                }
+                std::thread::yield_now();
+            }
+        });
+        let insert = "INSERT INTO t SELECT count(*) FROM t";
+        let round = [insert, "BEGIN", "SELECT max(a) FROM t", insert, "COMMIT"];
+        let mut script = std::iter::repeat_n(round, ROUNDS).flatten();
+        let written = script.try_for_each(|sql| run(&mut session, sql).map(drop));
+        is_done.store(true, Ordering::Relaxed);
+        written
+    });
+    written.unwrap();
+    let found = run(&mut session, "SELECT count(DISTINCT a) FROM t").unwrap();
+    assert_eq!(found, (2 * ROUNDS).to_string());
+}

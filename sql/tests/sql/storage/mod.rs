@@ -1,0 +1,8 @@
+//! The engine on top of the page file and the log view.
+
+mod apply;
+mod checkpoints;
+mod page_caches;
+mod pages;
+mod random_workload;
+mod read_errors;

@@ -1,0 +1,94 @@
+//! A database of its own for a test, and scripts with their answers.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use ferrolite_pager::PageFile;
+use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
+use ferrolite_wal::view::{NoPages, WalView};
+
+/// A new database, and a session with it.
+pub fn open() -> (tempfile::TempDir, Arc<Database>, Session) {
+    let directory = tempfile::tempdir().unwrap();
+    let file = Arc::new(PageFile::open(&directory.path().join("a")).unwrap());
+    let view = Arc::new(WalView::new(4096, 1 << 30, Box::new(NoPages)));
+    let database = Database::open("a", file, view).unwrap();
+    let session = database.connect().unwrap();
+    (directory, database, session)
+}
+
+/// The database after all that it holds was written to its file, as the next leader opens it. No session is left of it.
+pub fn reopened(directory: &tempfile::TempDir, database: &Arc<Database>) -> Arc<Database> {
+    let lock = database.write_queue().try_take().unwrap();
+    assert!(database.start_over(&lock).unwrap());
+    database.close();
+    opened(directory)
+}
+
+/// The database whose file is there.
+pub fn opened(directory: &tempfile::TempDir) -> Arc<Database> {
+    let file = Arc::new(PageFile::open(&directory.path().join("a")).unwrap());
+    let view = Arc::new(WalView::new(4096, 1 << 30, Box::new(NoPages)));
+    Database::open("a", file, view).unwrap()
+}
+
+/// Runs one statement as a node does. Its rows, with `|` between values and a space between rows.
+pub fn run(session: &mut Session, sql: &str) -> Result<String, Error> {
+    let mut rows = String::new();
+    let ran = session.prepare(sql).and_then(|statement| {
+        let mut statement = statement.unwrap();
+        if session.lacks_write_lock(&statement) {
+            let lock = session
+                .database()
+                .write_queue()
+                .try_take()
+                .ok_or(Error::Busy)?;
+            session.take_write_lock(lock);
+        }
+        while session.step(&mut statement)? == Step::Row {
+            let separator = if rows.is_empty() { "" } else { " " };
+            rows.push_str(separator);
+            for (nth, value) in statement.row().enumerate() {
+                let separator = if nth == 0 { "" } else { "|" };
+                match value {
+                    ValueRef::Null => write!(rows, "{separator}NULL"),
+                    ValueRef::Integer(value) => write!(rows, "{separator}{value}"),
+                    ValueRef::Real(value) => write!(rows, "{separator}{value}"),
+                    ValueRef::Text(value) => write!(rows, "{separator}{value}"),
+                    ValueRef::Blob(value) => write!(rows, "{separator}{value:?}"),
+                }
+                .unwrap();
+            }
+        }
+        Ok(())
+    });
+    session.settle(drop);
+    ran.map(|()| rows)
+}
+
+/// Runs a script in a database of its own: a line is a statement, and behind `=>` what it answers, an error's words behind `!`.
+/// What SQLite answers is the same everywhere but where a line says so.
+pub fn play(script: &str) {
+    let (_directory, database, mut session) = open();
+    for line in script
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
+    {
+        let (sql, wanted) = line.split_once(" =>").unwrap_or((line, ""));
+        let wanted = wanted.trim_start();
+        let answer = run(&mut session, sql).unwrap_or_else(|error| format!("!{error}"));
+        let fits = match wanted.strip_prefix('!') {
+            Some(words) => answer.starts_with('!') && answer.contains(words),
+            None => answer == wanted,
+        };
+        assert!(
+            fits,
+            "{sql}\n  {answer}\ninstead of\n  {wanted}\nin\n{script}"
+        );
+    }
+    assert!(
+        !database.is_confused(),
+        "others cannot go on after {script}"
+    );
+}
