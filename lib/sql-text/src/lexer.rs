@@ -6,7 +6,11 @@
 //! and `[…]` quote (a doubled quote stands for itself), `--` comments out the rest of a line, `/*` all
 //! up to `*/`, and every byte above 127 belongs to a word.
 
+mod scanner;
+
 use std::ops::Range;
+
+pub use scanner::{Lexeme, LexemeKind, Scanner, skip_empty_statements};
 
 /// What a token is. White space and comments are no tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,8 +48,8 @@ impl Token {
 
 /// What the lexer is in the middle of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Inside {
-    Nothing,
+enum State {
+    Normal,
     /// A quoted token that began at `start` and ends at the byte `close`.
     Quote {
         start: usize,
@@ -60,7 +64,7 @@ enum Inside {
 pub struct Lexer {
     /// The next byte to look at. Never beyond the end of the text.
     position: usize,
-    inside: Inside,
+    state: State,
 }
 
 impl Default for Lexer {
@@ -71,23 +75,24 @@ impl Default for Lexer {
 
 impl Lexer {
     /// A lexer at the start of a text.
+    #[inline]
     pub fn new() -> Self {
         Self {
             position: 0,
-            inside: Inside::Nothing,
+            state: State::Normal,
         }
     }
 
     /// Whether the text read so far ends inside a string, a quoted name or a block comment.
     pub fn is_open(&self) -> bool {
-        matches!(self.inside, Inside::Quote { .. } | Inside::BlockComment)
+        matches!(self.state, State::Quote { .. } | State::BlockComment)
     }
 
     /// Tells the lexer that the first `bytes` bytes of the text were removed. They must lie before every
     /// token that is still to come.
     pub fn rebase(&mut self, bytes: usize) {
         self.position = self.position.saturating_sub(bytes);
-        if let Inside::Quote { start, .. } = &mut self.inside {
+        if let State::Quote { start, .. } = &mut self.state {
             *start = start.saturating_sub(bytes);
         }
     }
@@ -98,24 +103,25 @@ impl Lexer {
     /// inside a word or between the two characters of `--`, `/*` or `*/`: feed whole lines. The second
     /// quote of a doubled one is read as the start of another quoted token, which changes nothing for
     /// what this lexer is used for.
+    #[inline]
     pub fn next_token(&mut self, text: &str) -> Option<Token> {
         let bytes = text.as_bytes();
         loop {
-            match self.inside {
-                Inside::Nothing => {}
-                Inside::Quote { start, close } => {
-                    if !self.skip_past(bytes, &[close]) {
+            match self.state {
+                State::Normal => {}
+                State::Quote { start, close } => {
+                    if !self.skip_past(text, &[close]) {
                         return None;
                     }
                     return Some(self.token(TokenKind::Quoted, start));
                 }
-                Inside::LineComment => {
-                    if !self.skip_past(bytes, b"\n") {
+                State::LineComment => {
+                    if !self.skip_past(text, b"\n") {
                         return None;
                     }
                 }
-                Inside::BlockComment => {
-                    if !self.skip_past(bytes, b"*/") {
+                State::BlockComment => {
+                    if !self.skip_past(text, b"*/") {
                         return None;
                     }
                 }
@@ -125,14 +131,14 @@ impl Lexer {
             self.position += 1;
             match byte {
                 b' ' | b'\t' | b'\n' | b'\r' | b'\x0c' => {}
-                b'\'' | b'"' | b'`' => self.inside = Inside::Quote { start, close: byte },
-                b'[' => self.inside = Inside::Quote { start, close: b']' },
+                b'\'' | b'"' | b'`' => self.state = State::Quote { start, close: byte },
+                b'[' => self.state = State::Quote { start, close: b']' },
                 b'-' if bytes.get(self.position) == Some(&b'-') => {
-                    self.inside = Inside::LineComment;
+                    self.state = State::LineComment;
                 }
                 b'/' if bytes.get(self.position) == Some(&b'*') => {
                     self.position += 1;
-                    self.inside = Inside::BlockComment;
+                    self.state = State::BlockComment;
                 }
                 b';' => return Some(self.token(TokenKind::Semicolon, start)),
                 _ if is_word(byte) => {
@@ -148,25 +154,30 @@ impl Lexer {
 
     /// Goes behind the next `end`, which closes whatever the lexer is inside of; or, if there is none
     /// yet, to the end of the text.
-    fn skip_past(&mut self, bytes: &[u8], end: &[u8]) -> bool {
-        let rest = bytes.get(self.position..).unwrap_or(&[]);
+    fn skip_past(&mut self, text: &str, end: &[u8]) -> bool {
+        let rest = text.get(self.position..).unwrap_or("");
         let found = match end {
-            [byte] => rest.iter().position(|b| b == byte),
-            _ => rest.windows(end.len()).position(|window| window == end),
+            // `find` uses `memchr`, which matters for long literals.
+            [byte] => rest.find(char::from(*byte)),
+            _ => rest
+                .as_bytes()
+                .windows(end.len())
+                .position(|window| window == end),
         };
         match found {
             Some(offset) => {
                 self.position += offset + end.len();
-                self.inside = Inside::Nothing;
+                self.state = State::Normal;
                 true
             }
             None => {
-                self.position = bytes.len();
+                self.position = text.len();
                 false
             }
         }
     }
 
+    #[inline]
     fn token(&self, kind: TokenKind, start: usize) -> Token {
         Token {
             kind,
@@ -176,7 +187,8 @@ impl Lexer {
 }
 
 /// SQLite's `IdChar`: what a word is made of.
-pub(crate) fn is_word(byte: u8) -> bool {
+#[inline]
+fn is_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || byte >= 0x80
 }
 
@@ -190,10 +202,10 @@ pub fn tokens(text: &str) -> impl Iterator<Item = Token> {
 pub fn closed(statement: &str) -> String {
     let mut lexer = Lexer::new();
     while lexer.next_token(statement).is_some() {}
-    let end = match lexer.inside {
-        Inside::LineComment => "\n",
-        Inside::BlockComment => " */",
-        Inside::Nothing | Inside::Quote { .. } => "",
+    let end = match lexer.state {
+        State::LineComment => "\n",
+        State::BlockComment => " */",
+        State::Normal | State::Quote { .. } => "",
     };
     format!("{statement}{end}")
 }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use crate::lexer::{Lexer, TokenKind, is_word};
+use crate::lexer::{LexemeKind, Scanner, skip_empty_statements};
 
 /// The largest parameter number that the engine accepts. It reports larger ones itself.
 const MAX_NUMBER: usize = 250_000;
@@ -22,20 +22,16 @@ impl<'t> Parameters<'t> {
     pub fn of(sql: &'t str) -> Self {
         let mut parameters = Self::default();
         let mut seen = HashSet::new();
-        let (mut rest, mut lexer) = (crate::splitter::without_preamble(sql), Lexer::new());
-        while let Some(token) = lexer.next_token(rest) {
-            if token.kind == TokenKind::Semicolon {
-                break;
-            }
-            let text = rest.get(token.range.start..).unwrap_or_default();
-            let Some((marker, after)) = text.split_at_checked(marker_length(text)) else {
-                continue;
+        for token in Scanner::new(skip_empty_statements(sql)) {
+            let marker = match token.kind {
+                LexemeKind::Semicolon => break,
+                LexemeKind::Parameter => token.text,
+                _ => continue,
             };
             let next = parameters.count() + 1;
             let (number, name) = match marker.strip_prefix('?') {
                 Some("") => (next, None),
                 Some(digits) => (digits.parse().unwrap_or(0), Some(marker)),
-                None if marker.is_empty() => continue,
                 None if seen.insert(marker) => (next, Some(marker)),
                 None => (0, None),
             };
@@ -43,7 +39,6 @@ impl<'t> Parameters<'t> {
                 let known = parameters.names.entry(number).or_default();
                 *known = known.or(name);
             }
-            (rest, lexer) = (after, Lexer::new());
         }
         parameters
     }
@@ -62,37 +57,6 @@ impl<'t> Parameters<'t> {
     pub fn iter(&self) -> impl Iterator<Item = (usize, Option<&'t str>)> {
         self.names.iter().map(|(number, name)| (*number, *name))
     }
-}
-
-/// The length of the parameter marker at the start of `text`, or 0. Names include Tcl's forms, `$ns::name` and `$name(index)`.
-fn marker_length(text: &str) -> usize {
-    let run = |bytes: &[u8], is_part: fn(u8) -> bool| {
-        bytes.iter().take_while(|byte| is_part(**byte)).count()
-    };
-    let mut rest = match text.as_bytes() {
-        [b'?', rest @ ..] => return 1 + run(rest, |byte| byte.is_ascii_digit()),
-        [b':' | b'@' | b'$', rest @ ..] => rest,
-        _ => return 0,
-    };
-    let mut has_name = false;
-    loop {
-        let word = run(rest, is_word);
-        has_name |= word > 0;
-        rest = rest.get(word..).unwrap_or_default();
-        match rest.strip_prefix(b"::") {
-            Some(after) => rest = after,
-            None => break,
-        }
-    }
-    if !has_name {
-        return 0;
-    }
-    if rest.starts_with(b"(") {
-        let index = run(rest, |byte| byte != b')' && !byte.is_ascii_whitespace());
-        let after = rest.get(index..).and_then(|after| after.strip_prefix(b")"));
-        rest = after.unwrap_or(rest);
-    }
-    text.len() - rest.len()
 }
 
 #[cfg(test)]

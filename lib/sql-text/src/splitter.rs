@@ -9,7 +9,7 @@
 //! The splitter promises that every token comes out in exactly one statement and in order, that
 //! comments and blank lines between statements are left out, and that its work is linear in the text.
 
-use super::lexer::{Lexer, Token, TokenKind, tokens};
+use super::lexer::{Lexer, Token, TokenKind, skip_empty_statements, tokens};
 
 /// One statement of a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl Shape {
 pub fn statements(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
-        rest = without_preamble(rest);
+        rest = skip_empty_statements(rest);
         // Most texts are a single statement, and need no lexing.
         let is_last = !rest.trim_end().trim_end_matches(';').contains(';');
         let mut shape = Shape::Start;
@@ -80,18 +80,6 @@ pub fn statements(text: &str) -> impl Iterator<Item = &str> {
         rest = after;
         (!statement.is_empty()).then_some(statement)
     })
-}
-
-/// A text from its first token on, ignoring byte order marks and empty statements as the engine does.
-pub(crate) fn without_preamble(mut text: &str) -> &str {
-    while let Some(token) = tokens(text).next() {
-        text = text.get(token.range.start..).unwrap_or_default();
-        match text.strip_prefix([';', '\u{feff}']) {
-            Some(after) => text = after.trim_start_matches('\u{feff}'),
-            None => return text,
-        }
-    }
-    ""
 }
 
 /// Cuts text into statements. See the module's introduction.
