@@ -1,11 +1,12 @@
-//! Prints what the engine answers to SQL that is drawn from the grammar, as JSON: `tests/workloads/beside-sqlite` compares it with
-//! stock SQLite.
+//! Prints the engine's results for randomly generated SQL as JSON. `tests/workloads/beside-sqlite` compares them with
+//! stock SQLite's.
 //!
-//! `cargo run -p ferrolite-sql --example answers -- SEEDS STEPS [FIRST-SEED]`. Each seed is one client with a new database. A line
-//! is an object with `seed`, the statement as `ferrolite_workloads::grammar::json` has it, and `rows` and `instructions` or `error`. When a
-//! statement of a transaction fails, ROLLBACK comes next, and the rest of it is left out.
+//! Usage: `cargo run -p ferrolite-sql --example answers -- SEEDS STEPS [FIRST-SEED]`. Each seed is one client with a
+//! new database. Each line is an object with `seed`, the statement in the format of
+//! `ferrolite_workloads::grammar::json`, and either `rows` and `instructions` or `error`. When a statement in a
+//! transaction fails, a ROLLBACK follows and the rest of the transaction is skipped.
 //!
-//! With `--views` in front, a client asks a database that does not change for what is behind its views.
+//! With `--views` as the first argument, each client queries the views of a database that does not change.
 
 use std::io::{BufWriter, Write, stdout};
 use std::path::Path;
@@ -39,7 +40,7 @@ fn keep(value: ValueRef<'_>) -> Value {
     }
 }
 
-/// Runs a statement, and returns its rows as JSON, and how many instructions they took.
+/// Runs a statement. Returns its rows as JSON and the number of instructions executed.
 fn run(session: &mut Session, sql: &str, params: &[Value]) -> Result<(String, u64), Error> {
     let mut rows = Vec::new();
     let mut instructions = 0;
@@ -70,7 +71,7 @@ fn run(session: &mut Session, sql: &str, params: &[Value]) -> Result<(String, u6
     ran.map(|()| (rows.join(", "), instructions))
 }
 
-/// Runs a statement and prints what came of it. Whether it succeeded is the result.
+/// Runs a statement and prints its result. Returns whether it succeeded.
 fn answer(
     seed: u64,
     session: &mut Session,
@@ -130,7 +131,7 @@ fn play(seed: u64, steps: usize, out: &mut impl Write) -> Result<(), Box<dyn std
     };
     for _ in 0..steps {
         let statements = generator.next_step().statements;
-        // What is random is another on each side, and so would be all that follows from it.
+        // Random values would differ from SQLite's, and so would every result that depends on them.
         let is_determined = |one: &&Statement| !one.productions.contains(&Production::Random);
         for statement in statements.iter().filter(is_determined) {
             if !answer(seed, &mut session, statement, out)? && session.in_transaction() {

@@ -1,7 +1,8 @@
-//! Says in SQL what makes one SQLite file of another: `tests/workloads/changes-on-sqlite` has a copy follow stock SQLite by that.
+//! Prints the SQL that transforms one SQLite file into another. `tests/workloads/changes-on-sqlite` uses it to keep a
+//! copy in step with stock SQLite.
 //!
-//! A line of the input names two states of one database, with a tab between them; each state is the one before in the next line. The answer has
-//! a statement in a line, and ends with an empty one.
+//! Each input line names two states of one database, separated by a tab; the second is the first state of the next
+//! line. The response has one statement per line and ends with an empty line.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -66,7 +67,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Deletes the old row, and puts the new one.
+/// Returns statements that delete the old row and insert the new one.
 fn statements(change: &Change<'_>) -> String {
     let name = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
     let table = name(&change.table.name);
@@ -94,7 +95,7 @@ fn statements(change: &Change<'_>) -> String {
 fn literal(value: ValueRef<'_>) -> String {
     let hex = |bytes: &[u8]| {
         bytes.iter().fold(String::from("x'"), |mut hex, byte| {
-            // Nothing fails in memory.
+            // Writing to a `String` cannot fail.
             let _ = write!(hex, "{byte:02x}");
             hex
         }) + "'"

@@ -1,7 +1,7 @@
-//! What the dialect costs a statement that needs no rewrite.
+//! Benchmark of the dialect's overhead for statements that need no rewrite.
 //!
-//! `cargo run --release -p ferrolite-sql --example rewriting` prints the microseconds that it takes to read a statement and write its tree down:
-//! by the engine alone, and with all that Ferrolite looks at on the way. Each is the best of several rounds.
+//! `cargo run --release -p ferrolite-sql --example rewriting` prints the microseconds needed to parse a statement and
+//! print its AST, with the engine alone and with Ferrolite's rules. Each figure is the best of several rounds.
 
 use std::error::Error;
 use std::hint::black_box;

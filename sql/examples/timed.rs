@@ -1,8 +1,8 @@
-//! What prepared queries cost, without any client: `tests/bench/views` compares it with stock SQLite.
+//! Benchmark of prepared queries without a client. `tests/bench/views` compares the results with stock SQLite's.
 //!
-//! `cargo run --release -p ferrolite-sql --example timed -- FILE RUNS` asks a database file. A line of the input is a number and a query; parameters
-//! of the query are drawn between one and that number, the same ones each time. For each there is a line with the nanoseconds of processor
-//! and the instructions that a run takes, and a sum over the rows of the first ten runs.
+//! `cargo run --release -p ferrolite-sql --example timed -- FILE RUNS` queries a database file. Each input line is a
+//! number and a query; the query's parameters are a fixed pseudo-random sequence between one and that number. Each
+//! output line has the CPU nanoseconds and the instructions per run, and a checksum of the rows of the first ten runs.
 
 use std::io::{self, BufRead as _, Write as _};
 use std::path::Path;
@@ -18,13 +18,13 @@ struct Cost {
     sum: u64,
 }
 
-/// The nanoseconds that this thread has had a processor.
+/// Returns the CPU time of this thread in nanoseconds.
 fn at_work() -> Result<u64, Box<dyn std::error::Error>> {
     let times = std::fs::read_to_string("/proc/thread-self/schedstat")?;
     Ok(times.split(' ').next().ok_or("no times")?.parse()?)
 }
 
-/// The next of a row of numbers that is the same everywhere.
+/// Returns the next number of a portable pseudo-random sequence.
 fn draw(state: &mut u32) -> u32 {
     *state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
     *state >> 8
@@ -81,7 +81,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             .ok_or("a number and a query are wanted")?;
         let most = most.parse()?;
         let mut statement = session.prepare(sql)?.ok_or("no statement")?;
-        // What is slow is run less often.
+        // Slow queries get fewer runs.
         let first = run(&mut session, &mut statement, most, 10)?;
         let is_slow = first.nanoseconds > 1_000_000;
         let runs = if is_slow { runs / 1000 + 1 } else { runs };

@@ -1,39 +1,39 @@
-//! What a statement does, as far as its client has to know.
+//! Statement classification by keywords, for clients.
 //!
-//! The protocol has one request for statements that return rows and another for those that report how
-//! many rows they changed, and the client chooses. The choice is made from keywords alone; a wrong
-//! guess costs a count or a header line, never data.
+//! The protocol has one request for statements that return rows and another for statements that report a change count,
+//! and the client chooses between them. The choice depends on keywords alone. A wrong choice loses a change count or a
+//! header line, never data.
 
 use super::lexer::{Token, TokenKind, tokens};
 
-/// What a statement does.
+/// The properties of a statement that matter to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StatementKind {
-    /// It answers with rows: `SELECT`, `VALUES`, `PRAGMA`, `EXPLAIN`, and writes with `RETURNING`.
+    /// The statement returns rows: `SELECT`, `VALUES`, `PRAGMA`, `EXPLAIN`, and writes with `RETURNING`.
     pub returns_rows: bool,
-    /// It reports how many rows it changed: `INSERT`, `REPLACE`, `UPDATE`, `DELETE`. For other statements
-    /// the server's count is left over from an earlier one.
+    /// The statement reports a change count: `INSERT`, `REPLACE`, `UPDATE`, `DELETE`. For other statements the server's
+    /// count is left over from an earlier statement.
     pub counts_changes: bool,
-    /// It cannot change anything, so it may be sent again after a lost connection.
+    /// The statement cannot change anything, so it may be retried after a lost connection.
     pub is_read_only: bool,
-    /// It may add, drop or rename tables, columns and other names.
+    /// The statement may create, drop or rename tables, columns and other schema objects.
     pub changes_schema: bool,
-    /// Whether it opens or closes a transaction.
+    /// Whether the statement opens or closes a transaction.
     pub transaction: TransactionEffect,
 }
 
-/// What a statement does to the transaction of its connection.
+/// The effect of a statement on the transaction of its connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransactionEffect {
-    /// Nothing.
+    /// No effect.
     None,
-    /// `BEGIN`, or a `SAVEPOINT` outside of a transaction.
+    /// `BEGIN`, or a `SAVEPOINT` outside a transaction.
     Opens,
     /// `COMMIT`, `END`, or `ROLLBACK` of the whole transaction.
     Closes,
 }
 
-/// Looks at a statement's keywords. See [`StatementKind`].
+/// Classifies a statement by its keywords. See [`StatementKind`].
 pub fn classify(sql: &str) -> StatementKind {
     let mut words = OuterWords::new(sql);
     let first = words.next().unwrap_or_default();
@@ -51,7 +51,7 @@ pub fn classify(sql: &str) -> StatementKind {
         }
         "PRAGMA" => kind.returns_rows = true,
         "WITH" => {
-            // The verb is the first one outside of the parentheses that hold the table expressions.
+            // The main verb is the first one outside the parentheses of the common table expressions.
             let verb = words.by_ref().find(|word| {
                 matches!(
                     word.as_str(),
@@ -78,7 +78,7 @@ pub fn classify(sql: &str) -> StatementKind {
     kind
 }
 
-/// The words outside of all parentheses, in upper case.
+/// An iterator over the words outside all parentheses, in upper case.
 struct OuterWords<'t, I> {
     text: &'t str,
     tokens: I,
@@ -117,7 +117,7 @@ impl<I: Iterator<Item = Token>> Iterator for OuterWords<'_, I> {
 mod tests {
     use super::*;
 
-    /// Protects: the choice between the protocol's two requests.
+    /// `returns_rows` selects the right one of the protocol's two requests.
     #[test]
     fn rows_are_expected_where_there_are_some() {
         for (sql, rows) in [
@@ -139,7 +139,7 @@ mod tests {
         }
     }
 
-    /// Protects: nothing that writes is ever taken for a read and sent twice.
+    /// A write is never classified as a read, which could be sent twice.
     #[test]
     fn a_write_is_never_read_only() {
         for sql in [
@@ -153,7 +153,7 @@ mod tests {
         assert!(classify("WITH c AS (SELECT 1) SELECT * FROM c").is_read_only);
     }
 
-    /// Protects: the shell's picture of whether a transaction is open.
+    /// The shell relies on this to track whether a transaction is open.
     #[test]
     fn transactions_open_and_close() {
         use TransactionEffect::{Closes, None, Opens};

@@ -1,8 +1,9 @@
-//! The text of a database dump, for the shell's `.dump` and for `/db/backup?fmt=sql`.
+//! SQL dump generation, for the shell's `.dump` and for `/db/backup?fmt=sql`.
 //!
-//! The layout follows sqlite3's `.dump`: one transaction with foreign keys off, so that the order of tables and rows does not matter.
-//! Tables come first, each with its rows, then views, then indexes and triggers, so that no trigger fires during the load and an
-//! INSTEAD OF trigger finds its view. The caller reads the database; this module decides what to write.
+//! The layout follows sqlite3's `.dump`: one transaction with foreign keys off, so that the order of tables and rows
+//! does not matter. Tables come first, each with its rows, then views, then indexes and triggers, so that no trigger
+//! fires during the load and an INSTEAD OF trigger finds its view. The caller reads the database; this module decides
+//! what to write.
 
 use crate::lexer::{closed, tokens};
 use crate::literal;
@@ -14,7 +15,8 @@ pub const COMMIT: &str = "COMMIT;\n";
 
 /// The prefix of the engine's own tables, whose content is also in tables that SQLite knows.
 const ENGINE_PREFIX: &str = "__turso_internal_";
-/// The most bytes of text and blobs in one statement. `/db/load` holds each statement in memory and limits its size.
+/// The maximum size of the text and blobs in one statement. `/db/load` holds each statement in memory and limits its
+/// size.
 const STATEMENT_BYTES: usize = 8 << 20;
 /// Values up to this size stay in their INSERT. Even 2,000 columns of them fit into [`STATEMENT_BYTES`].
 const INLINE_BYTES: usize = 4 << 10;
@@ -26,12 +28,12 @@ pub struct Entry {
     pub kind: String,
     /// The object's name.
     pub name: String,
-    /// Its definition. Automatic indexes have none.
+    /// The object's definition. Automatic indexes have none.
     pub sql: Option<String>,
 }
 
 impl Entry {
-    /// Whether it is an ordinary table of the user's.
+    /// Returns whether the entry is an ordinary table that is neither internal nor virtual.
     pub fn is_user_table(&self) -> bool {
         let is_internal = self.name.starts_with("sqlite_") || self.name.starts_with(ENGINE_PREFIX);
         self.kind == "table" && self.sql.is_some() && !is_internal && !self.is_virtual()
@@ -58,7 +60,7 @@ pub enum Step<'e> {
     Rows(&'e str),
 }
 
-/// What a dump contains between [`BEGIN`] and [`COMMIT`]. `entries` are in the order of their creation.
+/// Returns the steps of a dump between [`BEGIN`] and [`COMMIT`]. `entries` must be in creation order.
 pub fn plan(entries: &[Entry]) -> Vec<Step<'_>> {
     let sql = |text: &str| Step::Sql(text.to_owned());
     let definition = |entry: &Entry| Some(Step::Sql(format!("{};\n", closed(entry.sql.as_ref()?))));
@@ -158,7 +160,8 @@ pub struct Inserts {
 }
 
 impl Inserts {
-    /// `columns` is the list of quoted column names. It is needed only if the table also has generated columns.
+    /// Creates a writer for `table`. `columns` is the list of quoted column names, which is needed only if the table
+    /// has generated columns.
     pub fn new(table: &str, columns: Option<&str>) -> Self {
         let columns = columns.map_or_else(String::new, |columns| format!("({columns})"));
         Self {

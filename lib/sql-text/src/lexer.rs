@@ -1,10 +1,12 @@
-//! Words, quotes and comments of SQL, resumable at any byte.
+//! SQL lexer: words, quotes and comments.
 //!
-//! The lexer runs over a text that may still grow. When the text ends inside a string or a comment it
-//! remembers that and goes on from the same byte once there is more, so that a statement that arrives
-//! in a million lines is still read once. It follows the tokenizer of SQLite: `'…'`, `"…"`, `` `…` ``
-//! and `[…]` quote (a doubled quote stands for itself), `--` comments out the rest of a line, `/*` all
-//! up to `*/`, and every byte above 127 belongs to a word.
+//! [`Lexer`] is incremental. If the input ends inside a string or a comment, it resumes at the same byte when more
+//! input arrives, so a statement that arrives in a million lines is still read only once. [`Scanner`] builds on it for
+//! input that is complete, and also recognizes parameters and doubled quotes.
+//!
+//! The rules are those of SQLite's tokenizer: `'…'`, `"…"`, `` `…` `` and `[…]` are quotes (a doubled quote is an
+//! escaped quote), `--` starts a comment that ends with the line, `/*` starts one that ends at `*/`, and every byte
+//! above 127 is part of a word.
 
 mod scanner;
 
@@ -12,10 +14,10 @@ use std::ops::Range;
 
 pub use scanner::{Lexeme, LexemeKind, Scanner, skip_empty_statements};
 
-/// What a token is. White space and comments are no tokens.
+/// The kind of a [`Token`]. Whitespace and comments are not tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenKind {
-    /// A keyword, an identifier without quotes, or a number.
+    /// A keyword, an unquoted identifier, or a number.
     Word,
     /// A string literal or a quoted identifier, with its quotes.
     Quoted,
@@ -25,28 +27,28 @@ pub enum TokenKind {
     Punctuation(u8),
 }
 
-/// A token and where it stands in the text, in bytes.
+/// A token and its position in the input.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token {
-    /// What it is.
+    /// The kind of token.
     pub kind: TokenKind,
-    /// The bytes it covers.
+    /// The byte range of the token.
     pub range: Range<usize>,
 }
 
 impl Token {
-    /// The token's bytes within `text`, the text that it was read from.
+    /// Returns the token's source text. `text` is the input that the token was read from.
     pub fn text<'t>(&self, text: &'t str) -> &'t str {
         text.get(self.range.clone()).unwrap_or("")
     }
 
-    /// Whether this is the given keyword, in upper or lower case.
+    /// Returns whether the token is the given keyword, ignoring ASCII case.
     pub fn is_keyword(&self, text: &str, keyword: &str) -> bool {
         self.kind == TokenKind::Word && self.text(text).eq_ignore_ascii_case(keyword)
     }
 }
 
-/// What the lexer is in the middle of.
+/// The construct that the lexer is inside of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Normal,
@@ -59,10 +61,10 @@ enum State {
     BlockComment,
 }
 
-/// A resumable reader of tokens. See the module's introduction.
+/// An incremental tokenizer. See the [module documentation](self).
 #[derive(Debug, Clone)]
 pub struct Lexer {
-    /// The next byte to look at. Never beyond the end of the text.
+    /// The offset of the next byte to read. It never exceeds the length of the input.
     position: usize,
     state: State,
 }
@@ -74,7 +76,7 @@ impl Default for Lexer {
 }
 
 impl Lexer {
-    /// A lexer at the start of a text.
+    /// Creates a lexer at the start of the input.
     #[inline]
     pub fn new() -> Self {
         Self {
@@ -83,13 +85,13 @@ impl Lexer {
         }
     }
 
-    /// Whether the text read so far ends inside a string, a quoted name or a block comment.
+    /// Returns whether the input read so far ends inside a string, a quoted identifier or a block comment.
     pub fn is_open(&self) -> bool {
         matches!(self.state, State::Quote { .. } | State::BlockComment)
     }
 
-    /// Tells the lexer that the first `bytes` bytes of the text were removed. They must lie before every
-    /// token that is still to come.
+    /// Adjusts the lexer after the first `bytes` bytes of the input were removed. They must precede every token that
+    /// has not been returned yet.
     pub fn rebase(&mut self, bytes: usize) {
         self.position = self.position.saturating_sub(bytes);
         if let State::Quote { start, .. } = &mut self.state {
@@ -97,12 +99,11 @@ impl Lexer {
         }
     }
 
-    /// The next token of `text`, or `None` when the text is used up.
+    /// Returns the next token of `text`, or `None` at its end.
     ///
-    /// `text` must be the text of the calls before, longer by any amount. It must not have been cut
-    /// inside a word or between the two characters of `--`, `/*` or `*/`: feed whole lines. The second
-    /// quote of a doubled one is read as the start of another quoted token, which changes nothing for
-    /// what this lexer is used for.
+    /// `text` must be the input of the previous call, optionally with more appended. It must not end inside a word or
+    /// between the two characters of `--`, `/*` or `*/`, so feed whole lines. The second quote of a doubled quote
+    /// starts another quoted token; [`Scanner`] joins the two.
     #[inline]
     pub fn next_token(&mut self, text: &str) -> Option<Token> {
         let bytes = text.as_bytes();
@@ -152,8 +153,8 @@ impl Lexer {
         }
     }
 
-    /// Goes behind the next `end`, which closes whatever the lexer is inside of; or, if there is none
-    /// yet, to the end of the text.
+    /// Advances past the next `end`, which closes the current quote or comment. If there is none yet, advances to the
+    /// end of the input and returns `false`.
     fn skip_past(&mut self, text: &str, end: &[u8]) -> bool {
         let rest = text.get(self.position..).unwrap_or("");
         let found = match end {
@@ -186,19 +187,20 @@ impl Lexer {
     }
 }
 
-/// SQLite's `IdChar`: what a word is made of.
+/// Returns whether a byte can be part of a word, like SQLite's `IdChar`.
 #[inline]
 fn is_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || byte >= 0x80
 }
 
-/// All tokens of a text that does not grow.
+/// Returns the tokens of a complete input.
 pub fn tokens(text: &str) -> impl Iterator<Item = Token> {
     let mut lexer = Lexer::new();
     std::iter::from_fn(move || lexer.next_token(text))
 }
 
-/// A statement after which a semicolon counts. The schema keeps some with a comment at their end, which would swallow it.
+/// Terminates a trailing comment, so that a semicolon can be appended to the statement. The schema stores some
+/// statements with such a comment.
 pub fn closed(statement: &str) -> String {
     let mut lexer = Lexer::new();
     while lexer.next_token(statement).is_some() {}
@@ -221,7 +223,7 @@ mod tests {
         ranges.into_iter().map(|range| &sql[range]).collect()
     }
 
-    /// Protects: comments and spaces vanish, quotes hide what is inside them.
+    /// Comments and whitespace are skipped, and have no meaning inside quotes.
     #[test]
     fn quotes_hide_and_comments_vanish() {
         assert_eq!(
@@ -232,7 +234,7 @@ mod tests {
         assert_eq!(texts("größe"), ["größe"]);
     }
 
-    /// Protects: dumps, in which a view with a comment at its end would run into the next statement.
+    /// In a dump, a view that ends with a comment must not run into the next statement.
     #[test]
     fn no_comment_swallows_the_semicolon() {
         for (kept, written) in [
@@ -246,7 +248,7 @@ mod tests {
     }
 
     proptest! {
-        /// Protects: a text fed line by line gives the tokens of the whole text.
+        /// Input that is fed line by line yields the same tokens as the whole input.
         #[test]
         fn feeding_lines_changes_nothing(text in "[a';\"\\[\\]*/\n -]{0,80}") {
             let whole: Vec<_> = tokens(&text).collect();

@@ -1,14 +1,15 @@
-//! What those have to know of SQL's grammar who pass it on: the shell, and a node's HTTP side.
+//! Lexical tools for SQL text, shared by the SQL layer, the shell and the HTTP API.
 //!
-//! The engine parses SQL; they only have to answer four smaller questions. Where does a statement
-//! end, so that it can be sent? ([`Splitter`]) Does it return rows, so that it is sent as a query?
-//! Does it open or close a transaction, so that a failover in the middle can be reported? Does it
-//! change the schema, so that completion learns the new names? ([`classify()`]) And, in the other
-//! direction: how is a value written so that reading it gives the same value? ([`literal`])
+//! The engine parses SQL. This crate covers the tasks that need no parser:
 //!
-//! They also need to know which [`Parameters`] a statement has, and how a [`dump`] is laid out.
+//! - [`Splitter`] finds the end of a statement, so that it can be sent.
+//! - [`classify()`] determines whether a statement returns rows (it is then sent as a query), opens or closes a
+//!   transaction (a failover in between must be reported), or changes the schema (completion must reload its names).
+//! - [`Parameters`] lists the parameters of a statement.
+//! - [`literal`] writes values so that they read back unchanged.
+//! - [`dump`] lays out an SQL dump.
 //!
-//! All of them stand on one small [`lexer`], which knows quotes, comments and words and nothing more.
+//! The [`lexer`] underneath recognizes quotes, comments, words and parameters.
 
 pub mod classify;
 pub mod dump;

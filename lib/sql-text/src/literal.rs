@@ -1,29 +1,28 @@
-//! SQL literals that read back as the very value they were made from.
+//! SQL literals and quoted identifiers that read back as exactly the original value.
 //!
-//! Text, blobs, integers and names are simple. A double is not: SQLite reads a decimal in extended
-//! precision and rounds twice, so that a decimal close to the middle between two doubles may become the
-//! wrong one, depending on its version (measured on 3.40: one in some thousand doubles when written
-//! with the fewest digits that identify them). Eighteen digits stay far from the middle and are always
-//! read exactly, but for magnitudes below 1e-280, where even those fail. So a double is written,
-//! whichever comes first,
+//! Text, blobs, integers and names are simple. Doubles are not: SQLite parses a decimal in extended precision and
+//! rounds twice, so a decimal close to the midpoint between two doubles may become the wrong one, depending on the
+//! version. With 3.40 this affects one in a few thousand doubles in their shortest representation. Eighteen digits stay
+//! far from the midpoint and are always parsed exactly, except for magnitudes below 1e-280. A double is therefore
+//! written in the first of these forms that applies:
 //!
-//! 1. with the fewest digits, if its magnitude is an everyday one and the decimal is well off the
-//!    middle, which is so for 19 in 20: `19.99`;
-//! 2. with 18 digits: `3.00000000000000044e-01`;
-//! 3. if tiny, as a larger double divided twice by 2²⁰⁰, all of which are exact.
+//! 1. the shortest representation, if the magnitude is moderate and the decimal is well away from the midpoint, as it
+//!    is for 19 values in 20: `19.99`;
+//! 2. 18 digits: `3.00000000000000044e-01`;
+//! 3. for tiny values, a larger double divided twice by 2²⁰⁰; every step of that is exact.
 
 use std::fmt::Write as _;
 
-/// Below this magnitude SQLite's reader of decimals is not exact for any number of digits.
+/// Below this magnitude SQLite does not parse decimals exactly, whatever the number of digits.
 const TINY: f64 = 1e-280;
 
-/// Between these magnitudes every version of SQLite reads a decimal within a hundredth of a unit.
+/// Between these magnitudes every version of SQLite parses a decimal to within a hundredth of a unit in the last place.
 const EVERYDAY: std::ops::Range<f64> = 1e-20..1e20;
 
-/// 2²⁰⁰ as SQLite reads it exactly.
+/// 2²⁰⁰ in a form that SQLite parses exactly.
 const TWO_TO_200: &str = "1.60693804425899028e+60";
 
-/// A text literal: `'it''s'`.
+/// Returns a string literal: `'it''s'`.
 pub fn text(value: &str) -> String {
     let mut literal = String::with_capacity(value.len().saturating_add(2));
     literal.push('\'');
@@ -37,10 +36,12 @@ pub fn text(value: &str) -> String {
     literal
 }
 
-/// An expression that is this very text when sqlite3 reads it from a script, which a [plain literal](text) is not always.
+/// Returns an expression that evaluates to `value` when sqlite3 reads it from a script. A [plain literal](text) does
+/// not always do so.
 ///
-/// sqlite3 takes a NUL for the end of the line, and with it loses the closing quote: what follows would be read as SQL. And it drops a carriage
-/// return at the end of a line, so that these are written as something else, and put back when the statement is run.
+/// sqlite3 treats a NUL as the end of the line and loses the closing quote, so that the following lines would be read
+/// as SQL. It also drops a carriage return at the end of a line; carriage returns are therefore written as a
+/// placeholder that the expression replaces.
 pub fn text_in_script(value: &str) -> String {
     if value.contains('\0') {
         return format!("CAST({} AS TEXT)", blob(value.as_bytes()));
@@ -56,12 +57,12 @@ pub fn text_in_script(value: &str) -> String {
     format!("replace({masked},'{stand_in}',char(13))")
 }
 
-/// A name in double quotes, whatever it is made of: `"order"`.
+/// Returns a name as a double-quoted identifier: `"order"`.
 pub fn identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// A blob literal: `X'00FF'`.
+/// Returns a blob literal: `X'00FF'`.
 pub fn blob(value: &[u8]) -> String {
     let mut literal = String::with_capacity(value.len().saturating_mul(2).saturating_add(3));
     literal.push_str("X'");
@@ -70,7 +71,7 @@ pub fn blob(value: &[u8]) -> String {
     literal
 }
 
-/// Appends two digits per byte.
+/// Appends two upper-case hexadecimal digits per byte.
 pub fn push_hex(text: &mut String, bytes: &[u8]) {
     for byte in bytes {
         for nibble in [byte >> 4, byte & 15] {
@@ -81,8 +82,9 @@ pub fn push_hex(text: &mut String, bytes: &[u8]) {
     }
 }
 
-/// An expression that evaluates to exactly this double; see the module's introduction. An infinity is
-/// a number too large to hold, as in SQLite's own dumps; NaN, which SQLite does not store, is `NULL`.
+/// Returns an expression that evaluates to exactly this double; see the [module documentation](self). An infinity is
+/// written as a number that overflows, as in SQLite's own dumps. NaN, which SQLite does not store, is written as
+/// `NULL`.
 pub fn real(value: f64) -> String {
     if value.is_nan() {
         return "NULL".to_owned();
@@ -102,8 +104,8 @@ pub fn real(value: f64) -> String {
     format!("({scaled}/{TWO_TO_200}/{TWO_TO_200})")
 }
 
-/// Whether the shortest decimal of this double lies at least a fortieth of a unit in the last place
-/// away from the middle to the next double, so that a slightly inexact reader still finds this one.
+/// Returns whether the shortest decimal of this double is at least a fortieth of a unit in the last place away from the
+/// midpoint to the next double, so that a slightly inexact parser still yields this double.
 fn is_off_the_middle(value: f64) -> bool {
     let magnitude = value.abs();
     if !EVERYDAY.contains(&magnitude) {
@@ -114,14 +116,14 @@ fn is_off_the_middle(value: f64) -> bool {
     let (Some((shortest, exponent)), Some((precise, same_exponent))) = (shortest, precise) else {
         return false;
     };
-    // Measured in units of the eighteenth digit. 2^63 of them would fit; the doubles lie within it.
+    // Distances are in units of the eighteenth digit; eighteen digits fit in 63 bits.
     let unit = 10f64.powi(exponent.saturating_sub(17));
     let half_ulp_units = (magnitude.next_up() - magnitude) / 2.0 / unit;
     let distance_units = shortest.abs_diff(precise) as f64;
     exponent == same_exponent && distance_units < half_ulp_units * 0.95
 }
 
-/// The digits of a decimal in Rust's scientific notation, filled up to 18, and its exponent.
+/// Returns the digits of a decimal in Rust's scientific notation, padded to 18, and its exponent.
 fn eighteen_digits(rust: &str) -> Option<(u64, i32)> {
     let (mantissa, exponent) = rust.split_once('e')?;
     let digits = mantissa.replace('.', "");
@@ -129,8 +131,7 @@ fn eighteen_digits(rust: &str) -> Option<(u64, i32)> {
     Some((number, exponent.parse().ok()?))
 }
 
-/// A double for people: the fewest digits that identify it, laid out as SQLite prints doubles
-/// (`1.0`, `0.0001`, `1.0e+16`, `Inf`).
+/// Formats a double for display: the shortest representation, in SQLite's style (`1.0`, `0.0001`, `1.0e+16`, `Inf`).
 pub fn format_real(value: f64) -> String {
     if value.is_nan() {
         return "NaN".to_owned();
@@ -173,7 +174,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Protects: the way numbers look, which users compare with sqlite3's.
+    /// Numbers are displayed as by sqlite3, with which users compare them.
     #[test]
     fn doubles_look_like_sqlites() {
         for (value, shown) in [
@@ -192,7 +193,7 @@ mod tests {
         }
     }
 
-    /// Protects: quoting of what would otherwise end the literal.
+    /// Characters that would end a literal are escaped.
     #[test]
     fn quotes_are_doubled() {
         assert_eq!(text("it's; '"), "'it''s; '''");
@@ -205,7 +206,7 @@ mod tests {
         assert_eq!(real(2.162_235e-13), "2.16223499999999987e-13");
     }
 
-    /// Evaluates what `real` writes, with a reader of decimals that is exact.
+    /// Evaluates the output of `real` with an exact decimal parser.
     fn evaluate(expression: &str) -> f64 {
         let bare = expression.trim_start_matches('(').trim_end_matches(')');
         let mut factors = bare.split('/').map(|factor| factor.parse::<f64>().unwrap());
@@ -214,7 +215,7 @@ mod tests {
     }
 
     proptest! {
-        /// Protects: every finite double survives a dump, down to the smallest subnormal.
+        /// Every finite double survives a dump, down to the smallest subnormal.
         #[test]
         fn doubles_round_trip(bits in any::<u64>(), tiny in 0u64..0x0600_0000_0000_0000) {
             for value in [f64::from_bits(bits), f64::from_bits(tiny), f64::from_bits(bits & 0xff)] {

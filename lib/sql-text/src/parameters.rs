@@ -43,17 +43,17 @@ impl<'t> Parameters<'t> {
         parameters
     }
 
-    /// The largest parameter number, as `sqlite3_bind_parameter_count` reports it.
+    /// Returns the largest parameter number, like `sqlite3_bind_parameter_count`.
     pub fn count(&self) -> usize {
         self.names.last_key_value().map_or(0, |(number, _)| *number)
     }
 
-    /// The name of a parameter with its prefix. A plain `?` and a number that does not occur have none.
+    /// Returns the name of a parameter with its prefix. A plain `?` and a number that does not occur have no name.
     pub fn name(&self, number: usize) -> Option<&'t str> {
         self.names.get(&number).copied().flatten()
     }
 
-    /// The numbers that occur, in ascending order, with their names.
+    /// Returns the numbers that occur, in ascending order, with their names.
     pub fn iter(&self) -> impl Iterator<Item = (usize, Option<&'t str>)> {
         self.names.iter().map(|(number, name)| (*number, *name))
     }

@@ -1,46 +1,45 @@
-//! Cuts a stream of SQL text into statements.
+//! Statement splitter for a stream of SQL text.
 //!
-//! A statement ends at a semicolon that stands outside of quotes and comments, except inside the body
-//! of a trigger: there `;` only separates the body's own statements, and the trigger ends at
-//! `; END ;`. This is the automaton of SQLite's `sqlite3_complete()`, extended to say *where* a
-//! statement begins and ends. A `CASE … END` in a trigger needs no care of its own, since its `END` never
-//! follows a semicolon.
+//! A statement ends at a semicolon outside quotes and comments. The exception is the body of a trigger: there `;` only
+//! separates the body's statements, and the trigger ends at `; END ;`. This is the state machine of SQLite's
+//! `sqlite3_complete()`, extended to report where a statement begins and ends. A `CASE … END` in a trigger needs no
+//! special handling, because its `END` never follows a semicolon.
 //!
-//! The splitter promises that every token comes out in exactly one statement and in order, that
-//! comments and blank lines between statements are left out, and that its work is linear in the text.
+//! The splitter guarantees that every token appears in exactly one statement and in order, that comments and blank
+//! lines between statements are omitted, and that it runs in linear time.
 
 use super::lexer::{Lexer, Token, TokenKind, skip_empty_statements, tokens};
 
 /// One statement of a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Statement {
-    /// Its text from the first token to the semicolon, both included.
+    /// The text from the first token to the semicolon, inclusive.
     pub text: String,
-    /// The line of the script on which it begins, counted from 1.
+    /// The line of the script on which the statement begins, counted from 1.
     pub line: u64,
 }
 
-/// How far the words at a statement's start look like those of a trigger.
+/// The states of the machine that recognizes triggers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Shape {
-    /// Nothing but `EXPLAIN` so far.
+    /// No token has been read yet.
     Start,
     /// After `EXPLAIN`; `QUERY PLAN` may follow.
     Explain,
     /// After `CREATE`, and `TEMP` or `TEMPORARY`.
     Create,
-    /// No trigger: the first semicolon ends it.
+    /// Not a trigger: the first semicolon ends the statement.
     Plain,
-    /// Inside a trigger, where a semicolon ends nothing.
+    /// Inside a trigger, where a semicolon does not end the statement.
     Trigger,
-    /// Inside a trigger, just behind a semicolon.
+    /// Inside a trigger, directly after a semicolon.
     TriggerSemicolon,
-    /// Inside a trigger, behind `; END`.
+    /// Inside a trigger, after `; END`.
     TriggerEnd,
 }
 
 impl Shape {
-    /// Moves the trigger automaton; true when `token` ends the statement.
+    /// Advances the state machine. Returns whether `token` ends the statement.
     fn advance(&mut self, token: &Token, text: &str) -> bool {
         let is = |keyword: &str| token.is_keyword(text, keyword);
         let semicolon = token.kind == TokenKind::Semicolon;
@@ -66,12 +65,13 @@ impl Shape {
     }
 }
 
-/// The statements of a complete text, without copying them. Empty statements are skipped, and a statement may have comments around it.
+/// Returns the statements of a complete input without copying them. Empty statements are skipped, and a statement may
+/// include comments around it.
 pub fn statements(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
         rest = skip_empty_statements(rest);
-        // Most texts are a single statement, and need no lexing.
+        // Most inputs are a single statement and need no lexing.
         let is_last = !rest.trim_end().trim_end_matches(';').contains(';');
         let mut shape = Shape::Start;
         let end = (!is_last).then(|| tokens(rest).find(|token| shape.advance(token, rest)));
@@ -82,14 +82,14 @@ pub fn statements(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Cuts text into statements. See the module's introduction.
+/// Splits streamed text into statements. See the [module documentation](self).
 #[derive(Debug, Clone)]
 pub struct Splitter {
-    /// Text that was not handed out yet, behind `done` bytes that were.
+    /// The buffered input. Its first `done` bytes have been consumed.
     text: String,
     done: usize,
     lexer: Lexer,
-    /// Where the statement in work begins, once its first token was seen.
+    /// The start of the current statement, once its first token has been read.
     start: Option<usize>,
     shape: Shape,
     /// Lines are counted up to this byte of `text`, which lies on line `line`.
@@ -104,7 +104,7 @@ impl Default for Splitter {
 }
 
 impl Splitter {
-    /// An empty splitter, at line 1.
+    /// Creates an empty splitter at line 1.
     pub fn new() -> Self {
         Self {
             text: String::new(),
@@ -117,7 +117,7 @@ impl Splitter {
         }
     }
 
-    /// Adds text: one or several whole lines, or all there is.
+    /// Appends input: one or more whole lines, or all the remaining text.
     pub fn push(&mut self, text: &str) {
         if self.done > 0 {
             self.text.drain(..self.done);
@@ -129,7 +129,7 @@ impl Splitter {
         self.text.push_str(text);
     }
 
-    /// The next whole statement, if there is one.
+    /// Returns the next complete statement, if there is one.
     pub fn next_statement(&mut self) -> Option<Statement> {
         while let Some(token) = self.lexer.next_token(&self.text) {
             if self.start.is_none() {
@@ -146,25 +146,25 @@ impl Splitter {
             }
         }
         if self.start.is_none() && !self.lexer.is_open() {
-            // Only blanks and comments: nothing that a later line could still need.
+            // Only whitespace and comments remain, and no later line needs them.
             self.discard_to(self.text.len());
         }
         None
     }
 
-    /// Whether a statement was begun and not finished: a prompt would show that more is expected.
-    /// Meaningful once [`next_statement`](Self::next_statement) has returned `None`.
+    /// Returns whether a statement is incomplete, in which case a shell shows its continuation prompt. The result is
+    /// meaningful once [`next_statement`](Self::next_statement) has returned `None`.
     pub fn is_pending(&self) -> bool {
         self.start.is_some() || self.lexer.is_open()
     }
 
-    /// Bytes of text that wait for the rest of their statement.
+    /// Returns the number of buffered bytes that belong to no returned statement yet.
     pub fn pending_bytes(&self) -> usize {
         self.text.len().saturating_sub(self.done)
     }
 
-    /// What remains at the end of the input: a last statement without its semicolon. The splitter is
-    /// empty afterwards.
+    /// Returns what remains at the end of the input: a last statement without its semicolon. The splitter is empty
+    /// afterwards.
     pub fn finish(&mut self) -> Option<Statement> {
         if let Some(statement) = self.next_statement() {
             return Some(statement);
@@ -172,8 +172,8 @@ impl Splitter {
         let end = self.text.len();
         let rest = match (self.start, self.lexer.is_open()) {
             (Some(_), _) => self.take(end),
-            // An unclosed quote or comment at the very start; a comment is nothing, a quote an error that
-            // the server words best.
+            // The input starts with an unclosed quote or comment. A comment is dropped. A quote is passed on, so that
+            // the server reports the error.
             (None, true) => {
                 let rest = self.text.get(self.done..end).unwrap_or("").trim();
                 let is_comment =
@@ -191,7 +191,7 @@ impl Splitter {
         rest
     }
 
-    /// Hands out the statement in work, which ends at the byte `end`.
+    /// Returns the current statement, which ends at the byte `end`.
     fn take(&mut self, end: usize) -> Option<Statement> {
         let start = self.start.take()?;
         let line = self.line;
@@ -201,7 +201,7 @@ impl Splitter {
         Some(Statement { text, line })
     }
 
-    /// Counts the lines up to the byte `end` and forgets the text before it.
+    /// Counts the lines up to the byte `end` and marks the input before it as consumed.
     fn discard_to(&mut self, end: usize) {
         let passed = self.text.as_bytes().get(self.counted..end).unwrap_or(&[]);
         let newlines = passed.iter().filter(|byte| **byte == b'\n').count();
@@ -232,8 +232,7 @@ mod tests {
         found
     }
 
-    /// Protects: the lines that error messages name, over comments, blank lines and several
-    /// statements on a line.
+    /// Line numbers for error messages are correct across comments, blank lines and several statements on one line.
     #[test]
     fn statements_know_their_line() {
         let script = "-- a; comment\n\nSELECT 1; SELECT\n 2;\n;;\n/* x;\n y */ INSERT INTO t VALUES('a;\nb');\nlast";
@@ -246,7 +245,7 @@ mod tests {
         assert_eq!(split(script), expected.map(|(l, t)| (l, t.to_owned())));
     }
 
-    /// Protects: a trigger's body stays in one statement, whatever it holds, and what follows is apart.
+    /// A trigger's body stays in one statement, and the next statement is separate.
     #[test]
     fn a_trigger_is_one_statement() {
         for head in [
@@ -262,8 +261,8 @@ mod tests {
         }
     }
 
-    /// Protects: BEGIN and END of a transaction are statements of their own, and so is a table that is
-    /// named after a keyword.
+    /// BEGIN and END of a transaction are separate statements, and a table name that starts with a keyword does not
+    /// start a trigger.
     #[test]
     fn begin_and_end_of_a_transaction_split() {
         let found =
@@ -271,7 +270,7 @@ mod tests {
         assert_eq!(found.len(), 5);
     }
 
-    /// Protects: an open string or comment at the end of the input neither hangs nor vanishes.
+    /// An unclosed string at the end of the input is returned once; an unclosed comment is dropped.
     #[test]
     fn an_open_end_is_reported_once() {
         assert_eq!(split("SELECT 'abc\n"), [(1, "SELECT 'abc".to_owned())]);
@@ -280,7 +279,7 @@ mod tests {
         assert_eq!(split("  \n-- nothing\n"), []);
     }
 
-    /// Protects: the prompt's answer to "is more expected?".
+    /// `is_pending` selects the shell's continuation prompt.
     #[test]
     fn pending_follows_the_statement() {
         let mut splitter = Splitter::new();
@@ -297,7 +296,7 @@ mod tests {
     }
 
     proptest! {
-        /// Protects: no token is lost, doubled or moved, for any text and any division into lines.
+        /// No token is lost, duplicated or reordered, for any input and any division into lines.
         #[test]
         fn every_token_comes_out_once(text in "(CREATE |TRIGGER |BEGIN |END|;|'|\"|--|/\\*|\\*/|\n| |x){0,40}") {
             let normal = |sql: &str| super::super::lexer::tokens(sql)

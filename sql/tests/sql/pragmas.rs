@@ -1,9 +1,9 @@
-//! PRAGMAs answer as SQLite's do, and what they set is done.
+//! PRAGMAs return the same results as in SQLite, and their settings take effect.
 
 use crate::support::{open, play, run};
 use ferrolite_sql::{Step, error::code};
 
-/// Protects: tools that look at the schema, also after it has changed.
+/// Schema PRAGMAs, also after schema changes.
 #[test]
 fn the_schema() {
     play(
@@ -28,7 +28,7 @@ fn the_schema() {
     );
 }
 
-/// Protects: tools that compare names with those that they have given, such as migrations which look for an index.
+/// Names keep their spelling. Tools such as migrations compare them with the names that they created.
 #[test]
 fn names_as_they_were_written() {
     play(
@@ -50,7 +50,7 @@ fn names_as_they_were_written() {
     );
 }
 
-/// Protects: a statement that is kept, and run again when something else is so.
+/// A prepared PRAGMA returns current values each time it runs.
 #[test]
 fn a_pragma_is_asked_anew() {
     let (_directory, _database, mut session) = open();
@@ -82,7 +82,7 @@ fn a_pragma_is_asked_anew() {
     }
 }
 
-/// Protects: that a client which only wants to read cannot write, and that one which has said so hears it in SQLite's words.
+/// With `query_only`, writes fail with SQLite's error message.
 #[test]
 fn query_only() {
     let (_directory, _database, mut session) = open();
@@ -104,7 +104,7 @@ fn query_only() {
     run(&mut session, "INSERT INTO t VALUES (1)").unwrap();
 }
 
-/// Protects: who keeps rows in memory as long as nobody else has changed the database.
+/// Clients use `data_version` to cache rows until another client changes the database.
 #[test]
 fn data_version() {
     let (_directory, database, mut session) = open();
@@ -123,7 +123,7 @@ fn data_version() {
     assert_ne!(ask(&mut next), second);
 }
 
-/// Protects: settings that change what statements do.
+/// Settings that change the behaviour of statements.
 #[test]
 fn settings_that_matter() {
     play(
@@ -147,7 +147,7 @@ fn settings_that_matter() {
     );
 }
 
-/// Protects: that foreign keys are deferred for one transaction, and for that session alone.
+/// Foreign keys are deferred for one transaction, and only in that session.
 #[test]
 fn defer_foreign_keys() {
     play(
@@ -199,7 +199,7 @@ fn defer_foreign_keys() {
     }
 }
 
-/// Protects: rows whose parents are missing from being overlooked, however their keys are written.
+/// Rows with missing parents are found, however their keys are written.
 #[test]
 fn foreign_key_check() {
     play(
@@ -217,7 +217,7 @@ fn foreign_key_check() {
     );
 }
 
-/// Protects: that nobody takes triggers for recursive that are not.
+/// With `recursive_triggers`, statements that would need recursion are refused.
 #[test]
 fn recursive_triggers() {
     play(
@@ -236,7 +236,7 @@ fn recursive_triggers() {
     );
 }
 
-/// Protects: tools that compare schemas, from indexes that change their order with another table.
+/// The order of indexes does not change when another table is altered. Schema comparison tools depend on it.
 #[test]
 fn indexes_keep_their_order() {
     crate::support::play(

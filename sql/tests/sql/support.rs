@@ -1,4 +1,4 @@
-//! A database of its own for a test, and scripts with their answers.
+//! Test helpers: temporary databases, and scripts with expected results.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use ferrolite_pager::PageFile;
 use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
 use ferrolite_wal::view::{NoPages, WalView};
 
-/// A new database, and a session with it.
+/// Creates a database and a session.
 pub fn open() -> (tempfile::TempDir, Arc<Database>, Session) {
     let directory = tempfile::tempdir().unwrap();
     let file = Arc::new(PageFile::open(&directory.path().join("a")).unwrap());
@@ -17,7 +17,8 @@ pub fn open() -> (tempfile::TempDir, Arc<Database>, Session) {
     (directory, database, session)
 }
 
-/// The database after all that it holds was written to its file, as the next leader opens it. No session is left of it.
+/// Checkpoints and closes the database, and opens its file again as the next leader would. The old sessions become
+/// unusable.
 pub fn reopened(directory: &tempfile::TempDir, database: &Arc<Database>) -> Arc<Database> {
     let lock = database.write_queue().try_take().unwrap();
     assert!(database.start_over(&lock).unwrap());
@@ -25,14 +26,14 @@ pub fn reopened(directory: &tempfile::TempDir, database: &Arc<Database>) -> Arc<
     opened(directory)
 }
 
-/// The database whose file is there.
+/// Opens the database file in `directory`.
 pub fn opened(directory: &tempfile::TempDir) -> Arc<Database> {
     let file = Arc::new(PageFile::open(&directory.path().join("a")).unwrap());
     let view = Arc::new(WalView::new(4096, 1 << 30, Box::new(NoPages)));
     Database::open("a", file, view).unwrap()
 }
 
-/// Runs one statement as a node does. Its rows, with `|` between values and a space between rows.
+/// Runs one statement as a node does. Returns its rows, with `|` between values and a space between rows.
 pub fn run(session: &mut Session, sql: &str) -> Result<String, Error> {
     let mut rows = String::new();
     let ran = session.prepare(sql).and_then(|statement| {
@@ -66,8 +67,8 @@ pub fn run(session: &mut Session, sql: &str) -> Result<String, Error> {
     ran.map(|()| rows)
 }
 
-/// Runs a script in a database of its own: a line is a statement, and behind `=>` what it answers, an error's words behind `!`.
-/// What SQLite answers is the same everywhere but where a line says so.
+/// Runs a script on a new database. Each line is a statement, optionally followed by `=>` and either its rows or `!`
+/// and a part of its error message. The expected results are SQLite's unless noted otherwise.
 pub fn play(script: &str) {
     let (_directory, database, mut session) = open();
     for line in script

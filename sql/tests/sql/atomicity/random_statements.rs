@@ -1,4 +1,4 @@
-//! Whatever a client sends: a statement that fails has changed nothing.
+//! Randomized test that a failed statement changes nothing.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::iter;
@@ -10,7 +10,7 @@ use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
 use ferrolite_wal::view::{NoPages, WalView};
 use ferrolite_workloads::grammar::{Generator, Kind, Profile, Statement, Value};
 
-/// How many clients there are; `FERROLITE_UNDONE_SEEDS` says otherwise.
+/// The number of clients. `FERROLITE_UNDONE_SEEDS` overrides it.
 const SEEDS: u64 = 8;
 const STEPS: usize = 60;
 
@@ -38,7 +38,7 @@ fn run(session: &mut Session, sql: &str, params: &[Value]) -> Result<(), Error> 
     ran
 }
 
-/// A sum of all that there is in the tables that there may be.
+/// Returns a hash of the schema and of every table that the generator can create.
 fn contents(session: &mut Session) -> u64 {
     let mut sum = DefaultHasher::new();
     let tables = (0..7).map(|table| format!("SELECT * FROM t{table}"));
@@ -61,13 +61,13 @@ fn contents(session: &mut Session) -> u64 {
     sum.finish()
 }
 
-/// Whether the client has asked for something else than to undo the statement.
+/// Returns whether the statement requests something other than a statement rollback on failure.
 fn keeps_or_ends(statement: &Statement) -> bool {
     let sql = &statement.sql;
     sql.contains("OR FAIL") || sql.contains("OR ROLLBACK") || statement.kind == Kind::Control
 }
 
-/// Protects: that a failed statement leaves neither rows nor the end of its transaction behind.
+/// A failed statement leaves no rows and does not end its transaction.
 #[test]
 fn a_failed_statement_is_undone() {
     let seeds = match std::env::var("FERROLITE_UNDONE_SEEDS") {

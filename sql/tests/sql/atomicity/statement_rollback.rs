@@ -1,11 +1,11 @@
-//! Statements that fail in the middle: what they leave behind, and what becomes of their transaction.
+//! Statement rollback: the effects of a statement that fails midway, and the state of its transaction.
 
 use ferrolite_sql::error::code;
 use ferrolite_sql::{Error, Step};
 
 use crate::support::{open, play, run};
 
-/// Protects: that a statement which fails in the middle leaves nothing behind, alone and in a transaction.
+/// A statement that fails midway has no effect, in autocommit mode and in a transaction.
 #[test]
 fn a_failed_statement_changes_nothing() {
     play(
@@ -35,8 +35,8 @@ fn a_failed_statement_changes_nothing() {
     );
 }
 
-/// Protects: that what follows an error in a transaction is not committed by itself. The engine ends the transaction for errors
-/// of functions.
+/// Statements after an error in a transaction are not autocommitted. The engine by itself ends the transaction when a
+/// function fails.
 #[test]
 fn a_failed_query_leaves_its_transaction_open() {
     for query in [
@@ -69,7 +69,7 @@ fn a_failed_query_leaves_its_transaction_open() {
     }
 }
 
-/// Protects: the same for a change that changes one row, and that the engine keeps no journal for.
+/// The same holds for a single-row change, for which the engine keeps no statement journal.
 #[test]
 fn a_failed_change_leaves_its_transaction_open() {
     play(
@@ -95,8 +95,8 @@ fn a_failed_change_leaves_its_transaction_open() {
     );
 }
 
-/// Protects: those who come after a statement that has failed and would have left a row without its parent. The engine counts
-/// such rows until the transaction ends.
+/// A failed statement that would have left an orphan does not affect later statements. The engine counts such rows
+/// until the transaction ends.
 #[test]
 fn a_failed_change_leaves_no_missing_parent() {
     play(
@@ -111,7 +111,7 @@ fn a_failed_change_leaves_no_missing_parent() {
     );
 }
 
-/// Protects: that a client which has asked for the end of its transaction gets it, as from SQLite.
+/// OR ROLLBACK ends the transaction, as in SQLite.
 #[test]
 fn or_rollback_ends_the_transaction() {
     play(
@@ -125,7 +125,7 @@ fn or_rollback_ends_the_transaction() {
     );
 }
 
-/// Protects: transactions in which a change of the schema fails.
+/// A transaction survives a failed schema change.
 #[test]
 fn a_failed_change_of_the_schema_leaves_its_transaction_open() {
     play(
@@ -156,7 +156,7 @@ fn a_failed_change_of_the_schema_leaves_its_transaction_open() {
     );
 }
 
-/// Protects: that other writers need not wait for the client of a transaction that is lost, nor it for them.
+/// Other writers do not wait for the client of a lost transaction, nor does that client wait for them.
 #[test]
 fn a_lost_transaction_gives_up_the_turn() {
     let (_directory, database, mut session) = open();
@@ -178,7 +178,7 @@ fn a_lost_transaction_gives_up_the_turn() {
     assert_eq!(run(&mut session, "SELECT a FROM t").unwrap(), "");
 }
 
-/// Protects: that the writes of a client which has not noticed the end of its snapshot are not committed by themselves.
+/// The writes of a client that has not noticed the loss of its snapshot are not autocommitted.
 #[test]
 fn a_client_without_its_snapshot_begins_again() {
     for again in ["ROLLBACK", "BEGIN", "BEGIN IMMEDIATE", "COMMIT"] {
@@ -206,7 +206,7 @@ fn a_client_without_its_snapshot_begins_again() {
     }
 }
 
-/// Protects: that foreign keys cannot be switched off in the middle of a transaction, nor by preparing a statement.
+/// Foreign keys cannot be switched off inside a transaction, or by merely preparing a statement.
 #[test]
 fn foreign_keys_are_switched_between_transactions() {
     play(
@@ -236,7 +236,7 @@ fn foreign_keys_are_switched_between_transactions() {
     }
 }
 
-/// Protects: that a child whose key has another type than its parent's is found when the parent goes.
+/// Deleting a parent finds a child whose key has a different type.
 #[test]
 fn foreign_keys_of_another_type() {
     for (parent, child) in [
@@ -261,7 +261,7 @@ fn foreign_keys_of_another_type() {
     }
 }
 
-/// Protects: that no unique index gets two rows with one key, when REPLACE deletes a row and a trigger puts it back.
+/// A unique index gets no duplicate key when REPLACE deletes a row and a trigger reinserts it.
 #[test]
 fn replace_and_triggers_that_put_a_row_back() {
     let schema = "CREATE TABLE p(id INTEGER PRIMARY KEY, k UNIQUE, n)
@@ -290,7 +290,7 @@ fn replace_and_triggers_that_put_a_row_back() {
             PRAGMA integrity_check => ok"
         ));
     }
-    // One that only counts does no harm.
+    // A trigger that only updates a counter is harmless.
     play(&format!(
         "{schema}
         CREATE TRIGGER counts AFTER DELETE ON c BEGIN UPDATE p SET n = n - 1 WHERE k = old.p; END
@@ -301,8 +301,8 @@ fn replace_and_triggers_that_put_a_row_back() {
     ));
 }
 
-/// Protects: the same of a statement that was prepared before another session made such a trigger; and one that was refused is
-/// taken once the trigger is gone.
+/// The same holds for a statement that was prepared before another session created the trigger. A refused statement is
+/// accepted once the trigger is dropped.
 #[test]
 fn a_trigger_that_comes_after_the_statement_was_prepared() {
     let (_directory, database, mut session) = open();
@@ -337,7 +337,8 @@ fn a_trigger_that_comes_after_the_statement_was_prepared() {
     assert_eq!(run(&mut other, "PRAGMA integrity_check").unwrap(), "ok");
 }
 
-/// Protects: the rows before one whose key is no number, which SQLite keeps for no constraint, and so not for that.
+/// OR FAIL keeps the earlier rows only after a constraint violation. As in SQLite, a non-numeric rowid rolls the
+/// statement back.
 #[test]
 fn or_fail_keeps_what_constraints_leave() {
     crate::support::play(
@@ -357,7 +358,7 @@ fn or_fail_keeps_what_constraints_leave() {
     );
 }
 
-/// Protects: that OR FAIL leaves nothing behind when a row has a rowid that is no number, also where its client asks for the rows.
+/// OR FAIL with RETURNING also leaves no rows after a non-numeric rowid.
 #[test]
 fn or_fail_with_returning() {
     for (begin, end) in [("SELECT 1 => 1", "SELECT 1 => 1"), ("BEGIN", "COMMIT")] {

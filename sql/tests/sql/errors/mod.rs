@@ -1,10 +1,10 @@
-//! Statements that fail do so with SQLite's words and codes.
+//! Error messages and codes, compared with SQLite's.
 //!
-//! `errors/cases.sql` has some hundred kinds of them, with what stock SQLite says.
+//! `cases.sql` has several hundred failing statements, each with the error from stock SQLite.
 
 use crate::support::{open, run};
 
-/// Protects: programs that compare codes or whole messages, as many do.
+/// Many applications match on codes or on whole messages.
 #[test]
 fn as_sqlite_says_it() {
     let cases = include_str!("cases.sql");

@@ -1,8 +1,8 @@
-//! Foreign keys that are hurt and made whole again, and those that nobody asks for.
+//! Foreign keys that are violated temporarily, and foreign keys that are never checked.
 
 use crate::support::{open, play, run};
 
-/// Protects: trees whose rows are deleted in any order, and tables to which a parent leads on two ways.
+/// Rows of a self-referencing table can be deleted in any order, and a table may be reached from a parent by two paths.
 #[test]
 fn a_statement_may_hurt_what_it_mends() {
     for (begin, end) in [("SELECT 1 => 1", "SELECT 1 => 1"), ("BEGIN", "COMMIT")] {
@@ -40,7 +40,7 @@ fn a_statement_may_hurt_what_it_mends() {
     }
 }
 
-/// Protects: rows that replace or change others of the same statement.
+/// Rows may replace or update earlier rows of the same statement.
 #[test]
 fn later_rows_mend_what_earlier_ones_hurt() {
     play(
@@ -57,7 +57,7 @@ fn later_rows_mend_what_earlier_ones_hurt() {
     );
 }
 
-/// Protects: databases in which children had no parents before foreign keys were enforced.
+/// Orphans from before foreign keys were enforced do not block other statements.
 #[test]
 fn old_orphans_are_in_nobodys_way() {
     play(
@@ -71,7 +71,7 @@ fn old_orphans_are_in_nobodys_way() {
     );
 }
 
-/// Protects: REPLACE and DROP TABLE beside a foreign key that leads nowhere, where SQLite does not come to look at it.
+/// REPLACE and DROP TABLE succeed despite an invalid foreign key where SQLite does not check that key.
 #[test]
 fn keys_that_lead_nowhere_and_are_not_asked_for() {
     play(
@@ -87,7 +87,7 @@ fn keys_that_lead_nowhere_and_are_not_asked_for() {
     );
 }
 
-/// Protects: tables that are exchanged within a transaction while their children have time.
+/// A parent table can be replaced within a transaction if its children's keys are deferred.
 #[test]
 fn a_table_with_deferred_children_is_dropped() {
     play(
@@ -106,7 +106,7 @@ fn a_table_with_deferred_children_is_dropped() {
     );
 }
 
-/// Protects: databases from children whose parents were deleted before them, some of which did not follow.
+/// COMMIT fails if a parent was deleted and only some of its children were deleted afterwards.
 #[test]
 fn what_is_left_at_the_end_keeps_a_transaction_from_its_commit() {
     for index in ["CREATE INDEX by_parent ON child(p)", "SELECT 1 => 1"] {
@@ -154,7 +154,7 @@ fn what_is_left_at_the_end_keeps_a_transaction_from_its_commit() {
     }
 }
 
-/// Protects: that rows can be deleted whose keys are no numbers, as those of their parents are.
+/// A child row with a non-numeric key can be deleted although the parent key is numeric.
 #[test]
 fn a_child_whose_key_is_a_word_is_deleted() {
     play(
@@ -181,7 +181,7 @@ fn a_child_whose_key_is_a_word_is_deleted() {
     );
 }
 
-/// Protects: databases from children without parents, where others go with theirs by a deferred key meanwhile.
+/// The actions of one deferred key do not hide the orphans of another.
 #[test]
 fn actions_hide_no_orphan() {
     for action in ["ON DELETE CASCADE", "ON DELETE SET NULL"] {
@@ -228,7 +228,7 @@ fn actions_hide_no_orphan() {
     }
 }
 
-/// Protects: children of a parent that REPLACE deletes to make room for another.
+/// A parent that REPLACE deletes leaves no orphans.
 #[test]
 fn a_replaced_parent_leaves_no_orphan() {
     play(
@@ -260,7 +260,7 @@ fn a_replaced_parent_leaves_no_orphan() {
     );
 }
 
-/// Protects: transactions that begin with a savepoint, and end when it is released.
+/// Releasing the savepoint that began a transaction checks deferred keys like COMMIT.
 #[test]
 fn the_first_savepoint_is_released_like_a_commit() {
     for (begin, end) in [
@@ -288,7 +288,7 @@ fn the_first_savepoint_is_released_like_a_commit() {
     }
 }
 
-/// Protects: what a tree refuses to lose when it is so large that its rows are deleted in another way.
+/// Keys are still enforced in a self-referencing table that is large enough for the other deletion strategy.
 #[test]
 fn rows_of_large_trees() {
     for index in ["CREATE INDEX ups ON tree(up)", "SELECT 1 => 1"] {
@@ -319,7 +319,7 @@ fn rows_of_large_trees() {
     }
 }
 
-/// Protects: those who ask how rows of a large tree would be deleted.
+/// EXPLAIN works for a DELETE from a large self-referencing table.
 #[test]
 fn a_large_tree_is_explained() {
     let (_directory, _database, mut session) = open();
@@ -337,8 +337,7 @@ fn a_large_tree_is_explained() {
     assert_eq!(count, "1100");
 }
 
-/// Protects: sessions from a table whose rows REPLACE deletes while others of it get their default, for which it was asked without end what
-/// that may lead to.
+/// Regression test: the analysis of a REPLACE that triggers SET DEFAULT in the same table did not terminate.
 #[test]
 fn a_key_with_a_default_that_replaces() {
     play(
@@ -350,7 +349,7 @@ fn a_key_with_a_default_that_replaces() {
     );
 }
 
-/// Protects: databases from rows of a statement that SQLite undoes, which were left without a parent.
+/// Regression test: rows of a statement that SQLite rolls back remained as orphans.
 #[test]
 fn a_key_that_is_no_number_undoes_the_rows_before_it() {
     for (begin, end) in [("SELECT 1 => 1", "SELECT 1 => 1"), ("BEGIN", "COMMIT")] {
@@ -367,7 +366,7 @@ fn a_key_that_is_no_number_undoes_the_rows_before_it() {
     }
 }
 
-/// Protects: databases from children without parents, which OR FAIL left when a later row failed.
+/// Regression test: OR FAIL left orphans when a later row failed.
 #[test]
 fn or_fail_keeps_no_row_that_has_hurt_a_key() {
     let hurt = "!FOREIGN KEY constraint failed";
@@ -402,7 +401,7 @@ fn or_fail_keeps_no_row_that_has_hurt_a_key() {
     );
 }
 
-/// Protects: migrations that drop a table in the transaction that has changed what it refers to, and could not commit.
+/// Regression test: a migration could not commit if it dropped a child table after changing the parent.
 #[test]
 fn a_child_is_dropped_before_the_commit() {
     play(

@@ -1,8 +1,8 @@
-//! Children whose keys are written otherwise than their parent's go with it all the same, as from SQLite.
+//! Child keys are matched with the affinity of the parent column, as in SQLite.
 
 use crate::support::play;
 
-/// A type of a parent's key and one of a child's, and ways to write the key 1 that belong together by them.
+/// The type of a parent key, the type of a child key, and values that match the key 1 under those types.
 const TYPES: [(&str, &str, &str); 8] = [
     ("INTEGER PRIMARY KEY", "TEXT", "('1'), (1), ('01'), ('1.0')"),
     ("INTEGER PRIMARY KEY", "", "('1'), (1), ('01'), (1.0)"),
@@ -14,7 +14,7 @@ const TYPES: [(&str, &str, &str); 8] = [
     ("TEXT PRIMARY KEY", "INTEGER", "('1'), (1), ('1'), (1)"),
 ];
 
-/// Plays a script for all types, with and without an index of the child.
+/// Runs a script for all types, with and without an index on the child key.
 fn play_all(action: &str, script: &str) {
     for (parent, child, ones) in TYPES {
         for index in ["CREATE INDEX by_key ON child(k)", "SELECT 1 => 1"] {
@@ -32,7 +32,7 @@ fn play_all(action: &str, script: &str) {
     }
 }
 
-/// Protects: children from being left behind when their parent is deleted, by whatever statement.
+/// No child is orphaned, whichever statement deletes its parent.
 #[test]
 fn deleted_parents() {
     for delete in [
@@ -62,7 +62,7 @@ fn deleted_parents() {
     );
 }
 
-/// Protects: parents that still have children.
+/// A parent that still has children cannot be deleted or changed.
 #[test]
 fn parents_that_have_to_stay() {
     for action in [
@@ -81,7 +81,7 @@ fn parents_that_have_to_stay() {
     }
 }
 
-/// Protects: children whose parent gets another key.
+/// ON UPDATE actions reach all children.
 #[test]
 fn parents_that_change() {
     play_all(
@@ -97,7 +97,7 @@ fn parents_that_change() {
     );
 }
 
-/// Protects: that a table is dropped as if its rows had been deleted, and that its triggers say nothing to that.
+/// DROP TABLE acts like deleting all rows, but fires no triggers.
 #[test]
 fn dropped_parents() {
     play_all(
@@ -111,7 +111,7 @@ fn dropped_parents() {
     );
 }
 
-/// Protects: the keys of children where foreign keys are not enforced, and where nothing happens to their parents.
+/// Child keys are not rewritten when foreign keys are off or the parent key does not change.
 #[test]
 fn keys_stay_as_they_are_written() {
     play(
@@ -130,7 +130,7 @@ fn keys_stay_as_they_are_written() {
     );
 }
 
-/// Protects: keys of several columns, and trees of rows in one table.
+/// Composite keys and self-referencing tables.
 #[test]
 fn keys_of_several_columns_and_trees() {
     play(

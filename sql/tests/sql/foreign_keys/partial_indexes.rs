@@ -1,4 +1,4 @@
-//! Children are found whatever indexes their table has.
+//! Child rows are found regardless of the indexes on their table.
 
 use crate::support::{open, play, reopened, run};
 
@@ -43,7 +43,7 @@ fn schema(temp: &str, key: &str, index: &str) -> String {
     )
 }
 
-/// Protects: children that an index omits, from every statement that removes their parent's key.
+/// Every statement that removes a parent key finds the children that an index omits.
 #[test]
 fn a_parent_with_children_stays() {
     let statements = DELETES.iter().chain(&UPDATES).chain(&["DROP TABLE author"]);
@@ -64,7 +64,7 @@ fn a_parent_with_children_stays() {
     }
 }
 
-/// Protects: the same children under a deferred key, until COMMIT.
+/// With a deferred key, the same children make COMMIT fail.
 #[test]
 fn a_deferred_key_fails_at_commit() {
     for temp in ["", "TEMP"] {
@@ -83,7 +83,7 @@ fn a_deferred_key_fails_at_commit() {
     }
 }
 
-/// Protects: actions, which must reach the omitted children and keep the index correct for the others.
+/// Actions reach the omitted children and keep the index correct for the others.
 #[test]
 fn actions_reach_all_children() {
     for (action, deleted, updated) in [
@@ -107,7 +107,7 @@ fn actions_reach_all_children() {
     }
 }
 
-/// Protects: children from a default key that refers to the dropped table.
+/// DROP TABLE fails if the children's default key refers to the dropped table.
 #[test]
 fn dropping_a_parent_checks_default_keys() {
     play(&format!(
@@ -118,7 +118,7 @@ fn dropping_a_parent_checks_default_keys() {
     ));
 }
 
-/// Protects: composite keys, self references and generated keys.
+/// Composite keys, self references and generated keys.
 #[test]
 fn other_forms_of_keys() {
     play(&format!(
@@ -143,7 +143,7 @@ fn other_forms_of_keys() {
     ));
 }
 
-/// Protects: permanent children from temporary triggers, which are not in the main schema.
+/// Keys of permanent tables are enforced in temporary triggers, which are not in the main schema.
 #[test]
 fn a_temporary_trigger_deletes_the_parent() {
     play(&format!(
@@ -157,7 +157,7 @@ fn a_temporary_trigger_deletes_the_parent() {
     ));
 }
 
-/// Protects: the speed of deleting a parent where a full index exists, and of queries that use the partial one.
+/// Deleting a parent still uses a full index, and queries still use the partial one.
 #[test]
 fn suitable_indexes_are_still_used() {
     let partial = "CREATE INDEX live ON post(author) WHERE deleted IS NULL";
@@ -197,7 +197,7 @@ fn suitable_indexes_are_still_used() {
     }
 }
 
-/// Protects: other statements from the state in which a DELETE was compiled.
+/// The schema state in which a DELETE is compiled does not leak to other statements.
 #[test]
 fn the_index_keeps_its_definition() {
     play(&format!(
@@ -219,7 +219,7 @@ fn the_index_keeps_its_definition() {
     ));
 }
 
-/// Protects: nodes from the engine's panic on such names, and the table that the unquoted name would refer to.
+/// The engine panics on such names, or acts on the table that the unquoted name refers to.
 #[test]
 fn actions_on_names_that_begin_with_a_quote_are_refused() {
     for name in [r#""""ref""#, r#""'ref'""#, r#""[ref]""#, r#""`""#] {

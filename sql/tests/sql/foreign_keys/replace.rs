@@ -1,8 +1,9 @@
-//! Children of rows that REPLACE deletes to make room for others.
+//! Foreign keys whose parent rows are deleted by REPLACE.
 
 use crate::support::{open, play, run};
 
-/// Parents 1 to 5 with names from 'a' to 'e', of which the first has two children, the fourth and fifth one each, in a table with an index.
+/// Creates parents 1 to 5, named 'a' to 'e', and an indexed child table. Parent 1 has two children, and parents 4 and 5
+/// have one each.
 fn family(key: &str, action: &str) -> String {
     format!(
         "CREATE TABLE parent({key})
@@ -13,7 +14,7 @@ fn family(key: &str, action: &str) -> String {
     )
 }
 
-/// Protects: databases from children without parents, whichever way two rows make room for one.
+/// No orphans remain when one new row replaces two parents, by any form of REPLACE.
 #[test]
 fn two_parents_for_one() {
     for (key, replace) in [
@@ -53,7 +54,7 @@ fn two_parents_for_one() {
     }
 }
 
-/// Protects: rows that come without a parent of their own beside others that are replaced.
+/// Rows without a parent are detected in a statement that also replaces rows.
 #[test]
 fn what_was_hurt_by_others() {
     play(&format!(
@@ -72,7 +73,7 @@ fn what_was_hurt_by_others() {
     ));
 }
 
-/// Protects: children that go, or forget their parent, as they are to.
+/// CASCADE and SET NULL apply to the children of both replaced parents.
 #[test]
 fn actions_for_two_parents() {
     for (action, left) in [
@@ -100,7 +101,7 @@ fn actions_for_two_parents() {
     ));
 }
 
-/// Protects: the same where triggers write the rows, also those that replace only because the statement does.
+/// The same holds for rows that triggers write, including triggers that inherit REPLACE from the statement.
 #[test]
 fn triggers_that_replace() {
     for (ask, command) in [
@@ -129,7 +130,7 @@ fn triggers_that_replace() {
     }
 }
 
-/// Protects: rows whose keys are not simply columns.
+/// Conflicts on expression indexes and partial indexes are found.
 #[test]
 fn rows_in_the_way_by_other_keys() {
     play(&format!(
@@ -156,7 +157,7 @@ fn rows_in_the_way_by_other_keys() {
     ));
 }
 
-/// Protects: keys of several columns, and rows that refer to others of their table.
+/// Composite keys and self-referencing tables.
 #[test]
 fn keys_of_several_columns_and_trees() {
     play(
@@ -179,7 +180,7 @@ fn keys_of_several_columns_and_trees() {
     );
 }
 
-/// Protects: UPDATE OR REPLACE, which makes room in the same way.
+/// UPDATE OR REPLACE deletes conflicting rows in the same way.
 #[test]
 fn updated_rows_that_replace() {
     play(&format!(
@@ -195,7 +196,7 @@ fn updated_rows_that_replace() {
     ));
 }
 
-/// Protects: clients that put all foreign keys off, and those that enforce none.
+/// REPLACE with all foreign keys deferred, and with foreign keys off.
 #[test]
 fn keys_that_have_time_or_none() {
     play(&format!(
@@ -217,7 +218,7 @@ fn keys_that_have_time_or_none() {
     ));
 }
 
-/// Protects: the words of an error that has nothing to do with children, and statements that were prepared before.
+/// An error that is unrelated to foreign keys takes precedence and keeps its message.
 #[test]
 fn other_errors_come_first() {
     let (_directory, _database, mut session) = open();
@@ -231,7 +232,7 @@ fn other_errors_come_first() {
     assert_eq!(error.code(), 787);
 }
 
-/// Protects: indexes from losing the entry of a row that comes again, which they did not find any more.
+/// Regression test: an index lost the entry of a row that was inserted again.
 #[test]
 fn a_row_that_comes_again_stays_in_its_index() {
     play(
@@ -247,7 +248,7 @@ fn a_row_that_comes_again_stays_in_its_index() {
     );
 }
 
-/// Protects: triggers that give a child a parent that is not there, and delete it.
+/// A trigger may give a child a missing parent if it then deletes that child.
 #[test]
 fn a_child_that_does_not_stay() {
     play(

@@ -1,4 +1,5 @@
-//! The fuzz target `sql_functions`, on its seeds and on seeded input for each function, in a process with little memory.
+//! Runs the fuzz target `sql_functions` on its corpus and on seeded input for each function, in a process with a memory
+//! limit.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -7,17 +8,17 @@ use std::process::Command;
 use super::target::{Callable, Caller, TARGETS};
 use crate::tape::Tape;
 
-/// Set in the process that has the limit.
+/// The environment variable that is set in the limited process.
 const LIMITED: &str = "FERROLITE_TEST_LIMITED";
 const MEMORY_KIB: u32 = 192 << 10;
 /// Ends a function that never returns. The whole test needs a few seconds.
 const CPU_SECONDS: u32 = 600;
-/// Statements for each function. `FERROLITE_FUZZ_ROUNDS` asks for more.
+/// The number of statements per function. `FERROLITE_FUZZ_ROUNDS` overrides it.
 const ROUNDS: u64 = 24;
 /// Enough for about ten calls of a statement.
 const INPUT_BYTES: usize = 80;
 
-/// Protects: a node from an abort, and a statement from a panic or an oversized value, in any function.
+/// No function aborts the process, panics or returns an oversized value.
 #[test]
 fn every_function_survives_extreme_arguments() {
     if std::env::var_os(LIMITED).is_some() {

@@ -2,7 +2,7 @@
 
 use crate::support::play;
 
-/// Protects: documents from being broken by the second edit of a call.
+/// The second edit of a call does not corrupt the document.
 #[test]
 fn two_edits_in_one_call_equal_two_calls() {
     for function in [

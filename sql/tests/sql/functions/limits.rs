@@ -1,4 +1,4 @@
-//! The limit on values is exact and holds wherever an expression stands, and slow functions can be interrupted.
+//! The value size limit is exact and applies to expressions in any position, and slow functions can be interrupted.
 
 use ferrolite_sql::{Error, Limits, Session, Step, ValueRef};
 
@@ -25,7 +25,7 @@ fn run_all(session: &mut Session, script: &str) {
     }
 }
 
-/// Protects: results that fit from being refused, and results that are one byte longer from being returned.
+/// A result of exactly the limit is returned, and one that is a byte longer is refused.
 #[test]
 fn the_limit_is_exact() {
     let (_directory, _database, mut session) = open();
@@ -102,7 +102,7 @@ fn the_limit_is_exact() {
     }
 }
 
-/// Protects: the limit from expressions that are not in the statement's own text, and the rows from a statement that it stops.
+/// The limit also applies to expressions outside the statement's own text, and a stopped statement changes no rows.
 #[test]
 fn the_limit_holds_wherever_an_expression_stands() {
     for large in [
@@ -175,7 +175,7 @@ fn the_limit_holds_wherever_an_expression_stands() {
             run_all(&mut session, &expand(schema));
             let statement = expand(statement);
             limit(&session, 10_000);
-            // A failed CREATE TABLE costs its transaction.
+            // A failed CREATE TABLE aborts its transaction.
             let in_transaction = !statement.starts_with("CREATE TABLE");
             if in_transaction {
                 run_all(&mut session, "BEGIN");
@@ -211,7 +211,7 @@ fn doubling_stops_at_the_limit() {
     assert_eq!(refusal(&mut session, endless), TOO_BIG);
 }
 
-/// Protects: the limit and the parameters of a statement that is compiled again because the schema has changed.
+/// A statement keeps its limit and its parameters when it is recompiled after a schema change.
 #[test]
 fn a_recompiled_statement_keeps_its_limit_and_parameters() {
     let (_directory, database, mut other) = open();
@@ -249,7 +249,7 @@ fn a_recompiled_statement_keeps_its_limit_and_parameters() {
     );
 }
 
-/// Protects: a node's threads from single calls that take hours.
+/// A single function call that would take hours can be interrupted.
 #[test]
 fn slow_calls_can_be_interrupted() {
     let (_directory, _database, mut session) = open();
@@ -279,7 +279,7 @@ fn slow_calls_can_be_interrupted() {
     }
 }
 
-/// Protects: the results of searches whose operands are too long for the engine's quadratic algorithms.
+/// Searches give the same results when their operands are too long for the engine's quadratic algorithms.
 #[test]
 fn long_searches_have_the_same_results() {
     play(
@@ -293,7 +293,7 @@ fn long_searches_have_the_same_results() {
     );
 }
 
-/// Protects: a node from the statements that aborted it, at the default limit.
+/// Regression test: these statements aborted the node at the default limit.
 #[test]
 fn absurd_arguments_are_refused() {
     play(
@@ -315,7 +315,8 @@ fn absurd_arguments_are_refused() {
     );
 }
 
-/// Protects: what depends on the engine recognizing a function: indexes, types in STRICT tables, JSON subtypes, and determinism.
+/// Features that depend on the engine recognizing a function still work: indexes, types in STRICT tables, JSON
+/// subtypes, and determinism.
 #[test]
 fn guarded_functions_keep_their_properties() {
     play(

@@ -1,4 +1,4 @@
-//! Files of other programs: what the engine cannot do is named, and a database that kept a pointer map goes on without one.
+//! The import check reports what the engine does not support, and a database with a pointer map continues without it.
 
 #[allow(dead_code)]
 #[path = "../../../../pager/tests/common/database.rs"]
@@ -13,8 +13,8 @@ use ferrolite_sql::foreign::{Obstacle, examine};
 use ferrolite_sql::{Database, Step, ValueRef};
 use ferrolite_wal::view::{FramePlace, PageSource, TakenTransaction, WalView};
 
-/// An SQLite file in WAL mode whose schema has these rows: kind, name, table, and statement, if it has one. Whatever has a tree
-/// has an empty one.
+/// Builds an SQLite file in WAL mode from schema rows: type, name, table, and SQL (empty for none). All B-trees are
+/// empty.
 fn file(format: u32, schema: &[(&str, &str, &str, &str)]) -> Vec<u8> {
     let mut bytes = vec![0; PAGE];
     bytes[..16].copy_from_slice(b"SQLite format 3\0");
@@ -31,7 +31,7 @@ fn file(format: u32, schema: &[(&str, &str, &str, &str)]) -> Vec<u8> {
             let kind = if is_index { 10 } else { 13 };
             tree_page(&mut bytes[at(root)..], 0, kind, &[], 0);
         }
-        // An automatic index has no statement: any value that is no text will do.
+        // An automatic index has no SQL; any non-text value represents that.
         let sql = if sql.is_empty() {
             Value::Number(0)
         } else {
@@ -65,7 +65,7 @@ fn look(format: u32, schema: &[(&str, &str, &str, &str)]) -> Option<Obstacle> {
     found
 }
 
-/// Each kind of thing that SQLite does and the engine does not, with the object's name and what helps.
+/// Each feature that SQLite has and the engine lacks is reported with the object's name and a remedy.
 #[test]
 fn what_the_engine_cannot_do_is_named() {
     let t = ("table", "t", "t", "CREATE TABLE t(a TEXT, b INT)");
@@ -122,7 +122,7 @@ fn what_the_engine_cannot_do_is_named() {
         ),
     ];
     for (row, object, remedy) in cases {
-        // Something stands behind it that would be lost with it.
+        // A later object, which would be lost together with the unsupported one.
         let later = ("table", "later", "later", "CREATE TABLE later(x)");
         let found = look(4, &[t, row, later]).unwrap_or_else(|| panic!("{object} was taken"));
         assert_eq!(found.object, object, "{found}");
@@ -142,7 +142,7 @@ fn what_the_engine_cannot_do_is_named() {
     assert!(found.remedy.contains("leave out WITHOUT ROWID"), "{found}");
 }
 
-/// The word DESC counts from schema format 4 on.
+/// DESC takes effect only from schema format 4 on.
 #[test]
 fn old_indexes_that_descend_are_refused() {
     let t = ("table", "t", "t", "CREATE TABLE t(a, b)");
@@ -154,7 +154,7 @@ fn old_indexes_that_descend_are_refused() {
     assert!(found.object.starts_with("index down"), "{found}");
 }
 
-/// What works is taken, also a trigger that SQLite itself could not run.
+/// Supported schemas are accepted, including a trigger that SQLite itself could not run.
 #[test]
 fn ordinary_schemas_are_taken() {
     let schema = [
@@ -218,7 +218,7 @@ fn single(database: &Arc<Database>, sql: &str) -> (i64, Vec<TakenTransaction>) {
     (value, taken)
 }
 
-/// A database whose pointer map an engine has neglected opens, gives the map up before anything else is written, and is sound.
+/// A database with a stale pointer map opens, drops the map before any other write, and passes validation.
 #[test]
 fn a_pointer_map_is_given_up() {
     let directory = tempfile::tempdir().unwrap();
@@ -258,7 +258,7 @@ fn a_pointer_map_is_given_up() {
     assert_eq!(now, tables + 1);
 }
 
-/// A database that the engine cannot read has no sessions, and can be copied and written over all the same.
+/// A database that the engine cannot read has no sessions, but can still be copied and overwritten.
 #[test]
 fn what_cannot_be_used_can_be_saved() {
     let directory = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Databases of all kinds that SQLite makes become such as a cluster has, with the same rows.
+//! Conversion of all kinds of SQLite databases to the cluster's format, with the same rows.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use ferrolite_sql::convert::{Concessions, Target, Watch, convert, is_needed};
 use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
 use ferrolite_wal::view::{NoPages, WalView};
 
-/// Made by the sqlite3 program, see `fixtures/make`.
+/// Files written by the sqlite3 program; see `fixtures/make`.
 const UTF_16: &[u8] = include_bytes!("../../fixtures/utf-16.sqlite");
 const OLD_FORMAT: &[u8] = include_bytes!("../../fixtures/old-format.sqlite");
 const SEARCH: &[u8] = include_bytes!("../../fixtures/search.sqlite");
@@ -25,7 +25,7 @@ struct Converted {
     _directory: tempfile::TempDir,
 }
 
-/// What comes of a file, or what stands in the way.
+/// Converts a file. Returns the result, or the reason why the file is unsupported.
 fn attempt(file: &[u8], format: u32, concessions: &Concessions) -> Result<Converted, String> {
     let directory = tempfile::tempdir().unwrap();
     let [from, to] = ["from", "to"].map(|name| directory.path().join(name));
@@ -71,7 +71,7 @@ fn refused(file: &[u8], without: &[&str]) -> String {
 }
 
 impl Converted {
-    /// The rows of a query, a line each.
+    /// Returns the rows of a query, one string per row.
     fn rows(&mut self, sql: &str) -> Vec<String> {
         let mut statement = self.session.prepare(sql).unwrap().unwrap();
         if statement.needs_write_lock() {
@@ -98,12 +98,12 @@ impl Converted {
     }
 }
 
-/// Texts are the same ones, and indexes have the order of UTF-8.
+/// Text values are preserved, and indexes are in UTF-8 order.
 #[test]
 fn utf_16_becomes_utf_8() {
     let mut database = converted(UTF_16, 4);
     database.is_sound();
-    // SQLite reads the schema from its first row on, and a table has to be there before its trigger.
+    // SQLite reads the schema in row order, so a table must precede its triggers.
     let names = database.rows("SELECT name FROM sqlite_schema");
     assert_eq!(
         names,
@@ -124,7 +124,7 @@ fn utf_16_becomes_utf_8() {
         let query = format!("SELECT id FROM t WHERE name = '{}'", name(i));
         assert_eq!(database.rows(&query), [i.to_string()]);
     }
-    // The same text has other bytes.
+    // The same text now has different bytes.
     let by_bytes = "SELECT id FROM t INDEXED BY bytes WHERE id > 50 AND hex(name) = hex((SELECT name FROM t WHERE id = 299))";
     assert_eq!(database.rows(by_bytes), ["299"]);
     let mut sorted: Vec<_> = (1..=300).map(name).collect();
@@ -137,7 +137,7 @@ fn utf_16_becomes_utf_8() {
     database.is_sound();
 }
 
-/// In an old file DESC has no effect on an index. Here it has.
+/// In an old file DESC has no effect on an index. After the conversion it does.
 #[test]
 fn old_indexes_descend() {
     let mut database = converted(OLD_FORMAT, 1);
@@ -152,7 +152,7 @@ fn old_indexes_descend() {
     assert_eq!(database.rows(query), expected);
 }
 
-/// The texts of FTS5 and FTS4 are there, and what has none is named.
+/// The content of FTS5 and FTS4 tables is preserved, and a virtual table without content is reported.
 #[test]
 fn virtual_tables_become_ordinary_ones() {
     let said = refused(SEARCH, &[]);
@@ -182,7 +182,7 @@ fn virtual_tables_become_ordinary_ones() {
     assert_eq!(rows, ["7|three|third"]);
 }
 
-/// What is no text is not taken for one, unless that is wanted; then two of them may have become the same.
+/// Invalid text is replaced only on request. Two values may then become equal.
 #[test]
 fn what_is_no_text_is_replaced_when_that_is_wanted() {
     let lossy = Concessions {
@@ -195,10 +195,10 @@ fn what_is_no_text_is_replaced_when_that_is_wanted() {
     assert_eq!(rows, ["good|1", "caf\u{fffd}|2", "\u{fffd}|3"]);
 }
 
-/// SQLite takes half a character for one, and finds nothing wrong. No index may come of that which does not have the texts of its table.
+/// SQLite accepts an unpaired surrogate. The conversion must not produce an index whose text differs from its table's.
 #[test]
 fn half_characters_are_found_in_tables_and_indexes() {
-    // The second half of a character of row 7.
+    // The low surrogate of a character in row 7.
     let places = UTF_16.windows(4).enumerate();
     let places = places.filter(|(_, bytes)| bytes == &[0, 0xd8, 7, 0xdc]);
     let said = places.map(|(at, _)| {
@@ -219,7 +219,7 @@ fn half_characters_are_found_in_tables_and_indexes() {
     }
 }
 
-/// A conversion that nobody waits for ends.
+/// A cancelled conversion stops.
 #[test]
 fn a_conversion_can_be_given_up() {
     let directory = tempfile::tempdir().unwrap();
@@ -231,7 +231,7 @@ fn a_conversion_can_be_given_up() {
     assert_eq!(ended, Err(Error::Interrupted));
 }
 
-/// Tables WITHOUT ROWID and with STORED columns have the same rows, indexes and columns that are worked out.
+/// WITHOUT ROWID tables and tables with STORED columns keep their rows, indexes and generated values.
 #[test]
 fn rows_get_the_layout_of_a_cluster() {
     let directory = tempfile::tempdir().unwrap();
@@ -266,7 +266,8 @@ fn rows_get_the_layout_of_a_cluster() {
     database.is_sound();
 }
 
-/// An index of a table WITHOUT ROWID may have what no row has: a default, an expression, and not every row.
+/// An index on a WITHOUT ROWID table may contain values that no row stores (a default, an expression), and may be
+/// partial.
 #[test]
 fn indexes_find_rows_that_were_named_by_key() {
     let mut database = converted(LAYOUTS, 4);

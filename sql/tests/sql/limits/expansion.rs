@@ -19,7 +19,7 @@ fn answers<const N: usize>(setup: Vec<String>, statements: [&str; N]) -> [String
         }
         statements.map(|sql| run(&mut session, sql).unwrap_or_else(|error| format!("!{error}")))
     };
-    // The stack of a node's threads.
+    // The stack size of a node's threads.
     let thread = std::thread::Builder::new().stack_size(64 << 20);
     std::thread::scope(|scope| thread.spawn_scoped(scope, work).unwrap().join().unwrap())
 }
@@ -57,7 +57,7 @@ fn with(levels: usize, step: &str) -> String {
     format!("WITH {} SELECT * FROM v{levels}", tables.join(", "))
 }
 
-/// `step` inside of itself, in the place of its `@`.
+/// Nests `step` in itself, in place of its `@`.
 fn nested(levels: usize, step: &str, innermost: &str) -> String {
     (0..levels).fold(innermost.to_owned(), |inner, _| step.replace('@', &inner))
 }
@@ -218,7 +218,7 @@ fn triggers_and_foreign_key_actions_that_multiply_are_refused() {
     assert_refused(tables(keys).collect(), statements, TOO_MANY);
 }
 
-/// Protects: queries that are small as written, and that only flattening or moving their conditions would blow up.
+/// Small queries that only flattening or predicate pushdown would blow up run unoptimized.
 #[test]
 fn what_would_grow_by_optimizing_runs_as_it_is() {
     for (step, wanted) in [
@@ -249,7 +249,7 @@ fn what_would_grow_by_optimizing_runs_as_it_is() {
     );
 }
 
-/// Protects: generated reports and bulk loads, which are large without multiplying.
+/// Generated reports and bulk loads, which are large but do not multiply, are accepted.
 #[test]
 fn large_statements_are_accepted() {
     let columns: Vec<String> = (0..100).map(|nth| format!("a + {nth} AS c{nth}")).collect();
@@ -267,7 +267,7 @@ fn large_statements_are_accepted() {
     );
 }
 
-/// Protects: a node's threads from compiling for a client that has left, and other clients from that interrupt.
+/// Compilation stops when its client has left, and that interrupt does not affect other clients.
 #[test]
 fn compilation_stops_on_an_interrupt() {
     let (_directory, database, mut session) = open();

@@ -69,7 +69,7 @@ const DEFINITIONS: &[&str] = &[
     "VACUUM",
 ];
 
-/// A database with [`SCHEMA`], on which the budget is checked every few instructions.
+/// Creates a database with [`SCHEMA`], on which the budget is checked every few instructions.
 fn prepared(in_transaction: bool) -> (tempfile::TempDir, Session) {
     let (directory, _, mut session) = open();
     for sql in SCHEMA.lines().filter(|line| !line.is_empty()) {
@@ -262,7 +262,7 @@ fn temporary_space_is_bounded_and_released() {
         let (_directory, _database, mut session) = open();
         session.set_limits(limits);
         run(&mut session, "CREATE TABLE t(a)").unwrap();
-        // It would keep these files in memory.
+        // The engine by itself would then keep temporary files in memory.
         run(&mut session, "PRAGMA temp_store = MEMORY").unwrap();
         for sql in &spills {
             assert_eq!(run(&mut session, sql), Err(expected.into()), "{sql}");

@@ -1,8 +1,8 @@
-//! Statements whose meaning the dialect has to see to, with SQLite's answers.
+//! Statements that need a compatibility rewrite, with SQLite's results.
 
 use crate::support::{open, play};
 
-/// Protects: texts in double quotes, which applications write in their first statements, in triggers as well.
+/// Double-quoted strings work in statements and triggers. Many applications use them at startup.
 #[test]
 fn texts_in_double_quotes() {
     play(
@@ -16,7 +16,7 @@ fn texts_in_double_quotes() {
     );
 }
 
-/// Protects: that drivers learn of times and truth values that come through a view.
+/// Declared types pass through views, so that drivers recognize times and booleans.
 #[test]
 fn declared_types_come_through() {
     let (_directory, _database, mut session) = open();
@@ -47,7 +47,7 @@ fn declared_types_come_through() {
     }
 }
 
-/// Protects: that a temporary table stands before another of its name, also in a subquery.
+/// A temporary table shadows a permanent table of the same name, also in a subquery.
 #[test]
 fn temporary_tables_stand_in_front() {
     play(
@@ -60,7 +60,7 @@ fn temporary_tables_stand_in_front() {
     );
 }
 
-/// Protects: upserts for a constraint that would replace rows by itself, for which the engine panicked.
+/// Regression test: the engine panicked on an upsert whose target constraint has ON CONFLICT REPLACE.
 #[test]
 fn do_stands_before_what_a_constraint_says() {
     play(
@@ -85,8 +85,8 @@ fn do_stands_before_what_a_constraint_says() {
     );
 }
 
-/// Protects: queries written for Access or SQL Server, and nodes from queries that the engine's parser followed into brackets until its stack
-/// ended.
+/// Square brackets quote identifiers, as in queries written for Access or SQL Server. The engine's parser would recurse
+/// into them until its stack overflowed.
 #[test]
 fn brackets_are_quotes() {
     play(

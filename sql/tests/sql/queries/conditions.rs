@@ -1,4 +1,5 @@
-//! Conditions as programs write them: with texts in double quotes, guards, tables that come later, and by the thousand.
+//! Conditions as applications write them: with double-quoted strings, guards, forward references to tables, and
+//! thousands of terms.
 
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use ferrolite_pager::PageFile;
 use ferrolite_sql::Database;
 use ferrolite_wal::view::{NoPages, WalView};
 
-/// Protects: guards of functions that fail, on which the first start of programs depends that keep JSON beside plain text.
+/// Conditions short-circuit. Applications that store JSON next to plain text guard failing functions in this way.
 #[test]
 fn conditions_stop_where_it_is_decided() {
     play(
@@ -40,7 +41,7 @@ fn conditions_stop_where_it_is_decided() {
     );
 }
 
-/// Protects: the snapshots of LXD and Incus, whose queries name tables before they join them.
+/// The snapshot queries of LXD and Incus refer to tables before they join them.
 #[test]
 fn on_names_a_later_table() {
     play(
@@ -60,7 +61,7 @@ fn on_names_a_later_table() {
     );
 }
 
-/// Protects: conditions that programs put together from keys, a thousand at a time.
+/// Applications generate conditions from a thousand keys at a time.
 #[test]
 fn long_conditions() {
     let any = |n: usize| {
@@ -86,7 +87,8 @@ fn long_conditions() {
     ));
 }
 
-/// Protects: the first starts of Juju, LXD and Incus. What is created so has to work when the database is opened again, too.
+/// Juju, LXD and Incus create such schemas on their first start. The schema must also work after the database is
+/// reopened.
 #[test]
 fn texts_in_double_quotes_in_the_schema() {
     play(
@@ -109,7 +111,7 @@ fn texts_in_double_quotes_in_the_schema() {
     );
 }
 
-/// Protects: what is refused as SQLite refuses it, rather than answered in some way.
+/// Statements that SQLite refuses are refused.
 #[test]
 fn what_makes_no_sense_is_refused() {
     play(
@@ -126,7 +128,7 @@ fn what_makes_no_sense_is_refused() {
     );
 }
 
-/// Protects: counters and sums that are kept by an upsert.
+/// Upserts with subqueries, as used for counters and sums.
 #[test]
 fn an_upsert_asks_queries() {
     play(
@@ -150,7 +152,7 @@ fn an_upsert_asks_queries() {
     );
 }
 
-/// Protects: triggers say what they say to SQLite, whatever the schema has become since.
+/// Triggers have the same meaning as in SQLite, also after later schema changes.
 #[test]
 fn triggers_mean_what_they_say() {
     play(
@@ -171,7 +173,7 @@ fn triggers_mean_what_they_say() {
     );
 }
 
-/// Protects: a node that leads for the first time, and one that is started again: the engine reads the schema from its text.
+/// The engine parses the schema from its text when a node restarts or first becomes the leader.
 #[test]
 fn the_schema_means_the_same_when_it_is_read_again() {
     let (directory, database, mut session) = open();

@@ -1,6 +1,6 @@
-//! Any bytes as a statement: the target `sql_rewriter` of `fuzz/`, on its seeds and some thousand variations of them.
+//! Runs the fuzz target `sql_rewriter` on its corpus and on a few thousand mutations of it.
 //!
-//! It is tried here because the engine is built here; in `fuzz/` it would be built once more.
+//! The test is here because this workspace already builds the engine; `fuzz/` would build it again.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ mod target;
 
 const ROUNDS: u64 = 6000;
 
-/// A seed with words of others, and with a few bytes that are wrong.
+/// Returns a seed with words from other seeds and a few corrupted bytes.
 fn variation(random: &mut Rng, seeds: &[Vec<u8>]) -> Vec<u8> {
     let any = |random: &mut Rng| &seeds[random.usize(..seeds.len())];
     let mut input = any(random).clone();
@@ -43,7 +43,7 @@ fn variation(random: &mut Rng, seeds: &[Vec<u8>]) -> Vec<u8> {
     input
 }
 
-/// Protects: a node from any text that a client sends.
+/// No input from a client makes the rewriter panic.
 #[test]
 fn any_bytes_are_a_statement_or_refused() {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus/sql_rewriter");

@@ -1,8 +1,8 @@
-//! Conditions for groups, and names in conditions.
+//! HAVING clauses, and name resolution in conditions.
 
 use crate::support::play;
 
-/// Protects: reports that choose groups by what other tables say of them.
+/// HAVING can select groups with subqueries on other tables.
 #[test]
 fn having_asks_queries() {
     play(
@@ -18,7 +18,7 @@ fn having_asks_queries() {
     );
 }
 
-/// Protects: names that a result gives, where something else stands beside an extreme.
+/// Result aliases work in conditions, also in queries with bare columns next to `min()` or `max()`.
 #[test]
 fn names_of_a_result_in_its_conditions() {
     play(
@@ -31,7 +31,7 @@ fn names_of_a_result_in_its_conditions() {
     );
 }
 
-/// Protects: that a compound is refused for its parts also where a join takes it apart.
+/// A compound with different column counts is refused even if a join is pushed into it.
 #[test]
 fn parts_of_a_compound_have_as_many_columns() {
     play(
@@ -41,7 +41,7 @@ fn parts_of_a_compound_have_as_many_columns() {
     );
 }
 
-/// Protects: queries in ON, which a table of a WITH is asked by.
+/// Subqueries in ON can refer to common table expressions.
 #[test]
 fn tables_of_a_with_are_known_in_on() {
     play(
@@ -53,7 +53,7 @@ fn tables_of_a_with_are_known_in_on() {
     );
 }
 
-/// Protects: a parameter that CASE compares with columns of several types.
+/// CASE compares its unconverted operand with columns of several types.
 #[test]
 fn a_case_compares_its_value_as_it_is() {
     play(
@@ -67,7 +67,7 @@ fn a_case_compares_its_value_as_it_is() {
     );
 }
 
-/// Protects: constants of a subquery that the query around groups and sorts by, from being taken for places of columns.
+/// A constant column of a subquery is not mistaken for a column number in the outer GROUP BY or ORDER BY.
 #[test]
 fn a_constant_is_no_place_of_a_column() {
     play(

@@ -1,9 +1,9 @@
-//! How many instructions queries over views take, beside SQLite. No clock is asked.
+//! Instruction counts of queries over views, compared with SQLite's. The tests do not measure time.
 
 use crate::support::{open, run};
 use ferrolite_sql::{Session, Step};
 
-/// What the engine may need more than twice SQLite's instructions, to begin and to end.
+/// The number of instructions that the engine may need for setup and teardown, in addition to twice SQLite's count.
 const SMALL: u64 = 100;
 
 fn make(session: &mut Session, script: &str) {
@@ -12,7 +12,7 @@ fn make(session: &mut Session, script: &str) {
     }
 }
 
-/// Each line is what SQLite 3.40 needs, and the query.
+/// Each line has the instruction count of SQLite 3.40, followed by the query.
 fn check(session: &Session, queries: &str) {
     let mut slow = Vec::new();
     for line in queries.lines().map(str::trim).filter(|sql| !sql.is_empty()) {
@@ -38,7 +38,7 @@ fn check(session: &Session, queries: &str) {
     );
 }
 
-/// Protects: every application that asks views, subqueries and WITHs for a few of many rows.
+/// Selective queries through views, subqueries and common table expressions use indexes.
 #[test]
 fn a_few_of_many_rows_are_found_through_views() {
     let (_directory, _database, mut session) = open();
@@ -85,7 +85,7 @@ fn a_few_of_many_rows_are_found_through_views() {
         80 SELECT id, rank() OVER (PARTITION BY kind ORDER BY id) FROM plain WHERE name = 'n7'
         84 SELECT * FROM (SELECT id, name FROM t UNION ALL SELECT id, 'x' || w FROM u WHERE id < 10) WHERE name = 'n7'",
     );
-    // SQLite builds these views whole, with 40,000 instructions and more.
+    // SQLite materializes these views, with 40,000 instructions or more.
     check(
         &session,
         "60 SELECT t.id, v.w FROM t LEFT JOIN both AS v ON v.id = t.other WHERE t.id = 8
@@ -96,7 +96,7 @@ fn a_few_of_many_rows_are_found_through_views() {
     );
 }
 
-/// Protects: programs whose every question is a view of ten tables, as those that manage machines and their networks.
+/// Lookups through a view of ten tables, as infrastructure management applications issue them.
 #[test]
 fn a_view_of_many_tables_finds_one_thing() {
     let (_directory, _database, mut session) = open();
@@ -147,7 +147,7 @@ fn a_view_of_many_tables_finds_one_thing() {
     );
 }
 
-/// Protects: large trees without an index, of which many rows go at once or get other keys, from a look through all rows for each.
+/// Deleting or rekeying many rows of a large, unindexed, self-referencing table does not scan the table for each row.
 #[test]
 fn a_row_of_a_large_tree_costs_as_much_as_one_of_a_small_tree() {
     for change in [

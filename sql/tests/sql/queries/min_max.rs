@@ -1,8 +1,8 @@
-//! Columns beside `max()` and `min()`.
+//! Bare columns next to `max()` and `min()`.
 
 use crate::support::{open, play, run};
 
-/// Protects: streams of changes and journals, which take the last entry of each thing.
+/// Change logs and journals use this to select the latest entry per key.
 #[test]
 fn columns_come_from_the_row_of_the_extreme() {
     play(
@@ -57,7 +57,7 @@ fn columns_come_from_the_row_of_the_extreme() {
     );
 }
 
-/// Protects: the same where queries, groups and joins meet.
+/// The same holds in combination with subqueries, groups and joins.
 #[test]
 fn wherever_they_stand() {
     play(
@@ -94,7 +94,7 @@ fn wherever_they_stand() {
     );
 }
 
-/// Protects: programs that find columns by their names.
+/// The rewrite preserves column names, by which applications find columns.
 #[test]
 fn columns_keep_their_names() {
     let (_directory, _database, mut session) = open();
@@ -116,7 +116,7 @@ fn columns_keep_their_names() {
     }
 }
 
-/// Protects: queries that compare something with the extremes of another, and have none themselves.
+/// An aggregate in an IN subquery does not make the outer query an aggregate query.
 #[test]
 fn an_extreme_behind_in_is_not_of_the_query_around() {
     play(

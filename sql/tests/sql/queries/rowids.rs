@@ -2,7 +2,7 @@
 
 use crate::support::play;
 
-/// Protects: that ANALYZE changes no answer.
+/// ANALYZE does not change any result.
 #[test]
 fn joins_find_their_rows_after_analyze() {
     play(

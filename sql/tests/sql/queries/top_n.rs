@@ -1,4 +1,4 @@
-//! Queries that sort many rows and want a few.
+//! Top-N queries: ORDER BY with a small LIMIT.
 
 use std::fmt::Write as _;
 
@@ -37,7 +37,7 @@ fn fill(session: &mut Session, rng: &mut Rng, rows: usize) {
 fn rows(session: &Session, sql: &str, params: &[i64]) -> Vec<String> {
     let mut statement = session.prepare(sql).unwrap().unwrap();
     let mut rows = Vec::new();
-    // What the first run has noted is nothing to the second.
+    // State from the first run must not affect the second.
     for _ in 0..2 {
         rows.clear();
         statement
@@ -51,7 +51,7 @@ fn rows(session: &Session, sql: &str, params: &[i64]) -> Vec<String> {
     rows
 }
 
-/// Protects: every list of the newest, the greatest, the next page.
+/// A query with LIMIT returns a prefix of the rows of the query without it.
 #[test]
 fn the_first_rows_are_those_of_all_rows() {
     let mut rng = Rng::with_seed(7);
@@ -110,7 +110,7 @@ fn the_first_rows_are_those_of_all_rows() {
     }
 }
 
-/// Protects: lists of the newest from a sort of everything for each.
+/// A top-N query does not sort all rows.
 #[test]
 fn few_rows_are_sorted_for_a_few() {
     let (_directory, _database, mut session) = open();
@@ -130,7 +130,7 @@ fn few_rows_are_sorted_for_a_few() {
         let sorted = instructions(&format!(
             "SELECT id, at, name FROM t ORDER BY {order} LIMIT 5"
         ));
-        // To sort a row takes at least five more.
+        // Sorting a row takes at least five more instructions.
         assert!(sorted < one + 3000 / 2, "{order}: {sorted} and {one}");
     }
 }

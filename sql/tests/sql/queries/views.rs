@@ -1,8 +1,8 @@
-//! Changes of views.
+//! Writes to views, and rewrites of views and subqueries.
 
 use crate::support::play;
 
-/// Protects: applications that write to views, and the schemas that they bring along.
+/// Applications can write to views through INSTEAD OF triggers.
 #[test]
 fn triggers_stand_instead_of_changes() {
     play(
@@ -78,7 +78,7 @@ fn triggers_stand_instead_of_changes() {
     );
 }
 
-/// Protects: groups by a column of a subquery that a column of the result shares its name with.
+/// GROUP BY uses a subquery's column although a result alias has the same name.
 #[test]
 fn a_subquery_calls_its_columns_by_their_names() {
     play(
@@ -90,7 +90,7 @@ fn a_subquery_calls_its_columns_by_their_names() {
     );
 }
 
-/// Protects: joins with what is one thing or another, whose parts have conditions of their own.
+/// In a join with a UNION ALL, each arm keeps its own conditions.
 #[test]
 fn a_join_with_a_union_keeps_its_conditions_apart() {
     play(

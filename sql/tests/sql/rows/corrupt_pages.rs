@@ -1,4 +1,4 @@
-//! Pages that nobody vouches for.
+//! Row decoding from corrupt pages.
 
 use std::path::Path;
 
@@ -11,8 +11,8 @@ use super::replica::Pages;
 const PAGE_BYTES: usize = 512;
 const ROUNDS: u64 = 1000;
 
-/// Protects: a node from what is damaged. Any two states are read to an end, or to an error. They are variations of the seeds of the fuzz target
-/// `pager_changes`, which knows no SQL.
+/// Reading any two states either completes or returns an error. The states are mutations of the corpus of the fuzz
+/// target `pager_changes`, which does not cover the SQL layer.
 #[test]
 fn damaged_pages_are_an_error_at_most() {
     let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus/pager_changes");
@@ -31,7 +31,7 @@ fn damaged_pages_are_an_error_at_most() {
         let mut data = rng.choice(&seeds).unwrap().clone();
         let pages = usize::from(u16::from_le_bytes([data[0], data[1]]));
         for _ in 0..rng.usize(0..8) {
-            // The schema is in front.
+            // The schema is at the start.
             let end = if rng.bool() { 1024 } else { data.len() };
             let at = rng.usize(2..end);
             data[at] ^= rng.u8(..);

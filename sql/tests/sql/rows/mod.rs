@@ -1,5 +1,5 @@
-//! The rows that a transaction has changed, as they are read off its pages: each script runs on an engine, and a copy gets nothing but the
-//! events of its transactions. Both have to hold the same.
+//! Row changes decoded from the pages of a transaction. Each script runs on an engine, and a replica receives only the
+//! events of its transactions. Both must end with the same content.
 
 mod corrupt_pages;
 mod random_transactions;
@@ -11,7 +11,7 @@ use ferrolite_pager::content::{Builder, Kind, Settings, Value, encode};
 use ferrolite_sql::rows::Reader;
 use replica::{Followed, Pages, told};
 
-/// Protects: values as a query shows them, and not as they are stored.
+/// Values are reported as a query returns them, not as they are stored.
 #[test]
 fn values_are_those_of_sql() {
     let mut followed = Followed::new(4096);
@@ -37,7 +37,7 @@ fn values_are_those_of_sql() {
     );
 }
 
-/// Protects: rows from before a column was added. They have its default, whether they were written since or not.
+/// Rows that predate a column have its default, whether or not they were written since.
 #[test]
 fn columns_come_and_go() {
     let mut followed = Followed::new(4096);
@@ -75,7 +75,7 @@ fn columns_come_and_go() {
     );
 }
 
-/// Protects: that a table WITHOUT ROWID, which is kept as an ordinary one, looks like what it is.
+/// A WITHOUT ROWID table is reported as such, although it is stored as an ordinary table.
 #[test]
 fn tables_without_rowid_are_known_by_their_key() {
     let mut followed = Followed::new(4096);
@@ -89,7 +89,7 @@ fn tables_without_rowid_are_known_by_their_key() {
     assert_eq!(followed.told(), ["-kv: 'a'|3", "+kv: 'c'|3"]);
 }
 
-/// Protects: a copy to which rows are applied as they come. No row is ever in the way of one that has to stay.
+/// Changes can be applied in the order reported: no row conflicts with a row that must stay.
 #[test]
 fn keys_change_places() {
     let mut followed = Followed::new(4096);
@@ -104,7 +104,7 @@ fn keys_change_places() {
     followed.told();
 }
 
-/// Protects: that moving rows is no change of them: neither between pages, nor of all of them.
+/// Moving rows is not a change, whether between pages or for the whole database.
 #[test]
 fn what_only_moves_is_not_told() {
     let mut followed = Followed::new(512);
@@ -136,7 +136,7 @@ fn what_only_moves_is_not_told() {
     assert_eq!(followed.told().len(), 301);
 }
 
-/// Protects: DDL in the order in which a copy can follow it.
+/// DDL is reported in an order that a replica can apply.
 #[test]
 fn definitions_are_statements_for_a_copy() {
     let mut followed = Followed::new(4096);
@@ -171,7 +171,7 @@ fn definitions_are_statements_for_a_copy() {
     );
 }
 
-/// Protects: the way in which SQLite's documentation has tables changed for which ALTER TABLE is not enough.
+/// The procedure that SQLite documents for changes that ALTER TABLE cannot make.
 #[test]
 fn a_table_that_is_made_anew() {
     let mut followed = Followed::new(4096);
@@ -209,7 +209,7 @@ fn a_table_that_is_made_anew() {
     );
 }
 
-/// Protects: a reader that joins later, and one that is given a whole database as an import is.
+/// A reader can start at any state, or receive a whole database as in an import.
 #[test]
 fn a_reader_begins_anywhere() {
     let mut followed = Followed::new(4096);
@@ -231,7 +231,7 @@ fn a_reader_begins_anywhere() {
     assert_eq!(followed.told(), ["-t 1: 1"]);
 }
 
-/// Protects: the pace of small transactions in large databases, when large values take the places of others.
+/// Small transactions in large databases read few pages, even when large values reuse the pages of others.
 #[test]
 fn what_is_read_is_what_was_written() {
     let mut followed = Followed::new(512);
@@ -249,7 +249,7 @@ fn what_is_read_is_what_was_written() {
     ] {
         followed.run("BEGIN");
         followed.run(sql);
-        // Values change their places while there are free ones.
+        // Values move to other pages while there are free ones.
         followed.run("UPDATE t SET b = b || x'02'");
         followed.run("DELETE FROM t WHERE id = 1");
         followed
@@ -264,7 +264,7 @@ fn what_is_read_is_what_was_written() {
     followed.told();
 }
 
-/// Protects: a feed from rows that a query cannot show.
+/// A row whose generated column cannot be evaluated does not stop the feed.
 #[test]
 fn a_generated_column_may_make_no_sense() {
     let mut followed = Followed::new(4096);
@@ -275,7 +275,8 @@ fn a_generated_column_may_make_no_sense() {
     assert_eq!(followed.all_from_nothing()[1..], ["+t 1: '{'|NULL"]);
 }
 
-/// Protects: a feed over an upgrade. Releases up to 0.1 kept tables WITHOUT ROWID by their key, and these are made anew.
+/// A feed continues across an upgrade. Releases up to 0.1 stored WITHOUT ROWID tables by their key, and such tables are
+/// rebuilt.
 #[test]
 fn tables_of_old_releases_are_made_anew() {
     let mut record = Vec::new();

@@ -1,4 +1,4 @@
-//! Transactions that are drawn.
+//! Row decoding for randomly generated transactions.
 
 use fastrand::Rng;
 
@@ -14,7 +14,7 @@ const TABLES: &[&str] = &[
 struct Drawing {
     rng: Rng,
     followed: Followed,
-    /// For the names of what is new.
+    /// A counter for the names of new objects.
     made: u32,
 }
 
@@ -47,7 +47,7 @@ impl Drawing {
         format!("n{}", self.made)
     }
 
-    /// A statement. It may fail.
+    /// Generates a statement, which may fail.
     fn statement(&mut self) -> Option<String> {
         let tables =
             "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'";
@@ -119,7 +119,7 @@ impl Drawing {
     }
 }
 
-/// Protects: every consumer of a feed. Whatever is done in whatever order, the events lead from each state to the next.
+/// For any statements in any order, the events transform each state into the next.
 #[test]
 fn whatever_is_drawn_a_copy_can_follow() {
     for seed in 0..3 {
@@ -139,7 +139,7 @@ fn whatever_is_drawn_a_copy_can_follow() {
             }
             for _ in 0..steps {
                 if let Some(sql) = drawing.statement() {
-                    // Many make no sense.
+                    // Many statements are invalid.
                     let _ = drawing.followed.attempt(&sql);
                 }
             }
@@ -149,7 +149,7 @@ fn whatever_is_drawn_a_copy_can_follow() {
                 } else {
                     "COMMIT"
                 };
-                // A failure may have ended it.
+                // An error may have ended the transaction.
                 let _ = drawing.followed.attempt(end);
             }
             drawing.followed.compare();

@@ -1,4 +1,4 @@
-//! A database whose transactions are read, and a copy to which the events are applied.
+//! A database whose transactions are decoded, and a replica to which the events are applied.
 
 use std::cell::Cell;
 use std::fmt::Write as _;
@@ -20,7 +20,7 @@ impl Pages {
     }
 }
 
-/// What is told of a transaction that has written all pages.
+/// Returns the events of a transaction that has written all pages.
 pub fn told(mut reader: Reader, before: &Pages, after: &Pages) -> Vec<String> {
     let changed: Vec<u32> = (1..=before.pages().max(after.pages())).collect();
     let transaction = Transaction {
@@ -66,7 +66,7 @@ impl Opened {
         }
     }
 
-    /// Runs a statement, and returns its rows and the pages that it has committed.
+    /// Runs a statement. Returns its rows and the pages that it committed.
     fn run(
         &mut self,
         sql: &str,
@@ -112,12 +112,12 @@ pub struct Followed {
     reader: Reader,
     copy: Opened,
     told: Vec<String>,
-    /// How many pages were asked for, in the last transaction, and how many it has written.
+    /// The number of pages read to decode the last transaction. `written` is the number of pages that it wrote.
     pub read: usize,
     pub written: usize,
 }
 
-/// Values as SQL writes them.
+/// Formats values as SQL literals.
 fn shown(values: &[ValueRef<'_>]) -> String {
     let mut text = String::new();
     for (nth, value) in values.iter().enumerate() {
@@ -170,7 +170,7 @@ impl Followed {
         }
     }
 
-    /// Runs a statement that has to succeed. If a transaction ends with it, the copy follows.
+    /// Runs a statement that must succeed. If it ends a transaction, the replica is updated.
     pub fn run(&mut self, sql: &str) {
         self.attempt(sql)
             .unwrap_or_else(|error| panic!("{sql}: {error}"));
@@ -189,7 +189,7 @@ impl Followed {
         self.source.all(sql)
     }
 
-    /// The rows of a query that may fail.
+    /// Returns the rows of a query that may fail.
     pub fn rows_of(&mut self, sql: &str) -> Result<Vec<String>, Error> {
         Ok(self.source.run(sql, &[])?.0)
     }
@@ -230,7 +230,7 @@ impl Followed {
         self.pages = after;
     }
 
-    /// What was told since this was last called. Both databases have the same.
+    /// Returns the events since the last call, and asserts that both databases have the same content.
     pub fn told(&mut self) -> Vec<String> {
         self.compare();
         std::mem::take(&mut self.told)
@@ -261,12 +261,12 @@ impl Followed {
         }
     }
 
-    /// What is told of all that there is by one who knows of nothing.
+    /// Returns the events that a new reader reports for the whole database.
     pub fn all_from_nothing(&self) -> Vec<String> {
         told(Reader::new(), &Pages::default(), &self.pages)
     }
 
-    /// What is told by one who tells of no more than so many places.
+    /// Returns the same events from a reader that is limited to `max_places` ranges of rows.
     pub fn up_to(&self, max_places: usize) -> Vec<String> {
         let reader = Reader::new().with_max_places(max_places);
         told(reader, &Pages::default(), &self.pages)
@@ -284,7 +284,7 @@ fn define(copy: &mut Opened, definition: &Definition) -> Result<(), Error> {
     copy.run(&definition.statement, &[]).map(drop)
 }
 
-/// Deletes the old row, and puts the new one.
+/// Deletes the old row and inserts the new one.
 fn apply(copy: &mut Opened, change: &Change<'_>) -> Result<(), Error> {
     let table = change.table.name.replace('"', "\"\"");
     let name = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));

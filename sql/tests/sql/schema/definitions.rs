@@ -1,8 +1,8 @@
-//! What `sqlite_schema` shows, with SQLite's answers.
+//! The contents of `sqlite_schema`, compared with SQLite's.
 
 use crate::support::{open, opened, play, reopened, run};
 
-/// Protects: programs that look for their own words in the schema.
+/// Applications search the schema for the text that they wrote.
 #[test]
 fn texts_and_names_are_as_written() {
     play(
@@ -25,7 +25,7 @@ fn texts_and_names_are_as_written() {
     );
 }
 
-/// Protects: names of constraints, and all else that ALTER TABLE has no reason to change.
+/// ALTER TABLE preserves constraint names and all other text that it need not change.
 #[test]
 fn altered_tables_keep_their_words() {
     play(
@@ -48,7 +48,7 @@ fn altered_tables_keep_their_words() {
     );
 }
 
-/// Protects: columns that refer to a parent, and names that get capitals.
+/// Dropping and renaming columns that refer to a parent, and renames that only change case.
 #[test]
 fn columns_are_dropped_and_renamed_whatever_they_say() {
     play(
@@ -79,7 +79,7 @@ fn columns_are_dropped_and_renamed_whatever_they_say() {
     );
 }
 
-/// Protects: migrations that put another table in the place of one, with `legacy_alter_table` as Django and LXD have it.
+/// Migrations such as Django's and LXD's replace a table under `legacy_alter_table`.
 #[test]
 fn the_old_name_stays_where_it_is_wished() {
     play(
@@ -118,7 +118,7 @@ fn the_old_name_stays_where_it_is_wished() {
     );
 }
 
-/// Protects: that programs see no tables but their own and SQLite's, and find the counter of a table by its name.
+/// Applications see only their own tables and SQLite's, and find a table's counter under its name.
 #[test]
 fn autoincrement_makes_no_table_of_the_engine() {
     play(
@@ -148,7 +148,7 @@ fn autoincrement_makes_no_table_of_the_engine() {
     );
 }
 
-/// Protects: the schema that a change fails to make, and the transaction around it.
+/// A failed schema change leaves the schema and the enclosing transaction intact.
 #[test]
 fn a_change_that_fails_leaves_nothing() {
     play(
@@ -169,7 +169,7 @@ fn a_change_that_fails_leaves_nothing() {
     );
 }
 
-/// Protects: every database with such names when its node is started again, or another leads.
+/// A database with such names loads again after a restart or a leader change.
 #[test]
 fn what_is_stored_is_read_again() {
     let (directory, database, mut session) = open();
@@ -210,7 +210,8 @@ fn what_is_stored_is_read_again() {
     }
 }
 
-/// Protects: clusters that are upgraded node by node. What a released node drops under another name than it looks for leaves its row.
+/// Rolling upgrades: an older node that drops an object whose name is not in lower case would leave its schema row
+/// behind.
 #[test]
 fn names_are_small_as_long_as_others_know_no_capitals() {
     let (directory, database, mut session) = open();
@@ -247,7 +248,7 @@ fn names_are_small_as_long_as_others_know_no_capitals() {
     assert!(!database.is_confused());
 }
 
-/// Protects: databases that the first release has written, with their rows.
+/// Databases written by the first release remain fully usable.
 #[test]
 fn a_released_database_can_be_used_in_full() {
     let directory = tempfile::tempdir().unwrap();
@@ -282,7 +283,7 @@ fn a_released_database_can_be_used_in_full() {
     }
 }
 
-/// Protects: clients from views of the past, in a session that has not looked since another one changed the schema.
+/// A session that was idle while another one changed the schema does not use stale views.
 #[test]
 fn views_are_those_of_today() {
     let (_directory, database, mut one) = open();
@@ -297,8 +298,7 @@ fn views_are_those_of_today() {
     }
 }
 
-/// Protects: connections to a node, which were cut because the engine panicked where a session that had not looked meanwhile renamed a
-/// column to which children refer.
+/// Regression test: the engine panicked when a session with a stale schema renamed a parent key column.
 #[test]
 fn a_table_is_altered_that_others_have_just_made() {
     let (_directory, database, mut one) = open();

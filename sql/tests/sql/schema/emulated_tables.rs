@@ -1,8 +1,8 @@
-//! Tables that the engine makes otherwise than they are written, with SQLite's answers.
+//! Emulated table features (WITHOUT ROWID, STORED columns), with SQLite's results.
 
 use crate::support::{open, play, run};
 
-/// Protects: all that can be done with a table WITHOUT ROWID.
+/// All operations on a WITHOUT ROWID table.
 #[test]
 fn without_rowid() {
     play(
@@ -30,7 +30,7 @@ fn without_rowid() {
     );
 }
 
-/// Protects: rows that depend on each other, where one of the tables or both are WITHOUT ROWID.
+/// Foreign keys where one or both tables are WITHOUT ROWID.
 #[test]
 fn without_rowid_foreign_keys() {
     play(
@@ -49,7 +49,7 @@ fn without_rowid_foreign_keys() {
     );
 }
 
-/// Protects: that `INTEGER PRIMARY KEY` is a column like others, and that there is no rowid.
+/// `INTEGER PRIMARY KEY` is an ordinary column, and there is no rowid.
 #[test]
 fn without_rowid_there_is_no_rowid() {
     play(
@@ -80,7 +80,7 @@ fn without_rowid_there_is_no_rowid() {
     );
 }
 
-/// Protects: the last rowid that a client is told, whatever it has inserted since.
+/// Inserts into WITHOUT ROWID tables do not change the last inserted rowid.
 #[test]
 fn the_last_rowid_is_that_of_a_table_that_has_rowids() {
     let (_directory, _database, mut session) = open();
@@ -104,7 +104,7 @@ fn the_last_rowid_is_that_of_a_table_that_has_rowids() {
     }
 }
 
-/// Protects: generated columns that are written STORED.
+/// Generated columns that are declared STORED.
 #[test]
 fn stored_columns() {
     play(

@@ -1,4 +1,4 @@
-//! A schema as large as those of big applications: many triggers, and views on views.
+//! A schema of the size that large applications have: many triggers, and views on views.
 
 use crate::support::{open, run};
 
@@ -6,8 +6,8 @@ const TRIGGERS: usize = 150;
 const VIEWS: usize = 30;
 const ROWS: usize = 2_000;
 
-/// Protects: that what a statement costs does not grow with the schema around it, and that a view on thirty others finds one row
-/// without looking at all.
+/// The cost of a statement does not grow with the schema, and a view on top of thirty others finds one row without a
+/// scan.
 #[test]
 fn many_triggers_and_views_on_views() {
     let (_directory, _database, mut session) = open();

@@ -8,7 +8,7 @@ const SCHEMA: &str = "CREATE TABLE t(id INTEGER PRIMARY KEY, a, b)
     BEGIN
     INSERT INTO s VALUES (1)";
 
-/// Plays statements that must fail with their messages, and leave the schema and the open transaction unchanged.
+/// Runs statements that must fail with the given messages and leave the schema and the open transaction unchanged.
 fn refused(cases: impl IntoIterator<Item = (String, &'static str)>) {
     let cases = cases.into_iter();
     let lines: Vec<String> = cases.map(|(sql, why)| format!("{sql} => !{why}")).collect();
@@ -23,7 +23,7 @@ fn refused(cases: impl IntoIterator<Item = (String, &'static str)>) {
     ));
 }
 
-/// Protects: exported files from expressions that SQLite cannot resolve in a table or an index.
+/// Expressions that SQLite cannot resolve in a table or an index are refused.
 #[test]
 fn expressions_of_tables_and_indexes() {
     let places = [
@@ -53,7 +53,7 @@ fn expressions_of_tables_and_indexes() {
     }));
 }
 
-/// Protects: exported files from queries that only the engine's parser accepts.
+/// Queries that only the engine's parser accepts are refused.
 #[test]
 fn queries_of_views_and_triggers() {
     let places = [
@@ -99,7 +99,7 @@ fn queries_of_views_and_triggers() {
     refused(cases);
 }
 
-/// Protects: exported files from columns, keys and trigger commands that SQLite refuses.
+/// Columns, keys and trigger commands that SQLite refuses are refused.
 #[test]
 fn columns_keys_and_commands() {
     let trigger =
@@ -185,7 +185,7 @@ fn columns_keys_and_commands() {
     );
 }
 
-/// Protects: constraints and views from a dropped or renamed column, and the transaction from the refusal.
+/// Dropping or renaming a column cannot break a constraint or a view, and the transaction survives the refusal.
 #[test]
 fn alter_table_breaks_nothing() {
     play(
@@ -204,7 +204,7 @@ fn alter_table_breaks_nothing() {
     );
 }
 
-/// Protects: nodes from the engine's panic on a trigger whose names begin with a quote.
+/// The engine panics on a trigger whose names begin with a quote.
 #[test]
 fn names_with_quotes_beside_triggers() {
     play(
@@ -220,7 +220,7 @@ fn names_with_quotes_beside_triggers() {
     );
 }
 
-/// Protects: databases in which an earlier release has stored such definitions. They open, and can be repaired.
+/// A database in which an earlier release stored such definitions opens and can be repaired.
 #[test]
 fn an_unportable_schema_can_be_repaired() {
     let directory = tempfile::tempdir().unwrap();

@@ -15,7 +15,7 @@ fn first(session: &Session, query: &mut Statement) -> String {
     value
 }
 
-/// Protects: prepared statements, which are compiled again whenever a temporary table appears or disappears.
+/// Prepared statements are recompiled whenever a temporary table appears or disappears.
 #[test]
 fn a_prepared_statement_follows_the_temporary_schema() {
     let (_directory, _database, mut session) = open();
@@ -42,7 +42,7 @@ fn a_prepared_statement_follows_the_temporary_schema() {
     }
 }
 
-/// Protects: a deferred transaction, which cannot write if compiling its first statement has taken a snapshot.
+/// A deferred transaction could not write if compiling its first statement took a snapshot.
 #[test]
 fn reading_the_temporary_schema_takes_no_snapshot() {
     let (_directory, database, mut session) = open();
@@ -68,7 +68,7 @@ fn reading_the_temporary_schema_takes_no_snapshot() {
     assert!(run(&mut other, "SELECT * FROM s").is_err());
 }
 
-/// Protects: a query that is half read while another statement of its session is compiled.
+/// A partly read query is unaffected when its session compiles another statement.
 #[test]
 fn reading_the_temporary_schema_leaves_an_open_query_alone() {
     let (_directory, _database, mut session) = open();
@@ -88,7 +88,7 @@ fn reading_the_temporary_schema_leaves_an_open_query_alone() {
     assert_eq!(rest.count(), 4999);
 }
 
-/// Protects: ORMs, which look for a temporary table before they create a permanent one. The lookup opens an empty temporary database.
+/// ORMs look for a temporary table before they create a permanent one. The lookup opens an empty temporary database.
 #[test]
 fn schema_statements_work_beside_an_empty_temporary_database() {
     for (begin, end) in [("SELECT 1 => 1", "SELECT 1 => 1"), ("BEGIN", "COMMIT")] {
@@ -114,7 +114,7 @@ fn schema_statements_work_beside_an_empty_temporary_database() {
     }
 }
 
-/// Protects: the schema tables, which the engine guards only under their permanent names.
+/// The engine protects the schema tables only under their permanent names.
 #[test]
 fn the_temporary_schema_table_is_read_only() {
     play(
@@ -130,7 +130,7 @@ fn the_temporary_schema_table_is_read_only() {
     );
 }
 
-/// Protects: the `unoptimized` form of `tests/sql`, which compares nothing if the setting has no effect.
+/// The `unoptimized` form of `tests/sql` would test nothing if the setting had no effect.
 #[test]
 fn the_optimizer_can_be_switched_off() {
     for kind in ["", "TEMP"] {
@@ -172,7 +172,7 @@ fn the_optimizer_can_be_switched_off() {
     }
 }
 
-/// Protects: children of temporary tables, whose keys the engine alone compares and counts wrongly.
+/// The engine by itself compares and counts the foreign keys of temporary tables incorrectly.
 #[test]
 fn temporary_tables_keep_no_orphans() {
     play(
@@ -200,7 +200,7 @@ fn temporary_tables_keep_no_orphans() {
     );
 }
 
-/// Protects: temporary tables that only a trigger on a permanent table writes to.
+/// Keys are enforced in temporary tables that only a trigger on a permanent table writes to.
 #[test]
 fn a_trigger_on_a_permanent_table_keeps_no_orphans() {
     play(
@@ -217,7 +217,7 @@ fn a_trigger_on_a_permanent_table_keeps_no_orphans() {
     );
 }
 
-/// Protects: the engine's temporary schema, which a rollback sets back to what was loaded earlier.
+/// A rollback resets the engine's temporary schema to what was loaded earlier.
 #[test]
 fn corrections_follow_rollbacks() {
     play(

@@ -2,7 +2,7 @@
 
 use crate::support::play;
 
-/// Protects: programs that read `sqlite_temp_schema`.
+/// Applications read `sqlite_temp_schema`.
 #[test]
 fn texts_are_as_written() {
     play(
@@ -22,7 +22,7 @@ fn texts_are_as_written() {
     );
 }
 
-/// Protects: temporary views and triggers over a permanent table that is altered.
+/// Temporary views and triggers follow changes to a permanent table.
 #[test]
 fn a_permanent_table_is_altered() {
     play(
@@ -43,7 +43,7 @@ fn a_permanent_table_is_altered() {
     );
 }
 
-/// Protects: a permanent table and its triggers from changes of the temporary table that hides it.
+/// Changes to a temporary table do not affect the permanent table that it shadows, or that table's triggers.
 #[test]
 fn a_hidden_table_is_left_alone() {
     play(
@@ -61,7 +61,7 @@ fn a_hidden_table_is_left_alone() {
     );
 }
 
-/// Protects: temporary triggers, in which the engine cannot rename a column.
+/// The engine by itself cannot rename a column in a temporary trigger.
 #[test]
 fn a_column_is_renamed_in_triggers() {
     for kind in ["", "TEMP"] {
@@ -80,7 +80,7 @@ fn a_column_is_renamed_in_triggers() {
     }
 }
 
-/// Protects: programs that look for a temporary object by its name, and the rows of objects that are dropped.
+/// Temporary objects can be found by their names, and dropping them removes their schema rows.
 #[test]
 fn names_keep_their_case() {
     play(

@@ -1,4 +1,4 @@
-//! Transactions of one engine put into another one, while that is read from.
+//! Applying one engine's transactions to another engine that is serving reads.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,11 +14,11 @@ use ferrolite_wal::view::{FramePlace, PageSource, TakenTransaction, WalView};
 
 const PAGE: u32 = 4096;
 
-/// The log that both nodes have: page images by entry and place.
+/// The log that both nodes share: page images by entry index and offset.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<HashMap<(u64, u32), Bytes>>>);
 
-/// Where a node's view reads from.
+/// The page source of a node's view.
 struct Source(Log, Arc<PageFile>);
 
 impl PageSource for Source {
@@ -44,7 +44,7 @@ struct Logged {
     pages: Vec<(u32, Bytes, FramePlace)>,
 }
 
-/// A node that leads and one that follows with an engine of its own.
+/// A leader, and a follower with its own engine.
 struct Pair {
     log: Log,
     index: u64,
@@ -77,7 +77,7 @@ impl Pair {
         }
     }
 
-    /// Runs statements on the leader, and returns what each transaction is in the log.
+    /// Runs statements on the leader and returns their transactions as logged.
     fn write(&mut self, sql: &str) -> Vec<Logged> {
         let mut logged = Vec::new();
         let mut rest = sql;
@@ -129,7 +129,7 @@ impl Pair {
         apply(&self.follower, &mut self.applier, logged);
     }
 
-    /// Runs statements on the leader, and applies what they did on the follower.
+    /// Runs statements on the leader and applies their transactions on the follower.
     fn go(&mut self, sql: &str) {
         for logged in self.write(sql) {
             self.apply(&logged);
@@ -189,8 +189,8 @@ fn rows_of(database: &Arc<Database>, sql: &str) -> Vec<Vec<String>> {
     query(&database.connect().unwrap(), sql).unwrap()
 }
 
-/// Whatever the leader's engine does, the follower's has the same after each transaction: rows, schema and size; through
-/// checkpoints, and through the log view being started over.
+/// After each transaction the follower has the leader's rows, schema and size, also across checkpoints and restarts of
+/// the log view.
 #[test]
 fn the_same_after_each_transaction() {
     let mut pair = Pair::new();
@@ -226,8 +226,8 @@ fn the_same_after_each_transaction() {
     }
 }
 
-/// A transaction that was begun keeps its snapshot, and the next statement outside of one has what has come; a prepared
-/// statement goes on through a change of the schema.
+/// An open transaction keeps its snapshot, a statement outside one sees the applied transactions, and a prepared
+/// statement survives a schema change.
 #[test]
 fn snapshots_and_prepared_statements() {
     let mut pair = Pair::new();
@@ -246,7 +246,7 @@ fn snapshots_and_prepared_statements() {
         "compiled anew"
     );
     assert_eq!(query(&old, "SELECT * FROM t").unwrap(), [["1"]]);
-    // The old snapshot bounds what a checkpoint may do, and nothing is lost by that.
+    // The old snapshot limits the checkpoint, and no data is lost.
     let frames = pair.follower.view().frame_count();
     assert!(pair.follower.checkpoint(frames).unwrap() < frames);
     {
@@ -260,7 +260,7 @@ fn snapshots_and_prepared_statements() {
     assert_eq!(rows(&current, &mut kept).unwrap(), [["1", "7"], ["2", "7"]]);
 }
 
-/// A transaction whose pages cannot all be had is not there, and can be applied later as if nothing had been tried.
+/// A transaction with an unreadable page has no effect and can be applied again later.
 #[test]
 fn a_transaction_by_halves_is_none() {
     let mut pair = Pair::new();
@@ -289,7 +289,7 @@ fn a_transaction_by_halves_is_none() {
     pair.assert_same("SELECT * FROM t");
 }
 
-/// Nothing is applied to a database that was closed, and nothing breaks by the attempt.
+/// Applying to a closed database fails cleanly.
 #[test]
 fn a_closed_database_takes_nothing() {
     let mut pair = Pair::new();
@@ -303,7 +303,7 @@ fn a_closed_database_takes_nothing() {
     assert!(refused.unwrap_err().is_closed());
 }
 
-/// The cookie says that the schema has changed, and nothing else changes it.
+/// The schema cookie changes with the schema.
 #[test]
 fn cookies() {
     let mut pair = Pair::new();
@@ -320,7 +320,7 @@ fn cookies() {
     assert_eq!(schema_cookie(&[0; 43]), None);
 }
 
-/// Protects: what is written here from being taken for a file of an old format, whose descending indexes ascend.
+/// New files must not be mistaken for the old format, whose descending indexes ascend.
 #[test]
 fn schema_formats() {
     let mut pair = Pair::new();
@@ -331,7 +331,8 @@ fn schema_formats() {
     assert_eq!(schema_format(&first[..47]), 0);
 }
 
-/// Readers see whole transactions and never go back, while transactions are applied and checkpointed without a pause.
+/// Readers see whole transactions and never an older state, while transactions are applied and checkpointed
+/// continuously.
 #[test]
 fn readers_beside_the_applier() {
     const ROUNDS: usize = 300;
@@ -384,7 +385,7 @@ fn readers_beside_the_applier() {
         for (nth, logged) in transactions.iter().enumerate() {
             apply(&follower, &mut applier, logged);
             if nth % 20 == 0 {
-                // A reader may be in the way, and then it is for the next time.
+                // A reader may block the checkpoint; a later one catches up.
                 let _ = follower.checkpoint(follower.view().frame_count());
             }
             if nth % 60 == 0 {

@@ -1,4 +1,4 @@
-//! Checkpoints beside open transactions.
+//! Checkpoints during open transactions.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -97,7 +97,7 @@ fn an_open_query_keeps_its_rows() {
     run(&mut session, "INSERT INTO other VALUES (1)").unwrap();
 }
 
-/// A single writer is never refused, wherever the checkpoints of another thread fall.
+/// A single writer is never refused, whenever another thread runs checkpoints.
 #[test]
 fn concurrent_checkpoints_refuse_no_write() {
     const ROUNDS: usize = 500;

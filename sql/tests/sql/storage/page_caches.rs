@@ -1,4 +1,4 @@
-//! Sessions share one bound for the pages that they remember, and give them back when they have nothing to do.
+//! Sessions share one limit for their page caches, and idle sessions release their pages.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +13,7 @@ use ferrolite_wal::view::{FramePlace, PageSource, WalView};
 const PAGE: u32 = 4096;
 const FEW_BYTES: u64 = 16 * PAGE as u64;
 
-/// A log of one entry, which counts how many pages are read from it.
+/// A log of one entry that counts page reads.
 #[derive(Clone, Default)]
 struct Log {
     pages: Arc<Mutex<HashMap<u32, Bytes>>>,
@@ -31,7 +31,7 @@ impl PageSource for Log {
     }
 }
 
-/// A database with some 1,000 pages, all of them in the log.
+/// A database of about 1,000 pages, all of them in the log.
 struct Node {
     log: Log,
     caches: Arc<Caches>,
@@ -67,7 +67,7 @@ impl Node {
         node
     }
 
-    /// Runs a statement, and says how many pages were read for it.
+    /// Runs a statement and returns the number of pages read.
     fn run(&self, session: &mut Session, sql: &str) -> u64 {
         let before = self.log.reads.load(Ordering::Relaxed);
         let mut statement = session.prepare(sql).unwrap().unwrap();
@@ -101,8 +101,8 @@ impl Node {
 const SCAN: &str = "SELECT sum(length(b)) FROM t";
 const BY_KEY: &str = "SELECT length(b) FROM t WHERE id = 500";
 
-/// Protects: a leader with a thousand clients that have each read a table once. Together they remember no more than the
-/// bound, beyond a few pages each; and once they have nothing to do, nothing.
+/// Many clients that have each read a table cache no more than the limit plus a few pages each, and nothing once they
+/// are idle.
 #[test]
 fn many_sessions_have_one_bound() {
     let limit = 4 << 20;
@@ -132,8 +132,7 @@ fn many_sessions_have_one_bound() {
     assert_eq!(node.caches.granted_bytes(), 0);
 }
 
-/// Protects: clients that are few. They remember as much as a client alone would, and one that wishes for more gets it as long as
-/// the bound allows it.
+/// With few clients, each gets the default cache size, or more on request while the limit allows it.
 #[test]
 fn few_sessions_have_what_they_want() {
     let node = Node::new(64 << 20, 1 << 30);
@@ -148,7 +147,7 @@ fn few_sessions_have_what_they_want() {
     assert!(node.caches.granted_bytes() <= 64 << 20);
 }
 
-/// A transaction keeps what it has, resting or not.
+/// A session in a transaction keeps its cache, even when idle.
 #[test]
 fn no_rest_in_a_transaction() {
     let node = Node::new(1 << 20, 1 << 30);
@@ -168,8 +167,8 @@ fn no_rest_in_a_transaction() {
     node.run(&mut session, "UPDATE t SET b = zeroblob(30) WHERE id < 300");
 }
 
-/// Protects: VACUUM of a database that passes the limit of a transaction. It is refused at once, and says what to do; what is free
-/// in the file does not count.
+/// VACUUM of a database that exceeds the transaction size limit is refused at once, with a remedy. Free pages do not
+/// count.
 #[test]
 fn vacuum_is_refused_before_it_begins() {
     let node = Node::new(1 << 20, 3 << 20);
@@ -188,7 +187,7 @@ fn vacuum_is_refused_before_it_begins() {
     node.run(&mut session, BY_KEY);
 }
 
-/// Protects: a session that has read much, and then asks for the same few rows all the time.
+/// A full cache admits the pages that a session then reads repeatedly.
 #[test]
 fn a_full_cache_takes_in_what_is_asked_for_often() {
     let node = Node::new(64 << 20, 1 << 30);

@@ -1,5 +1,5 @@
-//! The engine on a page file and a log view: what it commits is exactly what comes out as pages, and
-//! pages written by hand make the same database elsewhere.
+//! Page-level replication: the pages handed out are exactly what the engine commits, and writing them to another file
+//! gives the same database.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -14,7 +14,7 @@ use ferrolite_wal::view::{FramePlace, PageSource, TakenTransaction, WalView};
 
 const PAGE: u32 = 4096;
 
-/// A log that keeps the pages of each transaction in memory, one entry a transaction.
+/// An in-memory log with one entry per transaction.
 #[derive(Clone, Default)]
 struct Log(
     Arc<Mutex<HashMap<(u64, u32), Bytes>>>,
@@ -34,7 +34,7 @@ impl PageSource for Log {
     }
 }
 
-/// A leader with its file, and a follower that is nothing but a file.
+/// A leader with its file, and a follower that consists of a file only.
 struct Pair {
     log: Log,
     index: u64,
@@ -66,7 +66,8 @@ impl Pair {
         }
     }
 
-    /// What the node does with a transaction: into the log, bound in the view, to the follower's file.
+    /// Handles a transaction as a node does: appends it to the log, binds it in the view, and writes it to the
+    /// follower's file.
     fn replicate(&mut self, transaction: &TakenTransaction) {
         self.index += 1;
         let mut places = Vec::new();
@@ -126,7 +127,7 @@ impl Pair {
             .unwrap_or_else(|error| panic!("{sql}: {error}"))
     }
 
-    /// Opens the follower's file as a database of its own, as a node does that takes over.
+    /// Opens the follower's file as a database, as a new leader does.
     fn take_over(&self) -> Arc<Database> {
         open(&self.dir.path().join("follower"))
     }
@@ -163,7 +164,7 @@ fn rows_of(database: &Arc<Database>, sql: &str) -> Vec<Vec<String>> {
     rows
 }
 
-/// Statements without a fixed result give the follower the leader's rows, because pages replicate.
+/// Non-deterministic statements give the follower the leader's rows, because pages are replicated.
 #[test]
 fn a_follower_is_made_of_pages() {
     let mut pair = Pair::new();
@@ -190,7 +191,7 @@ fn a_follower_is_made_of_pages() {
     assert_eq!(rows_of(&follower, "PRAGMA integrity_check"), [["ok"]]);
 }
 
-/// A rolled-back or failed transaction yields no pages, and the next one is whole.
+/// A rolled-back or failed transaction yields no pages, and the next one is complete.
 #[test]
 fn only_commits_come_out() {
     let mut pair = Pair::new();
@@ -240,7 +241,7 @@ fn spilled_transactions() {
     assert_eq!(rows_of(&follower, "PRAGMA integrity_check"), [["ok"]]);
 }
 
-/// Passing the limit is an error of the statement, nothing of it stays, and the session goes on.
+/// Exceeding the limit fails the statement without any effect, and the session remains usable.
 #[test]
 fn a_transaction_has_a_limit() {
     let mut pair = Pair::with_limit(4 << 20);
@@ -256,8 +257,8 @@ fn a_transaction_has_a_limit() {
     assert_eq!(rows_of(&pair.take_over(), "SELECT b FROM t"), [["7"]]);
 }
 
-/// Protects: rows in no order of their keys. More than half of the pages are out of the engine's cache at any time, so each
-/// is written out and changed again many times; the limit is for what the transaction changes.
+/// Rows are inserted in random key order. More than half of the pages are outside the engine's cache at any time, so
+/// each is spilled and modified many times. The limit applies to the distinct pages that the transaction changes.
 #[test]
 fn a_transaction_is_as_large_as_the_pages_that_it_changes() {
     let limit = 3 << 20;
@@ -282,8 +283,8 @@ fn a_transaction_is_as_large_as_the_pages_that_it_changes() {
     assert_eq!(rows_of(&follower, "PRAGMA integrity_check"), [["ok"]]);
 }
 
-/// Protects: savepoints and statements that fail, in transactions whose pages were written out before. Two engines do the
-/// same, one with a cache for all pages, one with the smallest there is.
+/// Savepoints and failed statements work in transactions that have spilled pages. Two engines run the same statements,
+/// one with a cache for all pages and one with the smallest possible cache.
 #[test]
 fn going_back_is_the_same_with_a_small_cache() {
     let mut pairs = [("20000", Pair::new()), ("200", Pair::new())].map(|(pages, mut pair)| {
@@ -352,7 +353,7 @@ fn going_back_is_the_same_with_a_small_cache() {
     );
 }
 
-/// A second writer cannot slip in, and a reader sees its snapshot while one writes.
+/// A second writer is refused, and a reader keeps its snapshot during a write.
 #[test]
 fn one_writer_many_readers() {
     let mut pair = Pair::new();
@@ -371,13 +372,13 @@ fn one_writer_many_readers() {
     pair.go(&mut writer, "COMMIT");
     pair.go(&mut other, "INSERT INTO t VALUES (3)");
     assert_eq!(pair.go(&mut other, "SELECT count(*) FROM t"), [["3"]]);
-    // Without the write lock, a step that would write is refused even if the caller forgot to ask.
+    // Without the write lock, a step that would write is refused even if the caller did not check.
     let mut statement = other.prepare("INSERT INTO t VALUES (4)").unwrap().unwrap();
     assert_eq!(other.step(&mut statement).unwrap_err(), Error::Busy);
 }
 
-/// Between a commit in the engine and the moment when its pages are handed out, others can read it. What
-/// they have read must be covered by the number that their answers wait for.
+/// Other sessions can read a commit before its pages are handed out. The commit number that their responses wait for
+/// must already cover it.
 #[test]
 fn what_can_be_read_is_counted() {
     let mut pair = Pair::new();
@@ -395,7 +396,7 @@ fn what_can_be_read_is_counted() {
     assert_eq!(number, Some(before + 1));
 }
 
-/// Checkpointed frames are read from the database file, and the view can start over under load.
+/// Checkpointed frames are read from the database file, and the view can restart under load.
 #[test]
 fn checkpoints_and_starting_over() {
     let mut pair = Pair::new();
@@ -428,7 +429,7 @@ fn checkpoints_and_starting_over() {
     );
 }
 
-/// A reader keeps its snapshot over checkpoints, and only holds up the part that it needs.
+/// A reader keeps its snapshot across checkpoints, and blocks only the frames after it.
 #[test]
 fn a_long_reader_keeps_its_snapshot() {
     let mut pair = Pair::new();
@@ -464,7 +465,7 @@ fn a_long_reader_keeps_its_snapshot() {
     assert_eq!(pair.database.checkpoint(committed).unwrap(), committed);
 }
 
-/// A copy is of one moment, whatever is written meanwhile, and is a whole database.
+/// A copy is a complete database at one point in time, regardless of concurrent writes.
 #[test]
 fn copies_are_consistent() {
     let mut pair = Pair::new();
@@ -510,7 +511,7 @@ fn copies_are_consistent() {
     assert_eq!(rows_of(&copied, "PRAGMA integrity_check"), [["ok"]]);
 }
 
-/// What was deleted leaves room within the file, on which a full disk's node counts.
+/// Deleting rows frees pages within the file. A node with a full disk relies on their count.
 #[test]
 fn free_pages_are_known() {
     let mut pair = Pair::new();
@@ -545,7 +546,7 @@ fn vacuum_replicates() {
     assert_eq!(rows_of(&pair.take_over(), sql), leader);
 }
 
-/// After a close, no statement gets another page, in whatever state it was.
+/// After a close, no statement can read another page, whatever its state.
 #[test]
 fn a_closed_database_answers_closed() {
     let mut pair = Pair::new();
@@ -576,7 +577,7 @@ fn a_closed_database_answers_closed() {
     assert!(!submitted);
 }
 
-/// An interrupt ends a query that would run for ever, whether it yields rows or not; the session lives.
+/// An interrupt ends an endless query, whether or not it yields rows, and the session remains usable.
 #[test]
 fn interrupts() {
     let pair = Pair::new();
@@ -605,7 +606,7 @@ fn interrupts() {
     assert_eq!(session.step(&mut one).unwrap(), Step::Row);
 }
 
-/// The codes that clients look at.
+/// The result codes that clients check.
 #[test]
 fn result_codes() {
     let mut pair = Pair::new();

@@ -1,5 +1,5 @@
-//! Random work on random sessions: whatever the engine commits, a follower made of pages has, and nothing
-//! else.
+//! Property test: after a random workload on two sessions, a follower built from pages has exactly what the engine
+//! committed.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -116,8 +116,8 @@ fn rows(database: &Arc<Database>, sql: &str) -> Vec<String> {
     rows
 }
 
-/// Runs one statement; errors are the sessions' own business (constraints, nothing to roll back, a writer
-/// before them), as long as the pages agree.
+/// Runs one statement. Errors (constraints, nothing to roll back, another writer) do not matter as long as the pages
+/// agree.
 fn run(
     database: &Arc<Database>,
     session: &mut Session,
@@ -143,8 +143,8 @@ fn run(
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// The follower's file, written page by page from what was committed, is at the end the database that
-    /// the leader has, and sound.
+    /// The follower's file, written page by page from the commits, equals the leader's database and passes the
+    /// integrity check.
     #[test]
     fn pages_are_all_there_is(steps in proptest::collection::vec(work(), 1..120)) {
         let dir = tempfile::tempdir().unwrap();
@@ -170,11 +170,11 @@ proptest! {
         for (which, work) in steps {
             match (work.sql(), &work) {
                 (Some(sql), _) => {
-                    // Refused statements are part of the game.
+                    // Some statements are expected to fail.
                     let _ = run(&database, &mut sessions[usize::from(which)], &sql, &mut commit);
                 }
                 (None, Work::Checkpoint) => {
-                    // A reader or writer may be in the way; then it is for later.
+                    // A reader or writer may block the checkpoint; a later one catches up.
                     let _ = database.checkpoint(database.view().frame_count());
                 }
                 (None, _) => {

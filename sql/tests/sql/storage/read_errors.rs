@@ -1,4 +1,4 @@
-//! Reads that fail in the middle of what the engine does with a tree.
+//! Read errors in the middle of a B-tree operation.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -65,7 +65,7 @@ fn fail_reads_one_by_one() {
             "all of it is in the file"
         );
         drop(lock);
-        // Nothing in this one's cache: every page that a balance looks at is read.
+        // The new session's cache is empty, so a rebalance reads every page that it needs.
         let mut session = database.connect().unwrap();
         disk.inject(Operation::Read, nth, FaultKind::Fails(ErrorKind::Other));
         let deleted = run(&database, &mut session, "DELETE FROM t WHERE a % 5 != 0");
@@ -77,14 +77,14 @@ fn fail_reads_one_by_one() {
     );
 }
 
-/// Protects: the threads of a node. A read that fails, because a page has rotted or its database was closed when leadership was
-/// lost, ends the statement; the engine must not wait for it without end, which it would do in the middle of a balance.
+/// A read that fails, because a page is corrupt or the database was closed on loss of leadership, ends the statement.
+/// The engine by itself would wait forever for it in the middle of a rebalance.
 #[test]
 fn a_failed_read_ends_the_statement() {
     let (ended, wait) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         fail_reads_one_by_one();
-        // If nobody waits any more, the test has failed.
+        // If the receiver is gone, the test has already failed.
         let _ = ended.send(());
     });
     wait.recv_timeout(Duration::from_secs(120))
