@@ -95,18 +95,18 @@ impl Rights {
     }
 
     /// How far statements may go.
-    pub(crate) fn extent(self) -> Extent {
+    pub(crate) fn access_level(self) -> AccessLevel {
         match (self.write, self.replace) {
-            (true, true) => Extent::Replaces,
-            (true, false) => Extent::Writes,
-            _ => Extent::Reads,
+            (true, true) => AccessLevel::Replaces,
+            (true, false) => AccessLevel::Writes,
+            _ => AccessLevel::Reads,
         }
     }
 }
 
 /// How far a statement may go. Each includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Extent {
+pub enum AccessLevel {
     /// It is refused with [`ErrorCode::READONLY`](ferrolite_wire::ErrorCode::READONLY) if it would change the database.
     Reads,
     /// It may change the database.
@@ -120,7 +120,7 @@ const NAMES: [&str; 5] = ["read", "write", "replace", "status", "cluster"];
 
 impl Rights {
     /// Those that a node has found, for the one to which it passes a request on.
-    pub(crate) fn told(self) -> HeaderValue {
+    pub(crate) fn to_header(self) -> HeaderValue {
         let has = [
             self.read,
             self.write,
@@ -133,11 +133,11 @@ impl Rights {
         HeaderValue::try_from(names.join(" ")).unwrap_or_else(|_| HeaderValue::from_static(""))
     }
 
-    /// What of them is left to a request that was passed on with those that are `told`.
-    pub(crate) fn within(self, told: &HeaderValue) -> Self {
-        let told = told.to_str().unwrap_or_default();
+    /// What of them is left to a request that was passed on with those that are `header`.
+    pub(crate) fn limit_to_header(self, header: &HeaderValue) -> Self {
+        let header = header.to_str().unwrap_or_default();
         let [read, write, replace, status, cluster] =
-            NAMES.map(|name| told.split(' ').any(|given| given == name));
+            NAMES.map(|name| header.split(' ').any(|given| given == name));
         self.and(Self {
             read,
             write,
@@ -161,7 +161,9 @@ impl<'a> Forwarded<'a> {
     pub(crate) fn of(headers: &'a HeaderMap) -> Self {
         Self {
             user: forward::user(headers),
-            rights: headers.get(FORWARDED).map(|told| Rights::ALL.within(told)),
+            rights: headers
+                .get(FORWARDED)
+                .map(|header| Rights::ALL.limit_to_header(header)),
         }
     }
 
@@ -246,10 +248,10 @@ mod tests {
             status: true,
             ..Rights::default()
         };
-        assert_eq!(Rights::ALL.within(&reads.told()), reads);
-        assert_eq!(reads.within(&Rights::ALL.told()), reads);
+        assert_eq!(Rights::ALL.limit_to_header(&reads.to_header()), reads);
+        assert_eq!(reads.limit_to_header(&Rights::ALL.to_header()), reads);
         let unreadable = HeaderValue::from_bytes(b"\xff write,cluster").unwrap();
-        assert_eq!(Rights::ALL.within(&unreadable), Rights::default());
+        assert_eq!(Rights::ALL.limit_to_header(&unreadable), Rights::default());
     }
 
     /// What clients send, also those that were given nothing to send.

@@ -1,6 +1,6 @@
 //! Answers on their way to a client.
 //!
-//! A small answer is made as a whole, and has a length. A large one leaves in chunks while it is made, by the [`Work`] that travels
+//! A small answer is made as a whole, and has a length. A large one leaves in chunks while it is made, by the [`Producer`] that travels
 //! in the body itself: no task outlives a client that has gone, and one that reads slowly makes the work wait.
 
 use std::io;
@@ -23,24 +23,24 @@ const CHUNK_BYTES: usize = 64 << 10;
 const READY_CHUNKS: usize = 2;
 
 /// What makes an answer.
-type Work = Pin<Box<dyn Future<Output = Result<Output, Refusal>> + Send>>;
+type Producer = Pin<Box<dyn Future<Output = Result<Output, Refusal>> + Send>>;
 
 /// The body of an answer.
 pub(crate) enum Body {
     Whole(Bytes),
     /// Still being made.
-    Written(Box<Written>),
+    Streamed(Box<Streamed>),
     /// Another node's.
-    Passed(Incoming),
+    Forwarded(Incoming),
     /// One of the two before, which ends if access is revoked.
     Guarded(Guarded),
 }
 
 /// See the [module](self).
-pub(crate) struct Written {
+pub(crate) struct Streamed {
     first: Option<Bytes>,
     ready: mpsc::Receiver<Bytes>,
-    work: Option<Work>,
+    producer: Option<Producer>,
     /// How the work has ended.
     end: Option<Result<Bytes, Refusal>>,
     indenter: Option<Indenter>,
@@ -51,7 +51,7 @@ pub(crate) struct Output {
     text: String,
     chunks: mpsc::Sender<Bytes>,
     /// How many bytes have left.
-    left: usize,
+    sent_bytes: usize,
 }
 
 impl Output {
@@ -66,12 +66,12 @@ impl Output {
 
     /// How many bytes the answer has so far.
     pub(crate) fn position(&self) -> usize {
-        self.left + self.text.len()
+        self.sent_bytes + self.text.len()
     }
 
     /// Takes back all that was written since it had so many bytes, unless some of that has left.
     pub(crate) fn rewind(&mut self, position: usize) -> bool {
-        let kept = position.checked_sub(self.left);
+        let kept = position.checked_sub(self.sent_bytes);
         if let Some(kept) = kept {
             self.text.truncate(kept);
         }
@@ -79,7 +79,7 @@ impl Output {
     }
 
     /// Between two parts of the answer: lets go of a chunk that is full.
-    pub(crate) async fn pause(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn flush_if_full(&mut self) -> Result<(), Failure> {
         if self.text.len() < CHUNK_BYTES {
             return Ok(());
         }
@@ -88,7 +88,7 @@ impl Output {
     }
 
     async fn send(&mut self, chunk: Bytes) -> Result<(), Failure> {
-        self.left += chunk.len();
+        self.sent_bytes += chunk.len();
         let sent = self.chunks.send(chunk).await;
         sent.map_err(|_| Failure::new(ErrorCode::INTERRUPT, "the client is gone"))
     }
@@ -101,31 +101,31 @@ impl Chunks for Output {
 }
 
 /// The body that `write` makes. It is there when the first chunk is; a refusal before that is one of the whole request.
-pub(crate) async fn written<F>(write: impl FnOnce(Output) -> F) -> Result<Body, Refusal>
+pub(crate) async fn produce<F>(write: impl FnOnce(Output) -> F) -> Result<Body, Refusal>
 where
     F: Future<Output = Result<Output, Refusal>> + Send + 'static,
 {
     let (chunks, mut ready) = mpsc::channel(READY_CHUNKS);
-    let mut work: Work = Box::pin(write(Output {
+    let mut producer: Producer = Box::pin(write(Output {
         text: String::new(),
         chunks,
-        left: 0,
+        sent_bytes: 0,
     }));
-    let (first, work, end) = tokio::select! {
+    let (first, producer, end) = tokio::select! {
         biased;
-        end = &mut work => {
+        end = &mut producer => {
             let end = Bytes::from(end?.text);
             if ready.is_empty() {
                 return Ok(Body::Whole(end));
             }
             (None, None, Some(Ok(end)))
         }
-        first = ready.recv() => (first, Some(work), None),
+        first = ready.recv() => (first, Some(producer), None),
     };
-    Ok(Body::Written(Box::new(Written {
+    Ok(Body::Streamed(Box::new(Streamed {
         first,
         ready,
-        work,
+        producer,
         end,
         indenter: None,
     })))
@@ -136,9 +136,9 @@ impl Body {
     pub(crate) fn indent(&mut self) {
         match self {
             Self::Whole(json) => *json = indented(&mut Indenter::default(), json),
-            Self::Written(written) => written.indenter = Some(Indenter::default()),
+            Self::Streamed(written) => written.indenter = Some(Indenter::default()),
             // It was asked for it as well.
-            Self::Passed(_) => {}
+            Self::Forwarded(_) => {}
             Self::Guarded(guarded) => guarded.indent(),
         }
     }
@@ -149,15 +149,15 @@ fn indented(indenter: &mut Indenter, json: &Bytes) -> Bytes {
     indenter.indent(&String::from_utf8_lossy(json)).into()
 }
 
-impl Written {
+impl Streamed {
     fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Option<io::Result<Bytes>>> {
         if let Some(first) = self.first.take() {
             return Poll::Ready(Some(Ok(first)));
         }
-        if let Some(work) = &mut self.work
-            && let Poll::Ready(end) = work.as_mut().poll(context)
+        if let Some(producer) = &mut self.producer
+            && let Poll::Ready(end) = producer.as_mut().poll(context)
         {
-            self.work = None;
+            self.producer = None;
             self.end = Some(end.map(|output| Bytes::from(output.text)));
         }
         if let Some(chunk) = ready!(self.ready.poll_recv(context)) {
@@ -185,7 +185,7 @@ impl hyper::body::Body for Body {
         let chunk = match self.get_mut() {
             Self::Whole(bytes) if bytes.is_empty() => None,
             Self::Whole(bytes) => Some(Ok(std::mem::take(bytes))),
-            Self::Written(written) => {
+            Self::Streamed(written) => {
                 let chunk = ready!(written.poll_chunk(context));
                 match &mut written.indenter {
                     Some(indenter) => {
@@ -194,7 +194,7 @@ impl hyper::body::Body for Body {
                     None => chunk,
                 }
             }
-            Self::Passed(incoming) => {
+            Self::Forwarded(incoming) => {
                 let frame = ready!(Pin::new(incoming).poll_frame(context));
                 return Poll::Ready(frame.map(|frame| frame.map_err(io::Error::other)));
             }
@@ -206,16 +206,16 @@ impl hyper::body::Body for Body {
     fn is_end_stream(&self) -> bool {
         match self {
             Self::Whole(bytes) => bytes.is_empty(),
-            Self::Written(_) | Self::Guarded(_) => false,
-            Self::Passed(incoming) => incoming.is_end_stream(),
+            Self::Streamed(_) | Self::Guarded(_) => false,
+            Self::Forwarded(incoming) => incoming.is_end_stream(),
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
             Self::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Self::Written(_) | Self::Guarded(_) => SizeHint::default(),
-            Self::Passed(incoming) => incoming.size_hint(),
+            Self::Streamed(_) | Self::Guarded(_) => SizeHint::default(),
+            Self::Forwarded(incoming) => incoming.size_hint(),
         }
     }
 }

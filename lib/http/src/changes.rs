@@ -16,7 +16,7 @@ use hyper::{Method, Response, StatusCode};
 use crate::access::Rights;
 use crate::body::{self, Body, Output};
 use crate::json;
-use crate::node::{Chunks, Failure, Follower, Following, Node};
+use crate::node::{ChangeSink, Chunks, Failure, Node, Subscription};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply::reply;
@@ -24,13 +24,13 @@ use crate::service::{Call, Service};
 
 const EVENTS: &str = "text/event-stream";
 /// What a client has seen last that comes again.
-const LAST: HeaderName = HeaderName::from_static("last-event-id");
+const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 /// Keeps proxies from gathering events.
 const UNBUFFERED: HeaderName = HeaderName::from_static("x-accel-buffering");
 /// How long a client that has lost its connection waits before it comes again.
 const RETRY: &str = "retry: 500\n\n";
 /// How long a stream lasts.
-const LONGEST: Duration = Duration::from_secs(600);
+const MAX_DURATION: Duration = Duration::from_secs(600);
 
 pub(crate) async fn answer<N: Node>(
     service: &Service<N>,
@@ -39,7 +39,7 @@ pub(crate) async fn answer<N: Node>(
     if call.method != Method::GET {
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, ""));
     }
-    let last = call.headers.get(LAST);
+    let last = call.headers.get(LAST_EVENT_ID);
     let last = last.map(|last| String::from_utf8_lossy(last.as_bytes()));
     let last = last.as_deref().filter(|last| !last.is_empty());
     let (from, history) = from(last.or(call.parameters.get("from")))?;
@@ -49,7 +49,7 @@ pub(crate) async fn answer<N: Node>(
         let names = names.filter(|name| !name.is_empty());
         names.map(str::to_owned).collect()
     };
-    let following = Following {
+    let subscription = Subscription {
         from,
         until_now: call.parameters.has("until_now"),
         tables: names("tables"),
@@ -58,16 +58,16 @@ pub(crate) async fn answer<N: Node>(
     };
     let (node, database) = (Arc::clone(&service.node), call.database);
     let permit = call.permit;
-    let body = body::written(move |out| async move {
+    let body = body::produce(move |out| async move {
         let mut events = Events {
             permit,
             out,
             text: RETRY.to_owned(),
             history,
         };
-        let until_now = following.until_now;
-        let telling = node.changes(&database, following, &mut events);
-        match tokio::time::timeout(LONGEST, telling).await {
+        let until_now = subscription.until_now;
+        let streaming = node.changes(&database, subscription, &mut events);
+        match tokio::time::timeout(MAX_DURATION, streaming).await {
             Ok(ended) => ended?,
             // A regular end would claim that the client has all changes.
             Err(_) if until_now => {
@@ -92,14 +92,14 @@ fn from(text: Option<&str>) -> Result<(ChangesFrom, Option<History>), Refusal> {
         Some("first") => Ok((ChangesFrom::First, None)),
         Some(position) => match position.parse::<FullPosition>() {
             Ok(full) => Ok((ChangesFrom::After(full.position), full.history)),
-            Err(error) => Err(Refusal::bad(error.to_string())),
+            Err(error) => Err(Refusal::bad_request(error.to_string())),
         },
     }
 }
 
 /// Whether only the leader may know where that is, or has to note that changes are to be kept.
-pub(crate) fn begins(said: Option<&str>) -> bool {
-    !matches!(from(said), Ok((ChangesFrom::After(_), _)))
+pub(crate) fn needs_leader(position: Option<&str>) -> bool {
+    !matches!(from(position), Ok((ChangesFrom::After(_), _)))
 }
 
 struct Events {
@@ -110,7 +110,7 @@ struct Events {
     history: Option<History>,
 }
 
-impl Follower for Events {
+impl ChangeSink for Events {
     fn history(&self) -> Option<History> {
         self.history
     }

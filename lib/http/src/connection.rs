@@ -20,7 +20,7 @@ pub(crate) struct Connection<S> {
     /// What was read of it already.
     received: Bytes,
     stream: S,
-    patience: Duration,
+    timeout: Duration,
     /// Until when the next bytes have to be taken, while any wait.
     deadline: Option<Pin<Box<Sleep>>>,
     /// How many were taken since that was set.
@@ -28,11 +28,11 @@ pub(crate) struct Connection<S> {
 }
 
 impl<S> Connection<S> {
-    pub(crate) fn new(received: Bytes, stream: S, patience: Duration) -> Self {
+    pub(crate) fn new(received: Bytes, stream: S, timeout: Duration) -> Self {
         Self {
             received,
             stream,
-            patience,
+            timeout,
             deadline: None,
             taken: 0,
         }
@@ -53,7 +53,7 @@ impl<S> Connection<S> {
         }
         let deadline = self.deadline.get_or_insert_with(|| {
             self.taken = 0;
-            Box::pin(tokio::time::sleep(self.patience))
+            Box::pin(tokio::time::sleep(self.timeout))
         });
         ready!(deadline.as_mut().poll(context));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))

@@ -7,16 +7,16 @@ use hyper::StatusCode;
 
 use crate::json::number;
 use crate::node::Node;
-use crate::parameters::Parameters;
+use crate::query_string::QueryString;
 
 /// What `/readyz` answers.
-pub(crate) fn readiness<N: Node>(node: &N, parameters: &Parameters) -> (StatusCode, String) {
+pub(crate) fn readiness<N: Node>(node: &N, parameters: &QueryString) -> (StatusCode, String) {
     let mut text = "[+]node ok\n".to_owned();
     let mut is_ready = true;
     if parameters.has("noleader") {
         return (StatusCode::OK, text);
     }
-    let mut say = |name: &str, problem: Option<&str>| {
+    let mut report = |name: &str, problem: Option<&str>| {
         if parameters.all("exclude").any(|excluded| excluded == name) {
             return;
         }
@@ -27,12 +27,12 @@ pub(crate) fn readiness<N: Node>(node: &N, parameters: &Parameters) -> (StatusCo
         }
     };
     for check in node.checks() {
-        say(check.name, check.problem.as_deref());
+        report(check.name, check.problem.as_deref());
     }
     if parameters.has("sync") {
         let status = node.status();
         let is_behind = status.applied < status.committed;
-        say("sync", is_behind.then_some("this node is behind"));
+        report("sync", is_behind.then_some("this node is behind"));
     }
     let status = if is_ready {
         StatusCode::OK

@@ -9,48 +9,51 @@
 //! dropped, with the session that makes it. What only a leader can do is passed on to it (`forward`).
 
 mod access;
-mod arguments;
-mod audited;
 mod body;
-mod browsers;
+mod body_budget;
 mod changes;
 mod connection;
+mod cross_origin;
+mod deprecated;
+mod discard_rows;
 mod forward;
-mod guard;
 mod health;
 mod heartbeat;
 mod hrana;
 mod json;
 mod limits;
-mod links;
 mod members;
 mod metrics;
+mod named_parameters;
 mod node;
-mod page;
-mod parameters;
 mod permit;
 mod pretty;
+mod query_string;
 mod read_only;
 mod refusal;
 mod reply;
-mod room;
+mod retry_guard;
+mod route;
 mod rqlite;
 mod server;
 mod service;
-mod target;
-mod unseen;
+mod status_page;
 mod upload;
 
-pub use self::access::{Credentials, Extent, Forwarded, Rights};
-pub use self::browsers::Browsers;
+pub use self::access::{AccessLevel, Credentials, Forwarded, Rights};
+pub use self::cross_origin::Browsers;
+#[doc(hidden)]
+pub use self::deprecated::*;
 pub use self::limits::Limits;
 pub use self::metrics::{Family, Kind, Sample};
 pub use self::node::{
-    Check, Chunks, Column, Description, Done, Failure, Follower, Following, Head, Interrupter,
-    Leader, Node, Reads, Role, Rows, Session, Statement, Status,
+    ChangeSink, Check, Chunks, Column, Description, ExecSummary, Failure, Interrupter, Leader,
+    Node, ReadConsistency, ResultHeader, Role, Rows, Session, Statement, Status, Subscription,
 };
-pub use self::page::{Database, Disk, Load, Report, RoundTrip, Seat, Times, Transaction, Warning};
 pub use self::permit::{Authority, Pending, Permit};
 pub use self::refusal::Refusal;
 pub use self::server::{Options, Server, is_http};
+pub use self::status_page::{
+    Database, Disk, Load, MemberInfo, Report, RoundTrip, Times, Transaction, Warning,
+};
 pub use self::upload::Upload;

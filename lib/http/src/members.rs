@@ -37,15 +37,15 @@ pub(crate) struct Member {
     pub(crate) answered: Result<Duration, String>,
 }
 
-/// Asks those members that are wanted, all at once, and each for no longer than `patience`.
-pub(crate) async fn ask<N: Node>(
+/// Asks those members that are wanted, all at once, and each for no longer than `timeout`.
+pub(crate) async fn probe<N: Node>(
     node: &Arc<N>,
     is_wanted: impl Fn(u64) -> bool,
-    patience: Duration,
+    timeout: Duration,
 ) -> Vec<Member> {
     let status = node.status();
     let leader = status.leader.map(|(leader, _)| leader);
-    let mut asked = Vec::new();
+    let mut probes = Vec::new();
     for (id, address, role) in status.members {
         if !is_wanted(id) {
             continue;
@@ -64,13 +64,14 @@ pub(crate) async fn ask<N: Node>(
             None
         } else {
             let node = Arc::clone(node);
-            let answer = async move { tokio::time::timeout(patience, introduce(&*node, id)).await };
+            let answer =
+                async move { tokio::time::timeout(timeout, fetch_version(&*node, id)).await };
             Some(tokio::spawn(answer))
         };
-        asked.push((member, answer));
+        probes.push((member, answer));
     }
-    let mut members = Vec::with_capacity(asked.len());
-    for (mut member, answer) in asked {
+    let mut members = Vec::with_capacity(probes.len());
+    for (mut member, answer) in probes {
         if let Some(answer) = answer {
             match answer.await {
                 Ok(Ok(Ok((url, version, took)))) => {
@@ -88,7 +89,7 @@ pub(crate) async fn ask<N: Node>(
 }
 
 /// Where a member says that clients reach it, its version, and how long it took to say so.
-async fn introduce<N: Node>(node: &N, member: u64) -> io::Result<(String, String, Duration)> {
+async fn fetch_version<N: Node>(node: &N, member: u64) -> io::Result<(String, String, Duration)> {
     let begun = Instant::now();
     let mut connection = connect(node, member).await?;
     let response = connection

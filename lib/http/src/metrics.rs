@@ -73,7 +73,7 @@ impl Sample {
     ) -> Vec<Self> {
         let sample = |suffix, bound: Option<f64>, value| {
             let mut labels = labels.to_vec();
-            labels.extend(bound.map(|bound| ("le", spelled(bound))));
+            labels.extend(bound.map(|bound| ("le", format_value(bound))));
             Self {
                 suffix,
                 labels,
@@ -101,7 +101,7 @@ fn float(count: u64) -> f64 {
     count as f64
 }
 
-fn spelled(value: f64) -> String {
+fn format_value(value: f64) -> String {
     if value == f64::INFINITY {
         "+Inf".to_owned()
     } else if value == f64::NEG_INFINITY {
@@ -142,7 +142,7 @@ pub(crate) fn write(families: &[Family]) -> String {
             if !sample.labels.is_empty() {
                 out.push('}');
             }
-            number(&mut out, format_args!(" {}\n", spelled(sample.value)));
+            number(&mut out, format_args!(" {}\n", format_value(sample.value)));
         }
     }
     out

@@ -11,11 +11,11 @@ use ferrolite_wire::{ChangesFrom, ErrorCode, Value};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::access::{Credentials, Extent, Forwarded, Rights};
+use crate::access::{AccessLevel, Credentials, Forwarded, Rights};
 use crate::metrics::Family;
-use crate::page::Report;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
+use crate::status_page::Report;
 use crate::upload::Upload;
 
 /// Why something failed: SQLite's (extended) result code, and its text.
@@ -37,7 +37,7 @@ impl Failure {
     }
 
     /// Whether it failed because this node does not lead, or not any more.
-    pub(crate) fn is_of_leadership(&self) -> bool {
+    pub(crate) fn is_leadership_error(&self) -> bool {
         matches!(
             self.code,
             ErrorCode::IOERR_NOT_LEADER | ErrorCode::IOERR_LEADERSHIP_LOST
@@ -47,7 +47,7 @@ impl Failure {
 
 /// How new what a session reads has to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reads {
+pub enum ReadConsistency {
     /// All that was committed before: only the leader can tell.
     Newest,
     /// What this node has, whatever it is.
@@ -80,22 +80,22 @@ pub trait Node: Send + Sync + 'static {
     fn rights(
         &self,
         caller: &Self::Caller,
-        who: &Credentials,
+        credentials: &Credentials,
         database: &str,
     ) -> impl Future<Output = Rights> + Send;
 
-    /// The same, and the name of the user who has logged in, for those who are told who has changed a database. `passed_on` is the name
+    /// The same, and the name of the user who has logged in, for those who are told who has changed a database. `forwarded_user` is the name
     /// that another node has found, if one has passed the request on; whoever is no node may say what they like. By default nobody has a
     /// name.
     fn rights_and_name(
         &self,
         caller: &Self::Caller,
-        who: &Credentials,
-        passed_on: Option<&str>,
+        credentials: &Credentials,
+        forwarded_user: Option<&str>,
         database: &str,
     ) -> impl Future<Output = (Rights, Option<Arc<str>>)> + Send {
-        let _ = passed_on;
-        async move { (self.rights(caller, who, database).await, None) }
+        let _ = forwarded_user;
+        async move { (self.rights(caller, credentials, database).await, None) }
     }
 
     /// Authenticates a request. The server calls this once for each request, and ends the request if the permit is
@@ -103,14 +103,14 @@ pub trait Node: Send + Sync + 'static {
     fn authorize(
         &self,
         caller: &Self::Caller,
-        who: &Credentials,
+        credentials: &Credentials,
         forwarded: Forwarded<'_>,
         database: &str,
     ) -> impl Future<Output = Permit> + Send {
         async move {
-            let found = self.rights_and_name(caller, who, forwarded.user, database);
+            let found = self.rights_and_name(caller, credentials, forwarded.user, database);
             let (rights, user) = found.await;
-            Permit::new(who, user, forwarded.limit(rights))
+            Permit::new(credentials, user, forwarded.limit(rights))
         }
     }
 
@@ -120,7 +120,7 @@ pub trait Node: Send + Sync + 'static {
         &self,
         permit: &Permit,
         database: &str,
-        reads: Reads,
+        reads: ReadConsistency,
     ) -> impl Future<Output = Result<Self::Session, Failure>> + Send {
         async move {
             let rights = permit.rights();
@@ -138,7 +138,7 @@ pub trait Node: Send + Sync + 'static {
     fn open(
         &self,
         database: &str,
-        reads: Reads,
+        reads: ReadConsistency,
     ) -> impl Future<Output = Result<Self::Session, Failure>> + Send;
 
     /// Waits until what is known of the leader is as wanted, and says it. [`Leader::Unknown`] also if the node ends.
@@ -163,7 +163,7 @@ pub trait Node: Send + Sync + 'static {
     fn export(
         &self,
         database: &str,
-        reads: Reads,
+        reads: ReadConsistency,
         file: &mut impl Chunks,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 
@@ -185,14 +185,14 @@ pub trait Node: Send + Sync + 'static {
         self.import(database, file)
     }
 
-    /// Tells what changes in a database, until `follower` takes no more, or all is told that was wanted. By default nothing is.
+    /// Tells what changes in a database, until `sink` takes no more, or all is told that was wanted. By default nothing is.
     fn changes(
         &self,
         database: &str,
-        following: Following,
-        follower: &mut impl Follower,
+        subscription: Subscription,
+        sink: &mut impl ChangeSink,
     ) -> impl Future<Output = Result<(), Failure>> + Send {
-        let _ = (database, following, follower);
+        let _ = (database, subscription, sink);
         async { Err(Failure::new(ErrorCode::ERROR, "this node tells no changes")) }
     }
 
@@ -206,13 +206,13 @@ pub trait Node: Send + Sync + 'static {
     fn readable(
         &self,
         caller: &Self::Caller,
-        who: &Credentials,
+        credentials: &Credentials,
         databases: BTreeSet<String>,
     ) -> impl Future<Output = BTreeSet<String>> + Send {
         async move {
             let mut readable = BTreeSet::new();
             for database in databases {
-                if self.rights(caller, who, &database).await.read {
+                if self.rights(caller, credentials, &database).await.read {
                     readable.insert(database);
                 }
             }
@@ -243,7 +243,7 @@ pub trait Session: Send + 'static {
         &mut self,
         statement: Statement,
         rows: &mut impl Rows,
-    ) -> impl Future<Output = Result<Done, Failure>> + Send;
+    ) -> impl Future<Output = Result<ExecSummary, Failure>> + Send;
 
     /// What the first statement of a text is, without running it.
     fn describe(&mut self, sql: &str) -> impl Future<Output = Result<Description, Failure>> + Send;
@@ -287,14 +287,14 @@ pub struct Statement {
     /// Its parameters, by their numbers.
     pub parameters: Vec<Value>,
     /// How far it may go.
-    pub extent: Extent,
+    pub extent: AccessLevel,
     /// It is refused if the text has another statement after it.
     pub alone: bool,
 }
 
 /// What a statement has done.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Done {
+pub struct ExecSummary {
     /// How many rows it has changed itself: none, if it is no INSERT, UPDATE or DELETE.
     pub changes: u64,
     /// The rowid that was inserted last in this session.
@@ -307,7 +307,7 @@ pub struct Done {
 
 /// What is known of a statement when it begins to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Head {
+pub struct ResultHeader {
     /// The columns of its result.
     pub columns: Arc<[Column]>,
     /// Whether it does not change the database, as `sqlite3_stmt_readonly` says it.
@@ -331,7 +331,7 @@ pub struct Column {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Description {
     /// What it will say when it runs.
-    pub head: Head,
+    pub head: ResultHeader,
     /// Where the text's next statement begins, if there is one.
     pub next: Option<usize>,
 }
@@ -339,7 +339,7 @@ pub struct Description {
 /// Where the rows of a statement go.
 pub trait Rows: Send {
     /// The statement begins. It may begin again as long as no rows have come.
-    fn begin(&mut self, head: &Head);
+    fn begin(&mut self, head: &ResultHeader);
 
     /// Takes rows, one after the other, and waits while their reader is slow. Values are of the five classes that SQLite stores.
     fn take(&mut self, values: Vec<Value>) -> impl Future<Output = Result<(), Failure>> + Send;
@@ -358,7 +358,7 @@ pub trait Chunks: Send {
 
 /// Which changes somebody wants to be told.
 #[derive(Debug, Clone)]
-pub struct Following {
+pub struct Subscription {
     /// Where that begins.
     pub from: ChangesFrom,
     /// Whether it ends with what is committed by now.
@@ -372,11 +372,11 @@ pub struct Following {
 }
 
 /// Whom a node tells what changes.
-pub trait Follower: Send {
+pub trait ChangeSink: Send {
     /// Takes the next changes. None at all say how far the node is.
     fn take(&mut self, changes: &Changes) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// The history of the position in [`Following::from`], which the node checks. By default there is none.
+    /// The history of the position in [`Subscription::from`], which the node checks. By default there is none.
     fn history(&self) -> Option<History> {
         None
     }

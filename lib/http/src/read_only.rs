@@ -1,6 +1,6 @@
 //! Decides from its text whether SQL cannot change a database, so that it may be sent to the next leader.
 //!
-//! This is an allow-list: anything that is not recognized counts as a write. Queries that write are caught [when they run](crate::audited).
+//! This is an allow-list: anything that is not recognized counts as a write. Queries that write are caught [when they run](crate::retry_guard).
 
 use ferrolite_sql_text::classify;
 use ferrolite_sql_text::lexer::{TokenKind, tokens};

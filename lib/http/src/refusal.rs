@@ -32,23 +32,23 @@ impl Refusal {
     }
 
     /// The request makes no sense.
-    pub(crate) fn bad(message: impl Into<String>) -> Self {
+    pub(crate) fn bad_request(message: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, message)
     }
 
     /// The same, with a word for programs.
-    pub(crate) fn coded(self, code: &'static str) -> Self {
+    pub(crate) fn with_code(self, code: &'static str) -> Self {
         Self { code, ..self }
     }
 
     /// There is nobody who could do it, and nothing of it was done.
     pub(crate) fn no_leader() -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, "leader not found").coded(UNDONE)
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "leader not found").with_code(UNDONE)
     }
 
     /// A forwarded request was sent, and its response never arrived.
     pub(crate) fn lost(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, message).coded(LOST)
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message).with_code(LOST)
     }
 
     /// Whether it is unknown if the request took effect.
@@ -71,7 +71,7 @@ impl From<Failure> for Refusal {
             failure.code,
             ErrorCode::RANGE_CHANGES | ErrorCode::RANGE_HISTORY
         ) {
-            return Self::new(StatusCode::GONE, failure.message).coded(failure.code.name());
+            return Self::new(StatusCode::GONE, failure.message).with_code(failure.code.name());
         }
         let status = match failure.code.primary() {
             ErrorCode::DQLITE_NOTFOUND => StatusCode::NOT_FOUND,
@@ -82,6 +82,6 @@ impl From<Failure> for Refusal {
             ErrorCode::AUTH => StatusCode::FORBIDDEN,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        Self::new(status, failure.message).coded(failure.code.primary().name())
+        Self::new(status, failure.message).with_code(failure.code.primary().name())
     }
 }

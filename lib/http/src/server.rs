@@ -12,8 +12,8 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
-use crate::browsers::Browsers;
 use crate::connection::Connection;
+use crate::cross_origin::Browsers;
 use crate::heartbeat;
 use crate::limits::Limits;
 use crate::node::Node;
@@ -108,6 +108,6 @@ impl<N: Node> Server<N> {
         self.is_ending.send_replace(true);
         self.is_ending.closed().await;
         self.service.streams.close();
-        self.service.queue.settle().await;
+        self.service.queue.drain().await;
     }
 }

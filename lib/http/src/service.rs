@@ -13,29 +13,29 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use tokio::time::Instant;
 
 use crate::access::{Credentials, Forwarded, Rights};
-use crate::audited::RESENT;
 use crate::body::Body;
-use crate::browsers::Browsers;
+use crate::body_budget::BodyBudget;
+use crate::cross_origin::Browsers;
+use crate::cross_origin::OriginGuard;
 use crate::forward::{self, FORWARDED, Forwarder, Sender, UNDONE};
-use crate::guard::Guard;
 use crate::metrics::Requests;
 use crate::node::{Leader, Node};
-use crate::parameters::Parameters;
 use crate::permit::Permit;
+use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
-use crate::room::Room;
-use crate::rqlite::foreign_keys::Remembered;
+use crate::retry_guard::RESENT;
+use crate::route::Target;
+use crate::rqlite::foreign_keys::ConnectionSettings;
 use crate::server::Options;
-use crate::target::Target;
-use crate::upload::{Gathered, Upload};
-use crate::{access, changes, health, hrana, page, rqlite};
+use crate::upload::{BufferedBody, Upload};
+use crate::{access, changes, health, hrana, rqlite, status_page};
 
 /// How long a request waits for a leader, if its client does not say.
-const ELECTION: Duration = Duration::from_secs(10);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Before a node is asked again that has not led.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// What all requests share.
 pub(crate) struct Service<N: Node> {
@@ -43,12 +43,12 @@ pub(crate) struct Service<N: Node> {
     pub(crate) options: Options,
     pub(crate) forwarder: Arc<Forwarder>,
     pub(crate) queue: rqlite::Queue,
-    pub(crate) streams: Arc<hrana::Streams<N::Session>>,
+    pub(crate) streams: Arc<hrana::StreamTable<N::Session>>,
     /// Where clients reach the node.
     url: HeaderValue,
-    pub(crate) room: Room,
-    pub(crate) page: page::Page,
-    guard: Guard,
+    pub(crate) body_budget: BodyBudget,
+    pub(crate) page: status_page::Page,
+    guard: OriginGuard,
     pub(crate) requests: Requests,
 }
 
@@ -63,24 +63,27 @@ pub(crate) struct Call {
     pub(crate) user: Option<Arc<str>>,
     /// Needed to open a session.
     pub(crate) permit: Permit,
-    pub(crate) parameters: Parameters,
+    pub(crate) parameters: QueryString,
     pub(crate) headers: HeaderMap,
     pub(crate) upload: Upload,
 }
 
 /// What is asked by a request whose sender may ask it.
-struct Asked<'a> {
+struct AuthorizedRequest<'a> {
     route: &'static str,
     database: &'a str,
     sender: Sender,
     permit: &'a Permit,
-    parameters: Parameters,
+    parameters: QueryString,
 }
 
-impl Asked<'_> {
+impl AuthorizedRequest<'_> {
     /// How long there may be no leader.
-    fn patience(&self) -> Result<Duration, Refusal> {
-        Ok(self.parameters.duration("timeout")?.unwrap_or(ELECTION))
+    fn leader_timeout(&self) -> Result<Duration, Refusal> {
+        Ok(self
+            .parameters
+            .duration("timeout")?
+            .unwrap_or(LEADER_TIMEOUT))
     }
 
     fn call(&self, head: request::Parts, upload: Upload) -> Call {
@@ -100,40 +103,40 @@ impl Asked<'_> {
 
 impl<N: Node> Service<N> {
     pub(crate) fn new(node: Arc<N>, options: Options, browsers: Browsers) -> Self {
-        let streams = hrana::Streams::new(options.limits.stream, options.limits.streams);
+        let streams = hrana::StreamTable::new(options.limits.stream, options.limits.streams);
         let url = node.status().url;
         let has_tls = url.starts_with("https://");
         let url = HeaderValue::try_from(url);
         Self {
-            guard: Guard::new(browsers, options.allowed_origin.clone(), has_tls),
+            guard: OriginGuard::new(browsers, options.allowed_origin.clone(), has_tls),
             url: url.unwrap_or_else(|_| HeaderValue::from_static("")),
-            room: Room::new(&options.limits),
+            body_budget: BodyBudget::new(&options.limits),
             node,
             options,
             forwarder: Arc::default(),
             queue: rqlite::Queue::new(),
             streams: Arc::new(streams),
-            page: page::Page::default(),
+            page: status_page::Page::default(),
             requests: Requests::default(),
         }
     }
 
     /// Reads a body as a whole.
-    pub(crate) async fn gather(&self, upload: Upload) -> Result<Gathered, Refusal> {
-        upload.gather(&self.room).await
+    pub(crate) async fn read_body(&self, upload: Upload) -> Result<BufferedBody, Refusal> {
+        upload.read_to_end(&self.body_budget).await
     }
 
     pub(crate) async fn answer(
         self: Arc<Self>,
         mut request: Request<Incoming>,
         caller: N::Caller,
-        foreign_keys: Arc<Remembered>,
+        foreign_keys: Arc<ConnectionSettings>,
     ) -> Result<Response<Body>, Infallible> {
         let uri = request.uri().clone();
         let mut target = Target::new(uri.path());
         target.or_namespace(request.headers());
         let scope = foreign_keys.apply(&target, &mut request);
-        let parameters = Parameters::new(uri.query());
+        let parameters = QueryString::new(uri.query());
         let is_pretty = parameters.has("pretty");
         let cors = self.guard.cors(request.method(), request.headers());
         let answered = if request.method() == Method::OPTIONS {
@@ -144,13 +147,16 @@ impl<N: Node> Service<N> {
                 .guard
                 .check(&*self.node, request.method(), route, request.headers())
             {
-                Ok(()) => self.find(&target, parameters, request, &caller).await,
+                Ok(()) => {
+                    self.authorize_and_dispatch(&target, parameters, request, &caller)
+                        .await
+                }
                 Err(refusal) => Err(refusal),
             }
         };
         let mut response = answered.unwrap_or_else(|refusal| {
             let mut response = match target.route {
-                Some(route) if hrana::speaks(route) => hrana::refused(&refusal),
+                Some(route) if hrana::handles(route) => hrana::refused(&refusal),
                 _ => refused(&refusal),
             };
             if refusal.is_undone() {
@@ -180,21 +186,21 @@ impl<N: Node> Service<N> {
         Ok(response)
     }
 
-    async fn find(
+    async fn authorize_and_dispatch(
         &self,
         target: &Target<'_>,
-        parameters: Parameters,
+        parameters: QueryString,
         request: Request<Incoming>,
         caller: &N::Caller,
     ) -> Result<Response<Body>, Refusal> {
         let route = target
             .route
             .ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, ""))?;
-        let who = Credentials::of(request.headers());
+        let credentials = Credentials::of(request.headers());
         let forwarded = Forwarded::of(request.headers());
         let permit = self
             .node
-            .authorize(caller, &who, forwarded, &target.database);
+            .authorize(caller, &credentials, forwarded, &target.database);
         let permit = permit.await;
         let (rights, user) = (permit.rights(), permit.user().cloned());
         let needed = access::check(route, request.method(), rights)?;
@@ -202,15 +208,15 @@ impl<N: Node> Service<N> {
         parameters.integer("retries")?;
         let (head, body) = request.into_parts();
         if matches!(route, "/overview" | "/metrics") {
-            let viewer = page::Viewer {
+            let viewer = status_page::Viewer {
                 node: &*self.node,
                 caller,
-                credentials: &who,
+                credentials: &credentials,
                 rights,
             };
-            return page::disclose(self, route, &head, &parameters, viewer).await;
+            return status_page::disclose(self, route, &head, &parameters, viewer).await;
         }
-        let asked = Asked {
+        let authorized = AuthorizedRequest {
             route,
             database: &target.database,
             sender: Sender { rights, user },
@@ -218,7 +224,7 @@ impl<N: Node> Service<N> {
             parameters,
         };
         let response = {
-            let answering = pin!(self.dispatch(asked, head, body));
+            let answering = pin!(self.dispatch(authorized, head, body));
             permit.during(needed, answering).await?
         };
         Ok(response.map(|body| permit.guard(needed, body)))
@@ -227,27 +233,30 @@ impl<N: Node> Service<N> {
     /// Answers an authorized request, here or at the leader.
     async fn dispatch(
         &self,
-        asked: Asked<'_>,
+        authorized: AuthorizedRequest<'_>,
         head: request::Parts,
         body: Incoming,
     ) -> Result<Response<Body>, Refusal> {
-        let route = asked.route;
+        let route = authorized.route;
         let pace = self.options.limits.patience;
-        if !forward::needs_leader(route, &head.method, &asked.parameters) {
+        if !forward::needs_leader(route, &head.method, &authorized.parameters) {
             let again = (route == "/db/changes").then(|| head.clone());
-            let call = asked.call(head, Upload::new(body, pace));
+            let call = authorized.call(head, Upload::new(body, pace));
             let answer = self.answer_here(call).await;
             return match again {
-                Some(head) => self.or_leader(answer, head, &asked.sender).await,
+                Some(head) => self.or_leader(answer, head, &authorized.sender).await,
                 None => answer,
             };
         }
-        let patience = asked.patience()?;
+        let leader_timeout = authorized.leader_timeout()?;
         if forward::is_streamed(route) {
-            return self.stream_somewhere(&asked, head, body, patience).await;
+            return self
+                .stream_to_leader(&authorized, head, body, leader_timeout)
+                .await;
         }
-        let body = self.gather(Upload::new(body, pace)).await?;
-        self.answer_somewhere(&asked, head, body, patience).await
+        let body = self.read_body(Upload::new(body, pace)).await?;
+        self.answer_at_leader(&authorized, head, body, leader_timeout)
+            .await
     }
 
     /// This answer to a request without a body; or the leader's, if what was wanted is gone here: another node may have it.
@@ -265,7 +274,7 @@ impl<N: Node> Service<N> {
             Leader::At(leader) => {
                 let request = Request::from_parts(head, Body::Whole(Bytes::new()));
                 self.forwarder
-                    .pass_on(&*self.node, leader, sender, request)
+                    .forward(&*self.node, leader, sender, request)
                     .await
             }
             Leader::Here | Leader::Unknown => answer,
@@ -275,11 +284,11 @@ impl<N: Node> Service<N> {
     /// The member that leads, if it is another, and if this node may pass the request on to it.
     async fn leader(
         &self,
-        patience: Duration,
+        leader_timeout: Duration,
         head: &request::Parts,
     ) -> Result<Option<u64>, Refusal> {
         let known = self.node.leader(|leader| leader != Leader::Unknown);
-        let known = tokio::time::timeout(patience, known).await;
+        let known = tokio::time::timeout(leader_timeout, known).await;
         match known.unwrap_or(Leader::Unknown) {
             Leader::Here => Ok(None),
             Leader::At(leader) if !head.headers.contains_key(FORWARDED) => Ok(Some(leader)),
@@ -288,14 +297,14 @@ impl<N: Node> Service<N> {
     }
 
     /// Has the current leader answer. The request is retried across a change of leader as long as it cannot have taken effect.
-    async fn answer_somewhere(
+    async fn answer_at_leader(
         &self,
-        asked: &Asked<'_>,
+        authorized: &AuthorizedRequest<'_>,
         mut head: request::Parts,
-        body: Gathered,
-        patience: Duration,
+        body: BufferedBody,
+        leader_timeout: Duration,
     ) -> Result<Response<Body>, Refusal> {
-        let mut deadline = Instant::now() + patience;
+        let mut deadline = Instant::now() + leader_timeout;
         let mut is_first = true;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -304,21 +313,22 @@ impl<N: Node> Service<N> {
             let answer = match leader {
                 None => {
                     let upload = Upload::whole(body.clone());
-                    self.answer_here(asked.call(head.clone(), upload)).await
+                    self.answer_here(authorized.call(head.clone(), upload))
+                        .await
                 }
-                Some(leader) if asked.parameters.has("redirect") => {
-                    forward::redirect(&self.node, leader, &head, patience).await
+                Some(leader) if authorized.parameters.has("redirect") => {
+                    forward::redirect(&self.node, leader, &head, leader_timeout).await
                 }
                 Some(leader) => {
                     let request = Body::Whole(body.bytes.clone());
                     let request = Request::from_parts(head.clone(), request);
                     self.forwarder
-                        .pass_on(&*self.node, leader, &asked.sender, request)
+                        .forward(&*self.node, leader, &authorized.sender, request)
                         .await
                 }
             };
             let answer = answer.map_err(|refusal| {
-                if refusal.is_lost() && forward::only_reads(asked.route, &body.bytes) {
+                if refusal.is_lost() && forward::only_reads(authorized.route, &body.bytes) {
                     head.headers.insert(RESENT, HeaderValue::from_static("1"));
                     Refusal::no_leader()
                 } else {
@@ -343,32 +353,32 @@ impl<N: Node> Service<N> {
     }
 
     /// The same for a body that can be sent only once: only the search for a reachable leader is retried.
-    async fn stream_somewhere(
+    async fn stream_to_leader(
         &self,
-        asked: &Asked<'_>,
+        authorized: &AuthorizedRequest<'_>,
         head: request::Parts,
         body: Incoming,
-        patience: Duration,
+        leader_timeout: Duration,
     ) -> Result<Response<Body>, Refusal> {
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + leader_timeout;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let Some(leader) = self.leader(left, &head).await? else {
                 let upload = Upload::new(body, self.options.limits.patience);
-                return self.answer_here(asked.call(head, upload)).await;
+                return self.answer_here(authorized.call(head, upload)).await;
             };
-            let refusal = if asked.parameters.has("redirect") {
-                match forward::redirect(&self.node, leader, &head, patience).await {
+            let refusal = if authorized.parameters.has("redirect") {
+                match forward::redirect(&self.node, leader, &head, leader_timeout).await {
                     Ok(response) => return Ok(response),
                     Err(refusal) => refusal,
                 }
             } else {
                 match self.forwarder.connect(&*self.node, leader).await {
                     Ok(link) => {
-                        let request = Request::from_parts(head, Body::Passed(body));
-                        let sent = self
-                            .forwarder
-                            .send(&*self.node, link, &asked.sender, request);
+                        let request = Request::from_parts(head, Body::Forwarded(body));
+                        let sent =
+                            self.forwarder
+                                .send(&*self.node, link, &authorized.sender, request);
                         return sent.await;
                     }
                     Err(refusal) => refusal,
@@ -385,7 +395,7 @@ impl<N: Node> Service<N> {
     async fn pause_after(&self, failed: Option<u64>) {
         let failed = failed.map_or(Leader::Here, Leader::At);
         let changed = self.node.leader(|leader| leader != failed);
-        let _ = tokio::time::timeout(PAUSE, changed).await;
+        let _ = tokio::time::timeout(RETRY_DELAY, changed).await;
     }
 
     async fn answer_here(&self, call: Call) -> Result<Response<Body>, Refusal> {
@@ -405,8 +415,8 @@ impl<N: Node> Service<N> {
                 Ok(reply(status, reply::JSON, Body::Whole(json.into())))
             }
             "/db/changes" => changes::answer(self, call).await,
-            route if page::has(route) => page::answer(self, call).await,
-            route if hrana::speaks(route) => hrana::answer(self, call).await,
+            route if status_page::handles(route) => status_page::answer(self, call).await,
+            route if hrana::handles(route) => hrana::answer(self, call).await,
             _ => rqlite::answer(self, call).await,
         }
     }

@@ -9,14 +9,14 @@ use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
 use tokio::time::Instant;
 
+use crate::body_budget::{BodyBudget, Reservation};
 use crate::limits::PACE_BYTES;
 use crate::refusal::Refusal;
-use crate::room::{Held, Room};
 
 /// A body, as it comes.
 pub struct Upload {
     body: Source,
-    patience: Duration,
+    timeout: Duration,
     deadline: Instant,
     /// How much has come since the deadline was set.
     since: usize,
@@ -25,34 +25,34 @@ pub struct Upload {
 }
 
 enum Source {
-    Coming(Incoming),
+    Streaming(Incoming),
     /// Nothing once it was taken.
-    Whole(Option<Gathered>),
+    Whole(Option<BufferedBody>),
 }
 
 /// A body that is there as a whole.
 #[derive(Debug, Clone)]
-pub(crate) struct Gathered {
+pub(crate) struct BufferedBody {
     pub(crate) bytes: Bytes,
     /// Held as long as anything of the body is there.
-    pub(crate) held: Arc<Held>,
+    pub(crate) held: Arc<Reservation>,
 }
 
 impl Upload {
-    pub(crate) fn new(body: Incoming, patience: Duration) -> Self {
-        Self::of(Source::Coming(body), patience)
+    pub(crate) fn new(body: Incoming, timeout: Duration) -> Self {
+        Self::of(Source::Streaming(body), timeout)
     }
 
     /// One that is there already.
-    pub(crate) fn whole(body: Gathered) -> Self {
+    pub(crate) fn whole(body: BufferedBody) -> Self {
         Self::of(Source::Whole(Some(body)), Duration::ZERO)
     }
 
-    fn of(body: Source, patience: Duration) -> Self {
+    fn of(body: Source, timeout: Duration) -> Self {
         Self {
             body,
-            patience,
-            deadline: Instant::now() + patience,
+            timeout,
+            deadline: Instant::now() + timeout,
             since: 0,
             head: BytesMut::new(),
         }
@@ -69,7 +69,7 @@ impl Upload {
     async fn receive(&mut self) -> Result<Option<Bytes>, Refusal> {
         loop {
             let body = match &mut self.body {
-                Source::Coming(body) => body,
+                Source::Streaming(body) => body,
                 Source::Whole(body) => return Ok(body.take().map(|body| body.bytes)),
             };
             let frame = tokio::time::timeout_at(self.deadline, body.frame()).await;
@@ -79,7 +79,8 @@ impl Upload {
             let Some(frame) = frame else {
                 return Ok(None);
             };
-            let frame = frame.map_err(|error| Refusal::bad(format!("broken body: {error}")))?;
+            let frame =
+                frame.map_err(|error| Refusal::bad_request(format!("broken body: {error}")))?;
             // Trailers say nothing here.
             let Ok(chunk) = frame.into_data() else {
                 continue;
@@ -87,7 +88,7 @@ impl Upload {
             self.since += chunk.len();
             if self.since >= PACE_BYTES {
                 self.since = 0;
-                self.deadline = Instant::now() + self.patience;
+                self.deadline = Instant::now() + self.timeout;
             }
             return Ok(Some(chunk));
         }
@@ -105,22 +106,25 @@ impl Upload {
     }
 
     /// Reads all of it.
-    pub(crate) async fn gather(mut self, room: &Room) -> Result<Gathered, Refusal> {
+    pub(crate) async fn read_to_end(
+        mut self,
+        budget: &BodyBudget,
+    ) -> Result<BufferedBody, Refusal> {
         let announced = match &mut self.body {
-            Source::Coming(body) => body.size_hint().lower(),
+            Source::Streaming(body) => body.size_hint().lower(),
             Source::Whole(body) => {
-                let taken = || Refusal::bad("the body was read before");
+                let taken = || Refusal::bad_request("the body was read before");
                 return body.take().ok_or_else(taken);
             }
         };
         // Room is taken for what has come: to announce a body costs its client nothing.
-        let mut held = room.enter(announced)?;
+        let mut held = budget.reserve(announced)?;
         let mut bytes = Vec::new();
         while let Some(chunk) = self.next().await? {
-            held.fit(bytes.len() + chunk.len())?;
+            held.grow_to(bytes.len() + chunk.len())?;
             bytes.extend_from_slice(&chunk);
         }
-        Ok(Gathered {
+        Ok(BufferedBody {
             bytes: bytes.into(),
             held: Arc::new(held),
         })

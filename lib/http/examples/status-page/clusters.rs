@@ -1,7 +1,7 @@
 //! What the nodes of these clusters tell, so many seconds after the program began.
 
 use ferrolite_http::{
-    Database, Disk, Load, Report, Role, RoundTrip, Seat, Times, Transaction, Warning,
+    Database, Disk, Load, MemberInfo, Report, Role, RoundTrip, Times, Transaction, Warning,
 };
 
 pub struct Cluster {
@@ -238,9 +238,9 @@ fn hostile(cluster: &Cluster, id: u64, now: u64) -> Report {
     }
 }
 
-fn seats(cluster: &Cluster) -> Vec<Seat> {
+fn seats(cluster: &Cluster) -> Vec<MemberInfo> {
     let members = cluster.members.iter();
-    let seat = |&(id, role)| Seat {
+    let seat = |&(id, role)| MemberInfo {
         id,
         address: format!("10.0.0.{id}:9001"),
         role,

@@ -1,9 +1,9 @@
 //! Batches: statements with conditions, by which clients make transactions.
 
+use super::error::{RequestError, StreamError};
 use super::model::{Batch, Condition};
-use super::problem::{Problem, Trouble};
-use super::result::{Form, Results};
-use super::stream::{Stream, take_back};
+use super::result::{Layout, ResultWriter};
+use super::stream::{Stream, discard_partial_result};
 use crate::body::Output;
 use crate::json;
 use crate::node::Session;
@@ -15,14 +15,14 @@ type Ended = [Option<bool>];
 impl Batch {
     /// Refuses conditions about steps that do not come before.
     fn check(&self) -> Result<(), Refusal> {
-        let is_sound = |(nth, condition): (usize, Option<&Condition>)| {
+        let is_valid = |(nth, condition): (usize, Option<&Condition>)| {
             condition.is_none_or(|condition| condition.is_about_steps_before(nth))
         };
         let conditions = self.steps.iter().map(|step| step.condition.as_ref());
-        if conditions.enumerate().all(is_sound) {
+        if conditions.enumerate().all(is_valid) {
             return Ok(());
         }
-        Err(Refusal::bad(
+        Err(Refusal::bad_request(
             "a condition names a step that does not come before",
         ))
     }
@@ -63,24 +63,24 @@ pub(super) async fn write<S: Session>(
     stream: &mut Stream<S>,
     batch: &Batch,
     out: &mut Output,
-) -> Result<(), Trouble> {
+) -> Result<(), RequestError> {
     batch.check()?;
     let mut ended = Vec::with_capacity(batch.steps.len());
-    let mut problems: Vec<Option<Problem>> = Vec::with_capacity(batch.steps.len());
+    let mut errors: Vec<Option<StreamError>> = Vec::with_capacity(batch.steps.len());
     out.push(r#"{"step_results":["#);
     for (nth, step) in batch.steps.iter().enumerate() {
         if nth > 0 {
             out.push(",");
         }
         let start = out.position();
-        let (end, problem) = if is_next(step.condition.as_ref(), &ended, &stream.session) {
+        let (end, error) = if is_next(step.condition.as_ref(), &ended, &stream.session) {
             match stream.execute(&step.stmt, out).await {
                 Ok(()) => (Some(true), None),
-                Err(Trouble::Here(problem)) => {
-                    take_back(out, start, &problem)?;
-                    (Some(false), Some(problem))
+                Err(RequestError::Statement(error)) => {
+                    discard_partial_result(out, start, &error)?;
+                    (Some(false), Some(error))
                 }
-                Err(trouble) => return Err(trouble),
+                Err(request_error) => return Err(request_error),
             }
         } else {
             (None, None)
@@ -89,11 +89,11 @@ pub(super) async fn write<S: Session>(
             out.push("null");
         }
         ended.push(end);
-        problems.push(problem);
+        errors.push(error);
     }
     out.push(r#"],"step_errors":["#);
-    json::list(out.text(), &problems, |out, problem| match problem {
-        Some(problem) => problem.write(out),
+    json::list(out.text(), &errors, |out, error| match error {
+        Some(error) => error.write(out),
         None => out.push_str("null"),
     });
     out.push("]}");
@@ -113,27 +113,27 @@ pub(super) async fn write_lines<S: Session>(
             ended.push(None);
             continue;
         }
-        let (form, wants_rows) = (
-            Form::Lines { step: nth },
+        let (layout, wants_rows) = (
+            Layout::Lines { step: nth },
             step.stmt.want_rows.unwrap_or(true),
         );
-        let mut lines = Results::new(out, form, wants_rows);
+        let mut lines = ResultWriter::new(out, layout, wants_rows);
         match stream.run(&step.stmt, &mut lines).await {
             Ok(done) => {
                 lines.finish(done);
                 ended.push(Some(true));
             }
-            Err(Trouble::Here(problem)) => {
+            Err(RequestError::Statement(error)) => {
                 let text = out.text();
                 json::number(
                     text,
                     format_args!(r#"{{"type":"step_error","step":{nth},"error":"#),
                 );
-                problem.write(text);
+                error.write(text);
                 text.push_str("}\n");
                 ended.push(Some(false));
             }
-            Err(Trouble::Whole(refusal)) => return Err(refusal),
+            Err(RequestError::Fatal(refusal)) => return Err(refusal),
         }
     }
     Ok(())

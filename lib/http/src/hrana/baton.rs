@@ -32,11 +32,11 @@ const LOSSES: [(Loss, char); 4] = [
 ];
 
 /// Bytes of a baton that nobody can guess.
-const SECRET: usize = 16;
+const SECRET_BYTES: usize = 16;
 
 /// A baton for a stream with which this would be lost.
 pub(super) fn new(loss: Loss) -> Result<String, Refusal> {
-    let mut bytes = [0; SECRET];
+    let mut bytes = [0; SECRET_BYTES];
     getrandom::fill(&mut bytes).map_err(|error| {
         let message = format!("no random numbers: {error}");
         Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message)
@@ -53,7 +53,7 @@ pub(super) fn loss(baton: &str) -> Option<Loss> {
     let mut losses = LOSSES.iter();
     let (loss, letter) = losses.find(|(_, letter)| baton.ends_with(*letter))?;
     let secret = baton.strip_suffix(*letter)?.as_bytes();
-    (secret.len() == 2 * SECRET && secret.iter().all(u8::is_ascii_hexdigit)).then_some(*loss)
+    (secret.len() == 2 * SECRET_BYTES && secret.iter().all(u8::is_ascii_hexdigit)).then_some(*loss)
 }
 
 fn is_one_of(first: &Token, sql: &str, words: &[&str]) -> bool {
@@ -62,7 +62,7 @@ fn is_one_of(first: &Token, sql: &str, words: &[&str]) -> bool {
 
 impl Loss {
     /// What the first statement of a text leaves in its stream, apart from a transaction.
-    pub(super) fn by(sql: &str) -> Self {
+    pub(super) fn after(sql: &str) -> Self {
         const NOTHING: [&str; 6] = [
             "select", "values", "explain", "analyze", "reindex", "vacuum",
         ];
@@ -76,7 +76,7 @@ impl Loss {
         let creates = first.is_keyword(sql, "create");
         if is_control(sql)
             || is_one_of(&first, sql, &NOTHING)
-            || first.is_keyword(sql, "pragma") && asks(sql)
+            || first.is_keyword(sql, "pragma") && is_read_only_pragma(sql)
         {
             Self::Nothing
         } else if is_one_of(&first, sql, &COUNTS)
@@ -91,17 +91,17 @@ impl Loss {
         }
     }
 
-    /// As [`by`](Self::by), before the statement is run.
-    pub(super) fn foreseen(sql: &str) -> Self {
+    /// As [`by`](Self::after), before the statement is run.
+    pub(super) fn predicted(sql: &str) -> Self {
         if classify(sql).transaction == TransactionEffect::Opens {
             return Self::Transaction;
         }
-        Self::by(sql)
+        Self::after(sql)
     }
 }
 
 /// Whether a PRAGMA sets nothing.
-fn asks(sql: &str) -> bool {
+fn is_read_only_pragma(sql: &str) -> bool {
     let mut name = "";
     for token in tokens(sql).skip(1) {
         match token.kind {
@@ -134,7 +134,7 @@ pub(super) fn rolls_back(sql: &str) -> bool {
 }
 
 /// Whether it may ask what the writes before it have done.
-pub(super) fn asks_for_counts(sql: &str) -> bool {
+pub(super) fn reads_change_counters(sql: &str) -> bool {
     const FUNCTIONS: [&str; 3] = ["last_insert_rowid", "changes", "total_changes"];
     let mut tokens = tokens(sql).peekable();
     while let Some(token) = tokens.next() {
@@ -164,9 +164,9 @@ pub(super) fn without_readonly(sql: &str, at: usize) -> Option<String> {
     if !last.is_keyword(rest, "readonly") {
         return None;
     }
-    let (before, behind) = (rest.get(..last.range.start)?, rest.get(last.range.end..)?);
+    let (before, after) = (rest.get(..last.range.start)?, rest.get(last.range.end..)?);
     let blank = " ".repeat(last.range.len());
-    Some([sql.get(..at)?, before, &blank, behind].concat())
+    Some([sql.get(..at)?, before, &blank, after].concat())
 }
 
 #[cfg(test)]
@@ -205,19 +205,19 @@ mod tests {
             ("CREATE TEMP TABLE t(a)", Loss::Settings),
             ("ATTACH 'x' AS y", Loss::Settings),
         ] {
-            assert_eq!(Loss::by(sql), left, "{sql}");
+            assert_eq!(Loss::after(sql), left, "{sql}");
         }
-        assert_eq!(Loss::foreseen("BEGIN"), Loss::Transaction);
-        assert_eq!(Loss::foreseen("SELECT 1"), Loss::Nothing);
+        assert_eq!(Loss::predicted("BEGIN"), Loss::Transaction);
+        assert_eq!(Loss::predicted("SELECT 1"), Loss::Nothing);
     }
 
     /// The questions that a new stream cannot answer for an old one, and the one statement that ends what is lost.
     #[test]
     fn words() {
-        assert!(asks_for_counts(
+        assert!(reads_change_counters(
             "INSERT INTO t VALUES (Last_Insert_Rowid ())"
         ));
-        assert!(!asks_for_counts(
+        assert!(!reads_change_counters(
             "SELECT changes FROM t WHERE a = 'changes()'"
         ));
         assert!(rolls_back("rollback;") && !rolls_back("ROLLBACK TO a") && !rolls_back("COMMIT"));

@@ -5,40 +5,40 @@
 
 mod batch;
 mod baton;
+mod error;
 mod model;
-mod problem;
 mod result;
 mod retry;
 mod stream;
-mod streams;
+mod stream_table;
 
 use std::sync::Arc;
 
 use hyper::{Method, Response, StatusCode};
 use serde::de::DeserializeOwned;
 
-pub(crate) use self::problem::refused;
+pub(crate) use self::error::refused;
 pub(crate) use self::retry::only_reads;
-pub(crate) use self::streams::Streams;
+pub(crate) use self::stream_table::StreamTable;
 
 use self::baton::Loss;
+use self::error::{JSON, RequestError};
 use self::model::{Cursor, Pipeline, Request, Single, Stmt};
-use self::problem::{JSON, Trouble};
 use self::stream::Stream;
-use self::streams::Found;
-use crate::audited::{Audited, Resent};
+use self::stream_table::Found;
 use crate::body::{self, Body, Output};
+use crate::body_budget::Reservation;
 use crate::json;
-use crate::node::{Node, Reads, Session};
+use crate::node::{Node, ReadConsistency, Session};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply::reply;
-use crate::room::Held;
+use crate::retry_guard::{Resent, RetryGuard};
 use crate::rqlite::control;
 use crate::service::{Call, Service};
 
 /// Whether a path is one of this protocol.
-pub(crate) fn speaks(route: &str) -> bool {
+pub(crate) fn handles(route: &str) -> bool {
     matches!(route.as_bytes(), [b'/', b'v', b'0'..=b'9', ..])
 }
 
@@ -64,10 +64,10 @@ pub(crate) async fn answer<N: Node>(
 async fn read<N: Node, T: DeserializeOwned>(
     service: &Service<N>,
     call: Call,
-) -> Result<(T, Arc<Held>), Refusal> {
-    let body = service.gather(call.upload).await?;
+) -> Result<(T, Arc<Reservation>), Refusal> {
+    let body = service.read_body(call.upload).await?;
     let read = serde_json::from_slice(&body.bytes);
-    let read = read.map_err(|error| Refusal::bad(format!("invalid request: {error}")))?;
+    let read = read.map_err(|error| Refusal::bad_request(format!("invalid request: {error}")))?;
     Ok((read, body.held))
 }
 
@@ -83,7 +83,7 @@ async fn resume<N: Node>(
     let found = baton.map(|baton| service.streams.take(baton, &database, permit));
     let lost = match found.transpose()? {
         Some(Found::Waiting(mut stream)) => {
-            stream.extent = permit.rights().extent();
+            stream.extent = permit.rights().access_level();
             stream.session.renew(permit);
             stream.session.begin_request(resent);
             stream.may_have_committed = false;
@@ -96,23 +96,25 @@ async fn resume<N: Node>(
     let is_known = match lost {
         Loss::Nothing | Loss::Counts => true,
         // What is not there any more is not missed by who has been told.
-        Loss::Settings => baton.is_some_and(|baton| service.streams.is_told(baton)),
+        Loss::Settings => baton.is_some_and(|baton| service.streams.mark_notified(baton)),
         // Nothing that was meant for the transaction may be run without it, until its client has ended it too.
         Loss::Transaction => first.is_some_and(baton::rolls_back),
     };
     if !is_known {
         let message = "The stream has expired due to inactivity, or its leader or its user's rights have changed: what it had begun or set is gone";
-        return Err(Refusal::bad(message).coded("STREAM_EXPIRED"));
+        return Err(Refusal::bad_request(message).with_code("STREAM_EXPIRED"));
     }
-    service.streams.check_room()?;
-    let opened = service.node.open_for(permit, &database, Reads::Newest);
-    let mut session = Audited::new(opened.await?, resent);
+    service.streams.check_capacity()?;
+    let opened = service
+        .node
+        .open_for(permit, &database, ReadConsistency::Newest);
+    let mut session = RetryGuard::new(opened.await?, resent);
     if lost == Loss::Transaction {
         control(&mut session, "BEGIN").await?;
     }
     let mut stream = Stream::new(database, session);
-    stream.extent = permit.rights().extent();
-    stream.has_forgotten = lost != Loss::Nothing;
+    stream.extent = permit.rights().access_level();
+    stream.has_lost_counts = lost != Loss::Nothing;
     Ok(stream)
 }
 
@@ -130,7 +132,7 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
     )
     .await?;
     let streams = Arc::clone(&service.streams);
-    let body = body::written(move |mut out| async move {
+    let body = body::produce(move |mut out| async move {
         out.push(r#"{"results":["#);
         let mut is_open = true;
         for (nth, request) in pipeline.requests.into_iter().enumerate() {
@@ -138,7 +140,9 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
                 out.push(",");
             }
             if !is_open {
-                return Err(Refusal::bad("the stream was closed by a request before"));
+                return Err(Refusal::bad_request(
+                    "the stream was closed by a request before",
+                ));
             }
             is_open = !matches!(request, Request::Close);
             stream.answer(request, &mut out).await?;
@@ -177,7 +181,7 @@ async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Bo
     let streams = Arc::clone(&service.streams);
     // It comes first here, so it has to say what will be.
     let baton = baton::new(stream.loss_after(&cursor.batch))?;
-    let body = body::written(move |mut out| async move {
+    let body = body::produce(move |mut out| async move {
         json::number(
             out.text(),
             format_args!("{{\"baton\":\"{baton}\",\"base_url\":null}}\n"),
@@ -192,11 +196,11 @@ async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Bo
 }
 
 /// The first version's answer: a result, without a stream.
-async fn alone<F>(write: impl FnOnce(Output) -> F) -> Result<Response<Body>, Refusal>
+async fn single_result<F>(write: impl FnOnce(Output) -> F) -> Result<Response<Body>, Refusal>
 where
-    F: Future<Output = Result<Output, Trouble>> + Send + 'static,
+    F: Future<Output = Result<Output, RequestError>> + Send + 'static,
 {
-    let body = body::written(|mut out| {
+    let body = body::produce(|mut out| {
         out.push(r#"{"result":"#);
         let written = write(out);
         async move {
@@ -213,7 +217,7 @@ async fn execute<N: Node>(service: &Service<N>, call: Call) -> Result<Response<B
     let resent = Resent::of(&call.headers);
     let (single, held) = read::<_, Single>(service, call).await?;
     let mut stream = resume(service, None, None, database, &permit, resent).await?;
-    let written = alone(move |mut out| async move {
+    let written = single_result(move |mut out| async move {
         stream.execute(&single.stmt, &mut out).await?;
         drop(held);
         Ok(out)
@@ -226,7 +230,7 @@ async fn run_batch<N: Node>(service: &Service<N>, call: Call) -> Result<Response
     let resent = Resent::of(&call.headers);
     let (cursor, held) = read::<_, Cursor>(service, call).await?;
     let mut stream = resume(service, None, None, database, &permit, resent).await?;
-    let written = alone(move |mut out| async move {
+    let written = single_result(move |mut out| async move {
         batch::write(&mut stream, &cursor.batch, &mut out).await?;
         drop(held);
         Ok(out)

@@ -5,7 +5,7 @@ use ferrolite_wire::{ErrorCode, Value, ValueRef};
 use super::model::BASE64;
 use crate::body::Output;
 use crate::json;
-use crate::node::{Column, Done, Failure, Head, Rows};
+use crate::node::{Column, ExecSummary, Failure, ResultHeader, Rows};
 
 /// Writes a value with its type.
 fn value(out: &mut String, value: &Value) {
@@ -73,7 +73,7 @@ pub(super) fn columns(out: &mut String, columns: &[Column]) {
 
 /// How a result is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum Layout {
     /// As one object.
     Whole,
     /// In lines, as that of a step: one at its beginning, one for each row, one at its end.
@@ -81,21 +81,21 @@ pub(super) enum Form {
 }
 
 /// The result of a statement, as it is written.
-pub(super) struct Results<'o> {
+pub(super) struct ResultWriter<'o> {
     out: &'o mut Output,
     start: usize,
-    form: Form,
+    layout: Layout,
     wants_rows: bool,
     columns: usize,
     has_rows: bool,
 }
 
-impl<'o> Results<'o> {
-    pub(super) fn new(out: &'o mut Output, form: Form, wants_rows: bool) -> Self {
+impl<'o> ResultWriter<'o> {
+    pub(super) fn new(out: &'o mut Output, layout: Layout, wants_rows: bool) -> Self {
         let mut results = Self {
             start: out.position(),
             out,
-            form,
+            layout,
             wants_rows,
             columns: 0,
             has_rows: false,
@@ -106,9 +106,9 @@ impl<'o> Results<'o> {
 
     fn open(&mut self, of: &[Column]) {
         let out = self.out.text();
-        match self.form {
-            Form::Whole => out.push_str(r#"{"cols":"#),
-            Form::Lines { step } => {
+        match self.layout {
+            Layout::Whole => out.push_str(r#"{"cols":"#),
+            Layout::Lines { step } => {
                 json::number(
                     out,
                     format_args!(r#"{{"type":"step_begin","step":{step},"cols":"#),
@@ -116,30 +116,30 @@ impl<'o> Results<'o> {
             }
         }
         columns(out, of);
-        out.push_str(match self.form {
-            Form::Whole => r#","rows":["#,
-            Form::Lines { .. } => "}\n",
+        out.push_str(match self.layout {
+            Layout::Whole => r#","rows":["#,
+            Layout::Lines { .. } => "}\n",
         });
     }
 
     fn row(&mut self, values: &[Value]) -> Result<(), Failure> {
         let is_first = !std::mem::replace(&mut self.has_rows, true);
-        let (before, behind) = match self.form {
-            Form::Whole if is_first => ("", ""),
-            Form::Whole => (",", ""),
-            Form::Lines { .. } => (r#"{"type":"row","row":"#, "}\n"),
+        let (before, after) = match self.layout {
+            Layout::Whole if is_first => ("", ""),
+            Layout::Whole => (",", ""),
+            Layout::Lines { .. } => (r#"{"type":"row","row":"#, "}\n"),
         };
         self.out.push(before);
         row(self.out.text(), values)?;
-        self.out.push(behind);
+        self.out.push(after);
         Ok(())
     }
 
     /// Writes what the statement has done.
-    pub(super) fn finish(self, done: Done) {
-        let (before, behind) = match self.form {
-            Form::Whole => ("]", ""),
-            Form::Lines { .. } => (r#"{"type":"step_end""#, "\n"),
+    pub(super) fn finish(self, done: ExecSummary) {
+        let (before, after) = match self.layout {
+            Layout::Whole => ("]", ""),
+            Layout::Lines { .. } => (r#"{"type":"step_end""#, "\n"),
         };
         let (changes, rowid) = (done.changes, done.last_rowid);
         self.out.push(before);
@@ -147,12 +147,12 @@ impl<'o> Results<'o> {
             self.out.text(),
             format_args!(r#","affected_row_count":{changes},"last_insert_rowid":"{rowid}"}}"#),
         );
-        self.out.push(behind);
+        self.out.push(after);
     }
 }
 
-impl Rows for Results<'_> {
-    fn begin(&mut self, head: &Head) {
+impl Rows for ResultWriter<'_> {
+    fn begin(&mut self, head: &ResultHeader) {
         self.columns = head.columns.len();
         // No rows have come, so nothing of it has left.
         self.out.rewind(self.start);
@@ -165,7 +165,7 @@ impl Rows for Results<'_> {
         }
         for values in values.chunks(self.columns) {
             self.row(values)?;
-            self.out.pause().await?;
+            self.out.flush_if_full().await?;
         }
         Ok(())
     }

@@ -8,24 +8,24 @@ use crate::read_only::Effect;
 
 /// Whether a request cannot have changed a database.
 pub(crate) fn only_reads(route: &str, body: &[u8]) -> bool {
-    let mut survey = Survey::default();
+    let mut scan = EffectScan::default();
     let baton = match route {
         "/v1/execute" => serde_json::from_slice(body).map(|single: Single| {
-            survey.statement(&single.stmt);
+            scan.statement(&single.stmt);
             None
         }),
         "/v1/batch" | "/v3/cursor" => serde_json::from_slice(body).map(|cursor: Cursor| {
-            survey.batch(&cursor.batch);
+            scan.batch(&cursor.batch);
             cursor.baton
         }),
         _ => serde_json::from_slice(body).map(|pipeline: Pipeline| {
             for request in &pipeline.requests {
-                survey.request(request);
+                scan.request(request);
             }
             pipeline.baton
         }),
     };
-    match (survey.strongest, baton) {
+    match (scan.strongest, baton) {
         (Effect::Writes, _) | (_, Err(_)) => false,
         (Effect::Reads, _) | (Effect::Commits, Ok(None)) => true,
         // Earlier requests of an open transaction may have written.
@@ -37,13 +37,13 @@ pub(crate) fn only_reads(route: &str, body: &[u8]) -> bool {
 
 /// The effects of the statements of a request.
 #[derive(Default)]
-struct Survey {
+struct EffectScan {
     strongest: Effect,
     /// The texts that the request itself stores. Those of earlier requests are known only to the leader.
     stored: HashMap<i64, Effect>,
 }
 
-impl Survey {
+impl EffectScan {
     fn request(&mut self, request: &Request) {
         match request {
             Request::Execute { stmt } => self.statement(stmt),

@@ -8,50 +8,50 @@ use ferrolite_wire::ErrorCode;
 
 use super::batch;
 use super::baton::{self, Loss};
+use super::error::{RequestError, StreamError};
 use super::model::{Batch, Request, Stmt, Text};
-use super::problem::{Problem, Trouble};
-use super::result::{self, Form, Results};
-use crate::access::Extent;
-use crate::arguments::Arguments;
-use crate::audited::Audited;
+use super::result::{self, Layout, ResultWriter};
+use crate::access::AccessLevel;
 use crate::body::Output;
+use crate::discard_rows::DiscardRows;
 use crate::json;
-use crate::node::{Done, Failure, Rows, Session, Statement};
+use crate::named_parameters::Arguments;
+use crate::node::{ExecSummary, Failure, Rows, Session, Statement};
 use crate::read_only::Effect;
 use crate::refusal::Refusal;
-use crate::unseen::Unseen;
+use crate::retry_guard::RetryGuard;
 
 /// Texts that a client may store, and the bytes of one.
-const STORED: usize = 50;
-const STORED_BYTES: usize = 5000;
+const MAX_STORED_SQL: usize = 50;
+const MAX_STORED_SQL_BYTES: usize = 5000;
 
 /// See the [module](self).
 pub(crate) struct Stream<S> {
     pub(super) database: String,
-    pub(super) session: Audited<S>,
+    pub(super) session: RetryGuard<S>,
     /// How far its client may go.
-    pub(super) extent: Extent,
+    pub(super) extent: AccessLevel,
     stored: HashMap<i64, Arc<str>>,
     /// The current request may have committed a write, so it cannot be sent to another leader.
     pub(super) may_have_committed: bool,
     /// What its statements have left in it.
     left: Loss,
     /// It took the place of one that has written.
-    pub(super) has_forgotten: bool,
+    pub(super) has_lost_counts: bool,
     /// Its transaction was begun to read only.
     only_reads: bool,
 }
 
 impl<S: Session> Stream<S> {
-    pub(super) fn new(database: String, session: Audited<S>) -> Self {
+    pub(super) fn new(database: String, session: RetryGuard<S>) -> Self {
         Self {
             database,
             session,
-            extent: Extent::Reads,
+            extent: AccessLevel::Reads,
             stored: HashMap::new(),
             may_have_committed: false,
             left: Loss::Nothing,
-            has_forgotten: false,
+            has_lost_counts: false,
             only_reads: false,
         }
     }
@@ -62,7 +62,7 @@ impl<S: Session> Stream<S> {
             Loss::Transaction
         } else if !self.stored.is_empty() {
             self.left.max(Loss::Settings)
-        } else if self.has_forgotten {
+        } else if self.has_lost_counts {
             self.left.max(Loss::Counts)
         } else {
             self.left
@@ -74,7 +74,7 @@ impl<S: Session> Stream<S> {
         let by = |stmt: &Stmt| {
             stmt.sql
                 .as_deref()
-                .map_or(Loss::Transaction, Loss::foreseen)
+                .map_or(Loss::Transaction, Loss::predicted)
         };
         let steps = batch.steps.iter().map(|step| by(&step.stmt));
         steps.fold(self.loss(), Loss::max)
@@ -85,16 +85,20 @@ impl<S: Session> Stream<S> {
             (Some(sql), None) => Ok(Arc::from(sql)),
             (None, Some(id)) => {
                 let stored = self.stored.get(&id).cloned();
-                stored.ok_or_else(|| Refusal::bad(format!("no SQL is stored under {id}")))
+                stored.ok_or_else(|| Refusal::bad_request(format!("no SQL is stored under {id}")))
             }
-            _ => Err(Refusal::bad(
+            _ => Err(Refusal::bad_request(
                 "exactly one of sql and sql_id has to be given",
             )),
         }
     }
 
     /// Runs a statement, which has to stand alone.
-    pub(super) async fn run(&mut self, stmt: &Stmt, rows: &mut impl Rows) -> Result<Done, Trouble> {
+    pub(super) async fn run(
+        &mut self,
+        stmt: &Stmt,
+        rows: &mut impl Rows,
+    ) -> Result<ExecSummary, RequestError> {
         let sql = self.sql(stmt.sql.as_deref(), stmt.sql_id)?;
         let args = stmt.args.iter().flatten().cloned();
         let named = stmt.named_args.iter().flatten();
@@ -106,7 +110,7 @@ impl<S: Session> Stream<S> {
         };
         if !arguments.positional.is_empty() && !arguments.named.is_empty() {
             let message = "arguments are given by place and by name";
-            return Err(Problem::new("ARGS_BOTH_POSITIONAL_AND_NAMED", message).into());
+            return Err(StreamError::new("ARGS_BOTH_POSITIONAL_AND_NAMED", message).into());
         }
         let statement = Statement {
             parameters: arguments.exactly(&sql)?,
@@ -122,12 +126,12 @@ impl<S: Session> Stream<S> {
         &mut self,
         mut statement: Statement,
         rows: &mut impl Rows,
-    ) -> Result<Done, Trouble> {
+    ) -> Result<ExecSummary, RequestError> {
         let (sql, at) = (Arc::clone(&statement.sql), statement.at);
         let text = sql.get(at..).unwrap_or_default();
-        if self.has_forgotten && baton::asks_for_counts(text) {
+        if self.has_lost_counts && baton::reads_change_counters(text) {
             let message = "the stream that has written has expired: what its writes did is not known any more";
-            return Err(Problem::new("STREAM_EXPIRED", message).into());
+            return Err(StreamError::new("STREAM_EXPIRED", message).into());
         }
         let was_in_transaction = self.session.in_transaction();
         if !was_in_transaction {
@@ -137,24 +141,25 @@ impl<S: Session> Stream<S> {
                 statement.sql = Arc::from(begin);
             }
         } else if self.only_reads && !baton::is_control(text) {
-            statement.extent = Extent::Reads;
+            statement.extent = AccessLevel::Reads;
         }
         match self.session.run(statement, rows).await {
             Err(failure) if self.is_undone(&failure) => Err(Refusal::no_leader().into()),
             ran => {
                 self.may_have_committed = self.may_have_committed
                     || !self.session.in_transaction() && Effect::of_first(text) != Effect::Reads;
-                let is_torn = was_in_transaction && ran.is_err() && !self.session.in_transaction();
+                let was_aborted =
+                    was_in_transaction && ran.is_err() && !self.session.in_transaction();
                 // What its client sends next may be meant for the transaction that this has ended.
-                let left = if is_torn {
+                let left = if was_aborted {
                     Loss::Transaction
                 } else {
-                    Loss::by(text)
+                    Loss::after(text)
                 };
                 self.left = self.left.max(left);
                 let done = ran?;
                 // From here on they are about its own.
-                self.has_forgotten &= done.last_rowid == 0;
+                self.has_lost_counts &= done.last_rowid == 0;
                 Ok(done)
             }
         }
@@ -168,16 +173,20 @@ impl<S: Session> Stream<S> {
     }
 
     /// Runs a statement, and writes its result.
-    pub(super) async fn execute(&mut self, stmt: &Stmt, out: &mut Output) -> Result<(), Trouble> {
+    pub(super) async fn execute(
+        &mut self,
+        stmt: &Stmt,
+        out: &mut Output,
+    ) -> Result<(), RequestError> {
         let wants_rows = stmt.want_rows.unwrap_or(true);
-        let mut whole = Results::new(out, Form::Whole, wants_rows);
+        let mut whole = ResultWriter::new(out, Layout::Whole, wants_rows);
         let done = self.run(stmt, &mut whole).await?;
         whole.finish(done);
         Ok(())
     }
 
     /// Runs all statements of a text, up to the first that fails.
-    async fn sequence(&mut self, text: &Text) -> Result<(), Trouble> {
+    async fn sequence(&mut self, text: &Text) -> Result<(), RequestError> {
         let sql = self.sql(text.sql.as_deref(), text.sql_id)?;
         let mut next = Some(0);
         while let Some(at) = next {
@@ -189,12 +198,12 @@ impl<S: Session> Stream<S> {
                 extent: self.extent,
                 alone: false,
             };
-            next = self.run_any(statement, &mut Unseen).await?.next;
+            next = self.run_any(statement, &mut DiscardRows).await?.next;
         }
         Ok(())
     }
 
-    async fn describe(&mut self, text: &Text, out: &mut String) -> Result<(), Trouble> {
+    async fn describe(&mut self, text: &Text, out: &mut String) -> Result<(), RequestError> {
         let sql = self.sql(text.sql.as_deref(), text.sql_id)?;
         let described = match self.session.describe(&sql).await {
             Err(failure) if self.is_undone(&failure) => return Err(Refusal::no_leader().into()),
@@ -220,24 +229,27 @@ impl<S: Session> Stream<S> {
         Ok(())
     }
 
-    fn store(&mut self, id: i64, sql: &str) -> Result<(), Trouble> {
+    fn store(&mut self, id: i64, sql: &str) -> Result<(), RequestError> {
         if self.stored.contains_key(&id) {
-            return Err(Refusal::bad(format!("there is SQL stored under {id} already")).into());
+            return Err(
+                Refusal::bad_request(format!("there is SQL stored under {id} already")).into(),
+            );
         }
-        if self.stored.len() >= STORED {
-            let message = format!("no more than {STORED} texts can be stored");
-            return Err(Problem::new("SQL_STORE_TOO_MANY", message).into());
+        if self.stored.len() >= MAX_STORED_SQL {
+            let message = format!("no more than {MAX_STORED_SQL} texts can be stored");
+            return Err(StreamError::new("SQL_STORE_TOO_MANY", message).into());
         }
-        if sql.len() > STORED_BYTES {
-            let message = format!("no text of more than {STORED_BYTES} bytes can be stored");
-            return Err(Problem::new("SQL_STORE_TOO_LARGE", message).into());
+        if sql.len() > MAX_STORED_SQL_BYTES {
+            let message =
+                format!("no text of more than {MAX_STORED_SQL_BYTES} bytes can be stored");
+            return Err(StreamError::new("SQL_STORE_TOO_LARGE", message).into());
         }
         self.stored.insert(id, Arc::from(sql));
         Ok(())
     }
 
     /// Answers a request, and writes the fields of its response.
-    async fn respond(&mut self, request: Request, out: &mut Output) -> Result<(), Trouble> {
+    async fn respond(&mut self, request: Request, out: &mut Output) -> Result<(), RequestError> {
         let kind = match &request {
             Request::Execute { .. } => "execute",
             Request::Batch { .. } => "batch",
@@ -290,11 +302,11 @@ impl<S: Session> Stream<S> {
         out.push(r#"{"type":"ok","response":"#);
         match self.respond(request, out).await {
             Ok(()) => {}
-            Err(Trouble::Whole(refusal)) => return Err(refusal),
-            Err(Trouble::Here(problem)) => {
-                take_back(out, start, &problem)?;
+            Err(RequestError::Fatal(refusal)) => return Err(refusal),
+            Err(RequestError::Statement(error)) => {
+                discard_partial_result(out, start, &error)?;
                 out.push(r#"{"type":"error","error":"#);
-                problem.write(out.text());
+                error.write(out.text());
             }
         }
         out.push("}");
@@ -303,9 +315,13 @@ impl<S: Session> Stream<S> {
 }
 
 /// Takes back what was written of a result that has failed. Where some has left, the whole answer has to be broken off.
-pub(super) fn take_back(out: &mut Output, start: usize, problem: &Problem) -> Result<(), Refusal> {
+pub(super) fn discard_partial_result(
+    out: &mut Output,
+    start: usize,
+    error: &StreamError,
+) -> Result<(), Refusal> {
     if out.rewind(start) {
         return Ok(());
     }
-    Err(Trouble::Here(problem.clone()).into())
+    Err(RequestError::Statement(error.clone()).into())
 }

@@ -6,18 +6,18 @@ use hyper::header::CONTENT_TYPE;
 use hyper::{Response, StatusCode};
 use serde_json::{Map, Value, json};
 
-use super::{API_VERSION, PATIENCE, times};
+use super::{API_VERSION, DEFAULT_TIMEOUT, timestamps};
 use crate::access::{Credentials, Rights};
 use crate::body::Body;
 use crate::members::{self, Member};
 use crate::node::{Leader, Node, Role, Status};
-use crate::parameters::Parameters;
+use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply;
 use crate::service::{Call, Service};
 
 /// How long a member may take to say how it is: clients ask for all of them before they connect.
-const MEMBER_PATIENCE: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 fn described(member: &Member) -> Value {
     let took = member.answered.as_ref().copied().unwrap_or_default();
@@ -40,15 +40,15 @@ fn described(member: &Member) -> Value {
 
 async fn members<N: Node>(
     service: &Service<N>,
-    parameters: &Parameters,
+    parameters: &QueryString,
 ) -> Result<Vec<Member>, Refusal> {
-    let patience = parameters.duration("timeout")?.unwrap_or(MEMBER_PATIENCE);
-    Ok(members::ask(&service.node, |_| true, patience).await)
+    let timeout = parameters.duration("timeout")?.unwrap_or(PROBE_TIMEOUT);
+    Ok(members::probe(&service.node, |_| true, timeout).await)
 }
 
 pub(super) async fn nodes<N: Node>(
     service: &Service<N>,
-    parameters: &Parameters,
+    parameters: &QueryString,
 ) -> Result<Response<Body>, Refusal> {
     let members = members(service, parameters).await?;
     let wanted = |member: &&Member| member.role == Role::Voter || parameters.has("nonvoters");
@@ -64,7 +64,7 @@ pub(super) async fn nodes<N: Node>(
 
 pub(super) async fn leader<N: Node>(
     service: &Service<N>,
-    parameters: &Parameters,
+    parameters: &QueryString,
 ) -> Result<Response<Body>, Refusal> {
     let members = members(service, parameters).await?;
     let leader = members.iter().find(|member| member.leads);
@@ -75,11 +75,11 @@ pub(super) async fn leader<N: Node>(
 /// Reads `{"id":"NODE"}`, which names a node and nothing else.
 fn named(body: &[u8]) -> Result<u64, Refusal> {
     let fields: Map<String, Value> =
-        serde_json::from_slice(body).map_err(|_| Refusal::bad("invalid JSON body"))?;
+        serde_json::from_slice(body).map_err(|_| Refusal::bad_request("invalid JSON body"))?;
     let id = fields.get("id").filter(|_| fields.len() == 1);
     let id = id.and_then(|id| id.as_str()?.parse().ok());
     id.ok_or_else(|| {
-        Refusal::bad("the body has to be {\"id\":\"NODE\"}, with the number of a node")
+        Refusal::bad_request("the body has to be {\"id\":\"NODE\"}, with the number of a node")
     })
 }
 
@@ -87,7 +87,7 @@ pub(super) async fn remove<N: Node>(
     service: &Service<N>,
     call: Call,
 ) -> Result<Response<Body>, Refusal> {
-    let member = named(&service.gather(call.upload).await?.bytes)?;
+    let member = named(&service.read_body(call.upload).await?.bytes)?;
     service.node.remove(member).await?;
     Ok(reply::empty(StatusCode::OK))
 }
@@ -100,12 +100,15 @@ pub(super) async fn step_down<N: Node>(
         .headers
         .get(CONTENT_TYPE)
         .is_some_and(|kind| kind.as_bytes().starts_with(b"application/json"));
-    let body = service.gather(call.upload).await?.bytes;
+    let body = service.read_body(call.upload).await?.bytes;
     let to = (is_json && !body.is_empty())
         .then(|| named(&body))
         .transpose()?;
-    let patience = call.parameters.duration("timeout")?.unwrap_or(PATIENCE);
-    let moved = tokio::time::timeout(patience, async {
+    let timeout = call
+        .parameters
+        .duration("timeout")?
+        .unwrap_or(DEFAULT_TIMEOUT);
+    let moved = tokio::time::timeout(timeout, async {
         service.node.transfer(to).await?;
         if call.parameters.has("wait") {
             service
@@ -133,7 +136,7 @@ pub(super) async fn status<N: Node>(
         .node
         .rights(&nobody, &Credentials::Nobody, &call.database);
     let is_open = rights.await == Rights::ALL;
-    let mut status = whole(&service.node.status(), service.queue.written(), is_open);
+    let mut status = status_json(&service.node.status(), service.queue.written(), is_open);
     if let Some(key) = call.parameters.get("key") {
         let pointer = format!("/{}", key.replace('.', "/"));
         status = status
@@ -144,7 +147,7 @@ pub(super) async fn status<N: Node>(
 }
 
 /// The parts of rqlite's status that its clients and tools read.
-fn whole(status: &Status, written: u64, is_open: bool) -> Value {
+fn status_json(status: &Status, written: u64, is_open: bool) -> Value {
     let now = SystemTime::now();
     let id = status.id.to_string();
     let is_own = |leader: &(u64, String)| leader.0 == status.id;
@@ -176,8 +179,8 @@ fn whole(status: &Status, written: u64, is_open: bool) -> Value {
             "tls": { "enabled": status.url.starts_with("https:") },
         },
         "node": {
-            "start_time": moment(status.started),
-            "current_time": moment(now),
+            "start_time": format_time(status.started),
+            "current_time": format_time(now),
             "uptime": format!("{:?}", now.duration_since(status.started).unwrap_or_default()),
         },
         "os": { "pid": std::process::id() },
@@ -214,11 +217,11 @@ fn whole(status: &Status, written: u64, is_open: bool) -> Value {
     })
 }
 
-fn moment(time: SystemTime) -> String {
+fn format_time(time: SystemTime) -> String {
     let since = time
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
-    times::write(
+    timestamps::write(
         i64::try_from(since.as_secs()).unwrap_or_default(),
         since.subsec_nanos().into(),
     )

@@ -7,9 +7,9 @@ use ferrolite_sql_text::literal;
 use ferrolite_wire::{ErrorCode, Value};
 
 use super::run::control;
-use crate::access::Extent;
+use crate::access::AccessLevel;
 use crate::body::Output;
-use crate::node::{Failure, Head, Rows, Session, Statement};
+use crate::node::{Failure, ResultHeader, Rows, Session, Statement};
 
 /// Writes the whole database, or the tables of these names with what belongs to them.
 pub(super) async fn write(
@@ -64,7 +64,7 @@ async fn run(session: &mut impl Session, sql: &str, rows: &mut impl Rows) -> Res
         sql: Arc::from(sql),
         at: 0,
         parameters: Vec::new(),
-        extent: Extent::Reads,
+        extent: AccessLevel::Reads,
         alone: true,
     };
     session.run(statement, rows).await.map(drop)
@@ -107,7 +107,7 @@ impl Collected {
 }
 
 impl Rows for Collected {
-    fn begin(&mut self, head: &Head) {
+    fn begin(&mut self, head: &ResultHeader) {
         self.columns = head.columns.len();
     }
 
@@ -125,7 +125,7 @@ struct Writer<'o> {
 }
 
 impl Rows for Writer<'_> {
-    fn begin(&mut self, head: &Head) {
+    fn begin(&mut self, head: &ResultHeader) {
         self.columns = head.columns.len().max(1);
     }
 
@@ -133,7 +133,7 @@ impl Rows for Writer<'_> {
         for row in values.chunks(self.columns) {
             let cells: Vec<Cell<'_>> = row.iter().map(cell).collect();
             self.inserts.write(self.out.text(), &cells);
-            self.out.pause().await?;
+            self.out.flush_if_full().await?;
         }
         Ok(())
     }

@@ -11,13 +11,13 @@ use flate2::write::GzEncoder;
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
 
-use super::answer::Answer;
 use super::dump;
-use super::run::Wishes;
+use super::result::ResultWriter;
+use super::run::RequestOptions;
 use super::script::Script;
 use crate::access;
 use crate::body::{self, Body, Output};
-use crate::node::{Chunks, Failure, Node, Reads};
+use crate::node::{Chunks, Failure, Node, ReadConsistency};
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::service::{Call, Service};
@@ -31,7 +31,7 @@ const ROLLED_BACK: u8 = 1;
 const POSITION: HeaderName = HeaderName::from_static("x-ferrolite-position");
 
 /// Parts of a file on their way out, changed as the client wants them.
-struct Parts {
+struct BackupWriter {
     out: Output,
     compressed: Option<GzEncoder<Vec<u8>>>,
     /// The header is to say that there is no log.
@@ -39,7 +39,7 @@ struct Parts {
     position: Arc<OnceLock<FullPosition>>,
 }
 
-impl Parts {
+impl BackupWriter {
     async fn end(mut self) -> Result<Output, Failure> {
         if let Some(encoder) = self.compressed.take() {
             let rest = encoder.finish().map_err(|error| broken(&error))?;
@@ -53,7 +53,7 @@ fn broken(error: &std::io::Error) -> Failure {
     Failure::new(ferrolite_wire::ErrorCode::IOERR, error.to_string())
 }
 
-impl Chunks for Parts {
+impl Chunks for BackupWriter {
     fn set_position(&mut self, position: FullPosition) {
         self.position.get_or_init(|| position);
     }
@@ -85,9 +85,9 @@ pub(super) async fn backup<N: Node>(
     let parameters = &call.parameters;
     let format = parameters.get("fmt").unwrap_or_default().to_lowercase();
     let reads = if parameters.has("noleader") {
-        Reads::Any
+        ReadConsistency::Any
     } else {
-        Reads::Newest
+        ReadConsistency::Newest
     };
     let node = Arc::clone(&service.node);
     let database = call.database.clone();
@@ -101,7 +101,7 @@ pub(super) async fn backup<N: Node>(
         let tables: Option<Vec<String>> =
             tables.map(|tables| tables.split(',').map(str::to_owned).collect());
         let mut session = node.open_for(&call.permit, &database, reads).await?;
-        let body = body::written(move |mut out| async move {
+        let body = body::produce(move |mut out| async move {
             dump::write(&mut session, tables.as_deref(), &mut out).await?;
             Ok(out)
         });
@@ -110,8 +110,8 @@ pub(super) async fn backup<N: Node>(
     let compress = parameters.has("compress");
     let position = Arc::new(OnceLock::new());
     let reported = Arc::clone(&position);
-    let body = body::written(move |out| async move {
-        let mut parts = Parts {
+    let body = body::produce(move |out| async move {
+        let mut parts = BackupWriter {
             out,
             compressed: compress.then(|| GzEncoder::new(Vec::new(), Compression::fast())),
             without_log: format == "delete",
@@ -145,22 +145,22 @@ pub(super) async fn load<N: Node>(
     }
     let begun = Instant::now();
     // It comes in parts, and its length does not matter.
-    let held = service.room.enter(0)?;
+    let held = service.body_budget.reserve(0)?;
     let session = service
         .node
-        .open_for(&call.permit, &call.database, Reads::Newest)
+        .open_for(&call.permit, &call.database, ReadConsistency::Newest)
         .await?;
-    let ran = Script::new(session, call.rights.extent())
+    let ran = Script::new(session, call.rights.access_level())
         .run(&mut call.upload, held)
         .await?;
     let took = call.parameters.has("timings").then(|| begun.elapsed());
-    let body = body::written(async move |mut out| {
+    let body = body::produce(async move |mut out| {
         out.push(r#"{"results":["#);
         let outcome = ran
             .as_ref()
             .map(|done| *done)
             .map_err(|failure| &*failure.message);
-        Answer::new(&mut out, Wishes::QUEUED.form).finish(outcome, took);
+        ResultWriter::new(&mut out, RequestOptions::QUEUED.form).finish(outcome, took);
         out.push("]}");
         Ok(out)
     });
@@ -173,7 +173,7 @@ pub(super) async fn boot<N: Node>(
     mut call: Call,
 ) -> Result<Response<Body>, Refusal> {
     if !call.upload.begins_with(MAGIC).await? {
-        return Err(Refusal::bad("invalid SQLite data"));
+        return Err(Refusal::bad_request("invalid SQLite data"));
     }
     service
         .node

@@ -13,10 +13,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use hyper::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Request};
 
-use super::request::Asked;
+use super::request::SqlRequest;
 use super::state::{State, Wrapping};
 use crate::forward::FORWARDED;
-use crate::target::Target;
+use crate::route::Target;
 
 const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-foreign-keys");
 const NAME: &[u8] = b"foreign_keys";
@@ -26,9 +26,9 @@ type Scope = (String, Option<HeaderValue>);
 
 /// The scopes in which a connection has left foreign keys off.
 #[derive(Debug, Default)]
-pub(crate) struct Remembered(Mutex<Vec<Scope>>);
+pub(crate) struct ConnectionSettings(Mutex<Vec<Scope>>);
 
-impl Remembered {
+impl ConnectionSettings {
     fn scopes(&self) -> MutexGuard<'_, Vec<Scope>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -68,9 +68,13 @@ pub(super) fn are_off(request: &HeaderMap) -> bool {
 }
 
 /// Whether foreign keys are off after these statements. `None` if they cannot change the setting.
-pub(super) fn are_left_off(request: &[Asked], wrapping: Wrapping, were_off: bool) -> Option<bool> {
-    let is_named = |asked: &Asked| {
-        let mut words = asked.sql.as_bytes().windows(NAME.len());
+pub(super) fn are_left_off(
+    request: &[SqlRequest],
+    wrapping: Wrapping,
+    were_off: bool,
+) -> Option<bool> {
+    let is_named = |sql_request: &SqlRequest| {
+        let mut words = sql_request.sql.as_bytes().windows(NAME.len());
         words.any(|word| word.eq_ignore_ascii_case(NAME))
     };
     if !request.iter().any(is_named) {

@@ -3,18 +3,18 @@
 //! [`request`] reads what they ask, [`run`] runs it, and [`answer`] writes what comes of it. [`queue`] takes writes that nobody waits
 //! for. [`state`] refuses session state that would be lost with its request. [`cluster`] tells who the members are, and [`files`] moves whole databases.
 
-mod answer;
 mod cluster;
 mod dump;
 mod files;
 pub(crate) mod foreign_keys;
 mod queue;
 mod request;
+mod result;
 mod run;
 mod script;
 mod sql;
 mod state;
-mod times;
+mod timestamps;
 mod values;
 
 use std::sync::Arc;
@@ -26,19 +26,19 @@ use hyper::{Method, Response, StatusCode};
 pub(crate) use self::queue::Queue;
 pub(crate) use self::run::control;
 
-use self::answer::{Form, Kind};
-use self::request::Asked;
-use self::run::Wishes;
-use crate::access::{Extent, Rights};
-use crate::arguments::Arguments;
-use crate::audited::{Audited, Resent};
+use self::request::SqlRequest;
+use self::result::{Form, Kind};
+use self::run::RequestOptions;
+use crate::access::{AccessLevel, Rights};
 use crate::body::{self, Body};
+use crate::body_budget::Reservation;
 use crate::json;
-use crate::node::{Node, Reads};
-use crate::parameters::Parameters;
+use crate::named_parameters::Arguments;
+use crate::node::{Node, ReadConsistency};
+use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
-use crate::room::Held;
+use crate::retry_guard::{Resent, RetryGuard};
 use crate::service::{Call, Service};
 
 /// The version of rqlite whose API this is.
@@ -47,7 +47,7 @@ pub(crate) const VERSION: HeaderName = HeaderName::from_static("x-rqlite-version
 pub(crate) const SERVED_BY: HeaderName = HeaderName::from_static("x-rqlite-served-by");
 
 /// How long what waits for others may take, if the client does not say.
-const PATIENCE: Duration = Duration::from_secs(30);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Answers one of the API's requests.
 pub(crate) async fn answer<N: Node>(
@@ -86,23 +86,23 @@ pub(crate) fn only_reads(body: &[u8]) -> bool {
 
 /// The statements that a request brings.
 #[derive(Default)]
-struct Sent {
-    statements: Vec<Asked>,
+struct Submission {
+    statements: Vec<SqlRequest>,
     /// What they take of the memory for bodies.
-    held: Option<Arc<Held>>,
+    held: Option<Arc<Reservation>>,
 }
 
-async fn asked<N: Node>(service: &Service<N>, call: Call) -> Result<Sent, Refusal> {
+async fn read_statements<N: Node>(service: &Service<N>, call: Call) -> Result<Submission, Refusal> {
     let alone = |sql: &str| {
-        vec![Asked {
+        vec![SqlRequest {
             sql: sql.to_owned(),
             arguments: Arguments::default(),
         }]
     };
     if call.method == Method::GET {
         let query = call.parameters.get("q").filter(|sql| !sql.is_empty());
-        let query = query.ok_or_else(|| Refusal::bad("query parameter not set"))?;
-        return Ok(Sent {
+        let query = query.ok_or_else(|| Refusal::bad_request("query parameter not set"))?;
+        return Ok(Submission {
             statements: alone(query),
             held: None,
         });
@@ -110,20 +110,23 @@ async fn asked<N: Node>(service: &Service<N>, call: Call) -> Result<Sent, Refusa
     let kind = call.headers.get(CONTENT_TYPE).map(|kind| kind.as_bytes());
     let is_text =
         kind.is_some_and(|kind| kind.starts_with(b"text/plain")) && call.route != "/db/request";
-    let body = service.gather(call.upload).await?;
+    let body = service.read_body(call.upload).await?;
     let statements = if is_text {
-        alone(std::str::from_utf8(&body.bytes).map_err(|_| Refusal::bad("the body is no text"))?)
+        alone(
+            std::str::from_utf8(&body.bytes)
+                .map_err(|_| Refusal::bad_request("the body is no text"))?,
+        )
     } else {
         request::parse(&body.bytes)?
     };
-    Ok(Sent {
+    Ok(Submission {
         statements,
         held: Some(body.held),
     })
 }
 
-impl Wishes {
-    fn new(parameters: &Parameters, kind: Kind, rights: Rights) -> Result<Self, Refusal> {
+impl RequestOptions {
+    fn new(parameters: &QueryString, kind: Kind, rights: Rights) -> Result<Self, Refusal> {
         Ok(Self {
             form: Form {
                 kind,
@@ -139,28 +142,28 @@ impl Wishes {
                 .duration("db_timeout")?
                 .filter(|limit| !limit.is_zero()),
             extent: match kind {
-                Kind::Query => Extent::Reads,
-                Kind::Execute | Kind::Request => rights.extent(),
+                Kind::Query => AccessLevel::Reads,
+                Kind::Execute | Kind::Request => rights.access_level(),
             },
         })
     }
 }
 
 /// How new a client wants what it reads. Only what asks for no level may be old: all others are the newest.
-fn reads(parameters: &Parameters) -> Result<Reads, Refusal> {
+fn reads(parameters: &QueryString) -> Result<ReadConsistency, Refusal> {
     let freshness = parameters
         .duration("freshness")?
         .filter(|bound| !bound.is_zero());
     if freshness.is_none() && parameters.has("freshness_strict") {
-        return Err(Refusal::bad(
+        return Err(Refusal::bad_request(
             "freshness_strict requires freshness to be set",
         ));
     }
     let level = parameters.get("level").unwrap_or_default();
     Ok(match freshness {
-        _ if !level.eq_ignore_ascii_case("none") => Reads::Newest,
-        None => Reads::Any,
-        Some(bound) => Reads::Within(bound),
+        _ if !level.eq_ignore_ascii_case("none") => ReadConsistency::Newest,
+        None => ReadConsistency::Any,
+        Some(bound) => ReadConsistency::Within(bound),
     })
 }
 
@@ -169,13 +172,13 @@ async fn statements<N: Node>(
     call: Call,
     kind: Kind,
 ) -> Result<Response<Body>, Refusal> {
-    let mut wishes = Wishes::new(&call.parameters, kind, call.rights)?;
-    wishes.is_queued = queue::is_forwarded_batch(&call);
-    wishes.foreign_keys_off = foreign_keys::are_off(&call.headers);
+    let mut options = RequestOptions::new(&call.parameters, kind, call.rights)?;
+    options.is_queued = queue::is_forwarded_batch(&call);
+    options.foreign_keys_off = foreign_keys::are_off(&call.headers);
     let reads = if kind == Kind::Query {
         reads(&call.parameters)?
     } else {
-        Reads::Newest
+        ReadConsistency::Newest
     };
     let node = call
         .parameters
@@ -183,16 +186,16 @@ async fn statements<N: Node>(
         .then(|| Arc::clone(&service.node));
     let (database, permit) = (call.database.clone(), call.permit.clone());
     let resent = Resent::of(&call.headers);
-    let asked = asked(service, call).await?;
+    let sql_request = read_statements(service, call).await?;
     let session = service.node.open_for(&permit, &database, reads).await?;
-    let mut session = Audited::new(session, resent);
+    let mut session = RetryGuard::new(session, resent);
     let left_off = foreign_keys::are_left_off(
-        &asked.statements,
-        wishes.wrapping(),
-        wishes.foreign_keys_off,
+        &sql_request.statements,
+        options.wrapping(),
+        options.foreign_keys_off,
     );
-    let body = body::written(move |mut out| async move {
-        run::answer(&mut session, &asked.statements, &wishes, &mut out).await?;
+    let body = body::produce(move |mut out| async move {
+        run::answer(&mut session, &sql_request.statements, &options, &mut out).await?;
         if let Some(node) = node {
             json::field(out.text(), "raft_index");
             json::number(out.text(), node.status().applied);
@@ -207,13 +210,13 @@ async fn statements<N: Node>(
 
 /// Statements as they are run: as they were sent, since none needs to be run twice.
 async fn rewritten<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
-    let asked = asked(service, call).await?;
+    let sql_request = read_statements(service, call).await?;
     let mut out = r#"{"results":["#.to_owned();
-    json::list(&mut out, &asked.statements, |out, asked| {
+    json::list(&mut out, &sql_request.statements, |out, sql_request| {
         out.push_str(r#"{"original":"#);
-        json::text(out, &asked.sql);
+        json::text(out, &sql_request.sql);
         out.push_str(r#","rewritten":"#);
-        json::text(out, &asked.sql);
+        json::text(out, &sql_request.sql);
         out.push('}');
     });
     out.push_str("]}");

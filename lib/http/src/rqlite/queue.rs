@@ -13,40 +13,40 @@ use hyper::{Response, StatusCode};
 use tokio::sync::{mpsc, watch};
 
 use super::foreign_keys;
-use super::request::{self, Asked};
-use super::run::{self, Wishes};
+use super::request::{self, SqlRequest};
+use super::run::{self, RequestOptions};
 use super::state::{State, Wrapping};
-use super::{PATIENCE, Sent, asked, sql};
+use super::{DEFAULT_TIMEOUT, Submission, read_statements, sql};
 use crate::access::Rights;
-use crate::arguments::Arguments;
 use crate::body::{self, Body};
 use crate::forward::{FORWARDED, Forwarder};
-use crate::node::{Leader, Node, Reads};
+use crate::named_parameters::Arguments;
+use crate::node::{Leader, Node, ReadConsistency};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply;
 use crate::service::{Call, Service};
 
 /// Statements that are written together.
-const BATCH: usize = 128;
+const BATCH_STATEMENTS: usize = 128;
 /// How long the first of them waits for others.
-const GATHERING: Duration = Duration::from_millis(50);
+const BATCH_DELAY: Duration = Duration::from_millis(50);
 /// Requests that may wait.
-const WAITING: usize = 1024;
+const MAX_QUEUED: usize = 1024;
 /// After a write that has failed.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 struct Item {
     number: u64,
-    whose: Whose,
-    asked: Sent,
+    origin: Origin,
+    sql_request: Submission,
     /// Its statements create session state, which must not reach those of other requests.
     is_stateful: bool,
 }
 
 /// What a batch has in common.
 #[derive(PartialEq, Eq)]
-struct Whose {
+struct Origin {
     database: String,
     /// For the leader, if it is another node.
     authorization: Option<HeaderValue>,
@@ -71,7 +71,7 @@ impl Queue {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let now = now.unwrap_or_default().as_nanos();
         let now = u64::try_from(now).unwrap_or_default();
-        let (items, waiting) = mpsc::channel(WAITING);
+        let (items, waiting) = mpsc::channel(MAX_QUEUED);
         let (written, last_written) = watch::channel(0);
         let start = Start {
             items: waiting,
@@ -90,7 +90,7 @@ impl Queue {
     }
 
     /// Waits until all is written that was given a number.
-    pub(crate) async fn settle(&self) {
+    pub(crate) async fn drain(&self) {
         let (last, is_unused) = {
             let next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
             (next.0, next.1.is_some())
@@ -114,13 +114,13 @@ impl Queue {
     async fn push<N: Node>(
         &self,
         service: &Service<N>,
-        whose: Whose,
-        asked: Sent,
+        origin: Origin,
+        sql_request: Submission,
         is_stateful: bool,
     ) -> Result<u64, Refusal> {
-        let place = self.items.reserve().await;
-        let place =
-            place.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "queue closed"))?;
+        let slot = self.items.reserve().await;
+        let slot =
+            slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "queue closed"))?;
         // Under the lock, so that they are written in the order of their numbers.
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(start) = next.1.take() {
@@ -128,10 +128,10 @@ impl Queue {
             tokio::spawn(write_all(start, node, forwarder));
         }
         next.0 += 1;
-        place.send(Item {
+        slot.send(Item {
             number: next.0,
-            whose,
-            asked,
+            origin,
+            sql_request,
             is_stateful,
         });
         Ok(next.0)
@@ -142,49 +142,54 @@ pub(super) async fn enqueue<N: Node>(
     service: &Service<N>,
     call: Call,
 ) -> Result<Response<Body>, Refusal> {
-    let patience = call.parameters.duration("timeout")?.unwrap_or(PATIENCE);
+    let timeout = call
+        .parameters
+        .duration("timeout")?
+        .unwrap_or(DEFAULT_TIMEOUT);
     let wait = call.parameters.has("wait");
     if !call.parameters.has("noleader") {
         let known = service.node.leader(|leader| leader != Leader::Unknown);
-        let known = tokio::time::timeout(patience, known).await;
+        let known = tokio::time::timeout(timeout, known).await;
         known.map_err(|_| Refusal::no_leader())?;
     }
-    let whose = Whose {
+    let origin = Origin {
         database: call.database.clone(),
         authorization: call.headers.get(AUTHORIZATION).cloned(),
         permit: call.permit.clone(),
     };
     let permit = call.permit.clone();
     let were_off = foreign_keys::are_off(&call.headers);
-    let mut asked = match asked(service, call).await {
+    let mut sql_request = match read_statements(service, call).await {
         // With nothing to write, it is waited for what was sent before.
-        Err(refusal) if wait && refusal.message == request::NO_STATEMENTS => Sent::default(),
-        asked => asked?,
+        Err(refusal) if wait && refusal.message == request::NO_STATEMENTS => Submission::default(),
+        sql_request => sql_request?,
     };
-    if asked
+    if sql_request
         .statements
         .iter()
-        .any(|asked| sql::is_disallowed(&asked.sql))
+        .any(|sql_request| sql::is_disallowed(&sql_request.sql))
     {
-        return Err(Refusal::bad(sql::DISALLOWED_PRAGMA));
+        return Err(Refusal::bad_request(sql::DISALLOWED_PRAGMA));
     }
     // Errors can only be reported before the request is acknowledged.
-    let state = State::after(were_off, &asked.statements, Wrapping::None)?;
-    for Asked { sql, arguments } in &asked.statements {
+    let state = State::after(were_off, &sql_request.statements, Wrapping::None)?;
+    for SqlRequest { sql, arguments } in &sql_request.statements {
         let checked = arguments.check(sql);
-        checked.map_err(|mismatch| Refusal::bad(mismatch.to_string()))?;
+        checked.map_err(|mismatch| Refusal::bad_request(mismatch.to_string()))?;
     }
     if were_off {
         let sql = "PRAGMA foreign_keys = OFF".to_owned();
         let arguments = Arguments::default();
-        asked.statements.insert(0, Asked { sql, arguments });
+        sql_request
+            .statements
+            .insert(0, SqlRequest { sql, arguments });
     }
     let pushed = service
         .queue
-        .push(service, whose, asked, state.is_stateful || were_off);
+        .push(service, origin, sql_request, state.is_stateful || were_off);
     let number = pushed.await?;
     if wait {
-        let written = tokio::time::timeout(patience, service.queue.reach(number)).await;
+        let written = tokio::time::timeout(timeout, service.queue.reach(number)).await;
         written.map_err(|_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "queue wait timeout"))?;
         // The queue also moves past writes that it has discarded.
         permit.check(Rights::WRITE).await?;
@@ -206,20 +211,20 @@ pub(super) fn is_forwarded_batch(call: &Call) -> bool {
 async fn write_all<N: Node>(mut start: Start, node: Arc<N>, forwarder: Arc<Forwarder>) {
     let mut ahead = None;
     while let Some(first) = next(&mut ahead, &mut start.items).await {
-        let (whose, mut statements) = (first.whose, first.asked.statements);
-        let mut held = vec![first.asked.held];
+        let (origin, mut statements) = (first.origin, first.sql_request.statements);
+        let mut held = vec![first.sql_request.held];
         let mut last = first.number;
-        let gathering = tokio::time::sleep(GATHERING);
+        let gathering = tokio::time::sleep(BATCH_DELAY);
         tokio::pin!(gathering);
-        while statements.len() < BATCH && !first.is_stateful {
+        while statements.len() < BATCH_STATEMENTS && !first.is_stateful {
             let item = tokio::select! {
                 item = start.items.recv() => item,
                 () = &mut gathering => None,
             };
             match item {
-                Some(item) if item.whose == whose && !item.is_stateful => {
-                    statements.extend(item.asked.statements);
-                    held.push(item.asked.held);
+                Some(item) if item.origin == origin && !item.is_stateful => {
+                    statements.extend(item.sql_request.statements);
+                    held.push(item.sql_request.held);
                     last = item.number;
                 }
                 other => {
@@ -228,14 +233,14 @@ async fn write_all<N: Node>(mut start: Start, node: Arc<N>, forwarder: Arc<Forwa
                 }
             }
         }
-        while let Err(refusal) = write_permitted(&*node, &forwarder, &whose, &statements).await {
+        while let Err(refusal) = write_permitted(&*node, &forwarder, &origin, &statements).await {
             let reason = refusal.message.as_str();
             if refusal.status != StatusCode::SERVICE_UNAVAILABLE || start.items.is_closed() {
                 log::error!(reason; "queued writes are lost: they cannot be written");
                 break;
             }
             log::warn!(reason; "queued writes wait: they could not be written");
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         drop(held);
         start.written.send_replace(last);
@@ -253,41 +258,41 @@ async fn next(ahead: &mut Option<Item>, items: &mut mpsc::Receiver<Item>) -> Opt
 async fn write_permitted<N: Node>(
     node: &N,
     forwarder: &Forwarder,
-    whose: &Whose,
-    statements: &[Asked],
+    origin: &Origin,
+    statements: &[SqlRequest],
 ) -> Result<(), Refusal> {
-    whose.permit.check(Rights::WRITE).await?;
-    let writing = pin!(write(node, forwarder, whose, statements));
-    whose.permit.during(Rights::WRITE, writing).await
+    origin.permit.check(Rights::WRITE).await?;
+    let writing = pin!(write(node, forwarder, origin, statements));
+    origin.permit.during(Rights::WRITE, writing).await
 }
 
 /// Writes a batch, wherever the leader is. What is wrong with single statements nobody is told.
 async fn write<N: Node>(
     node: &N,
     forwarder: &Forwarder,
-    whose: &Whose,
-    statements: &[Asked],
+    origin: &Origin,
+    statements: &[SqlRequest],
 ) -> Result<(), Refusal> {
     if statements.is_empty() {
         return Ok(());
     }
     match node.leader(|leader| leader != Leader::Unknown).await {
-        Leader::Here => write_here(node, whose, statements.to_vec()).await,
+        Leader::Here => write_here(node, origin, statements.to_vec()).await,
         Leader::At(leader) => {
-            let path = format!("/{}/db/execute", encoded(&whose.database));
+            let path = format!("/{}/db/execute", encoded(&origin.database));
             let body = request::write(statements).into();
             let answer = forwarder
                 .post(
                     node,
                     leader,
                     &path,
-                    whose.authorization.as_ref(),
-                    whose.permit.user().cloned(),
+                    origin.authorization.as_ref(),
+                    origin.permit.user().cloned(),
                     body,
                 )
                 .await?;
             let answer = serde_json::from_slice::<serde_json::Value>(&answer);
-            let answer = answer.map_err(|error| Refusal::bad(error.to_string()))?;
+            let answer = answer.map_err(|error| Refusal::bad_request(error.to_string()))?;
             match answer.get("error").and_then(|error| error.as_str()) {
                 Some(error) => Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error)),
                 None => Ok(()),
@@ -299,13 +304,13 @@ async fn write<N: Node>(
 
 async fn write_here<N: Node>(
     node: &N,
-    whose: &Whose,
-    statements: Vec<Asked>,
+    origin: &Origin,
+    statements: Vec<SqlRequest>,
 ) -> Result<(), Refusal> {
-    let session = node.open_for(&whose.permit, &whose.database, Reads::Newest);
+    let session = node.open_for(&origin.permit, &origin.database, ReadConsistency::Newest);
     let mut session = session.await?;
-    let body = body::written(move |mut out| async move {
-        run::perform(&mut session, &statements, &Wishes::QUEUED, &mut out).await?;
+    let body = body::produce(move |mut out| async move {
+        run::perform(&mut session, &statements, &RequestOptions::QUEUED, &mut out).await?;
         Ok(out)
     });
     let mut body = body.await?;

@@ -6,52 +6,52 @@ use bytes::Bytes;
 use ferrolite_wire::Value;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-use crate::arguments::Arguments;
 use crate::json;
-use crate::parameters::hex;
+use crate::named_parameters::Arguments;
+use crate::query_string::hex;
 use crate::refusal::Refusal;
 
 /// A text of SQL, and what its parameters are.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Asked {
+pub(crate) struct SqlRequest {
     pub(crate) sql: String,
     pub(crate) arguments: Arguments,
 }
 
 /// Reads `["SQL", ["SQL", value…], ["SQL", {"name": value}]]`.
-pub(crate) fn parse(body: &[u8]) -> Result<Vec<Asked>, Refusal> {
-    let asked: Vec<Asked> = serde_json::from_slice(body).map_err(|error| {
+pub(crate) fn parse(body: &[u8]) -> Result<Vec<SqlRequest>, Refusal> {
+    let sql_request: Vec<SqlRequest> = serde_json::from_slice(body).map_err(|error| {
         if !error.is_data() {
-            return Refusal::bad("invalid JSON body");
+            return Refusal::bad_request("invalid JSON body");
         }
         let message = error.to_string();
         let is_known = message.starts_with(UNSUPPORTED);
-        Refusal::bad(if is_known {
+        Refusal::bad_request(if is_known {
             &message
         } else {
             "invalid request"
         })
     })?;
-    if asked.is_empty() {
-        return Err(Refusal::bad(NO_STATEMENTS));
+    if sql_request.is_empty() {
+        return Err(Refusal::bad_request(NO_STATEMENTS));
     }
-    Ok(asked)
+    Ok(sql_request)
 }
 
 pub(super) const NO_STATEMENTS: &str = "no statements";
 const UNSUPPORTED: &str = "unsupported type";
 
 /// Writes what [`parse`] reads.
-pub(crate) fn write(statements: &[Asked]) -> String {
+pub(crate) fn write(statements: &[SqlRequest]) -> String {
     let mut out = String::from("[");
-    json::list(&mut out, statements, |out, asked| {
+    json::list(&mut out, statements, |out, sql_request| {
         out.push('[');
-        json::text(out, &asked.sql);
-        for value in &asked.arguments.positional {
+        json::text(out, &sql_request.sql);
+        for value in &sql_request.arguments.positional {
             out.push(',');
             write_value(out, value);
         }
-        for (name, value) in &asked.arguments.named {
+        for (name, value) in &sql_request.arguments.named {
             out.push_str(",{");
             json::text(out, name);
             out.push(':');
@@ -80,24 +80,24 @@ fn write_value(out: &mut String, value: &Value) {
     }
 }
 
-impl<'de> Deserialize<'de> for Asked {
+impl<'de> Deserialize<'de> for SqlRequest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Form;
         impl<'de> Visitor<'de> for Form {
-            type Value = Asked;
+            type Value = SqlRequest;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a statement")
             }
 
-            fn visit_str<E: Error>(self, sql: &str) -> Result<Asked, E> {
-                Ok(Asked {
+            fn visit_str<E: Error>(self, sql: &str) -> Result<SqlRequest, E> {
+                Ok(SqlRequest {
                     sql: sql.to_owned(),
                     arguments: Arguments::default(),
                 })
             }
 
-            fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Asked, A::Error> {
+            fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<SqlRequest, A::Error> {
                 let sql = items.next_element::<String>()?;
                 let sql = sql.ok_or_else(|| A::Error::custom("a statement without SQL"))?;
                 let mut arguments = Arguments::default();
@@ -107,7 +107,7 @@ impl<'de> Deserialize<'de> for Asked {
                         Item::Named(named) => arguments.named.extend(named),
                     }
                 }
-                Ok(Asked { sql, arguments })
+                Ok(SqlRequest { sql, arguments })
             }
         }
         deserializer.deserialize_any(Form)
@@ -208,13 +208,13 @@ mod tests {
     /// All forms of a statement in one request, and all kinds of values.
     #[test]
     fn forms() {
-        let asked = parse(
+        let sql_request = parse(
             br#"["SELECT 1", ["A", 1, 2.0, null, true, "x", "x'6869'", " X'' ", "x'6'", [104,105], 18446744073709551615], ["B", {"a": 1}, {"b": "y"}]]"#,
         )
         .unwrap();
-        assert_eq!(asked[0].sql, "SELECT 1");
+        assert_eq!(sql_request[0].sql, "SELECT 1");
         assert_eq!(
-            asked[1].arguments.positional,
+            sql_request[1].arguments.positional,
             [
                 Value::Integer(1),
                 Value::Float(2.0),
@@ -232,7 +232,7 @@ mod tests {
             ("a".into(), Value::Integer(1)),
             ("b".into(), Value::Text("y".into())),
         ];
-        assert_eq!(asked[2].arguments.named, named);
+        assert_eq!(sql_request[2].arguments.named, named);
     }
 
     /// What is wrong is said in rqlite's words; no depth of nesting ends the node.
@@ -268,8 +268,8 @@ mod tests {
     /// What is written for another node is read there as it was here.
     #[test]
     fn written_and_read() {
-        let asked =
+        let sql_request =
             parse(br#"["a\"b", ["c", 1, 1.0, 1e300, null, "x''y", [0,255], {"n": -1}]]"#).unwrap();
-        assert_eq!(parse(write(&asked).as_bytes()).unwrap(), asked);
+        assert_eq!(parse(write(&sql_request).as_bytes()).unwrap(), sql_request);
     }
 }

@@ -11,22 +11,22 @@ use std::time::{Duration, Instant};
 use ferrolite_sql_text::statements;
 use ferrolite_wire::ErrorCode;
 
-use super::answer::{Answer, Form, Kind};
-use super::request::Asked;
+use super::request::SqlRequest;
+use super::result::{Form, Kind, ResultWriter};
 use super::sql;
 use super::state::{self, State, Wrapping};
-use crate::access::Extent;
-use crate::audited::Audited;
+use crate::access::AccessLevel;
 use crate::body::Output;
+use crate::discard_rows::DiscardRows;
 use crate::json;
-use crate::node::{Done, Failure, Rows, Session, Statement};
+use crate::node::{ExecSummary, Failure, Rows, Session, Statement};
 use crate::read_only::Effect;
 use crate::refusal::Refusal;
-use crate::unseen::Unseen;
+use crate::retry_guard::RetryGuard;
 
 /// What a request wants beyond its statements.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Wishes {
+pub(super) struct RequestOptions {
     pub(super) form: Form,
     /// All statements or none.
     pub(super) transaction: bool,
@@ -38,10 +38,10 @@ pub(super) struct Wishes {
     /// How long a statement may take.
     pub(super) statement_timeout: Option<Duration>,
     /// How far statements may go.
-    pub(super) extent: Extent,
+    pub(super) extent: AccessLevel,
 }
 
-impl Wishes {
+impl RequestOptions {
     /// Queued writes.
     pub(super) const QUEUED: Self = Self {
         form: Form {
@@ -55,7 +55,7 @@ impl Wishes {
         foreign_keys_off: false,
         timings: false,
         statement_timeout: None,
-        extent: Extent::Writes,
+        extent: AccessLevel::Writes,
     };
 
     pub(super) fn wrapping(&self) -> Wrapping {
@@ -69,29 +69,29 @@ impl Wishes {
 
 /// Runs all, and writes the answer but for its closing brace.
 pub(super) async fn answer(
-    session: &mut Audited<impl Session>,
-    statements: &[Asked],
-    wishes: &Wishes,
+    session: &mut RetryGuard<impl Session>,
+    statements: &[SqlRequest],
+    options: &RequestOptions,
     out: &mut Output,
 ) -> Result<(), Refusal> {
     let begun = Instant::now();
     out.push(r#"{"results":["#);
     let start = out.position();
-    let ran = perform(session, statements, wishes, out).await;
+    let ran = perform(session, statements, options, out).await;
     let ran = match ran {
-        Ok(()) if session.in_transaction() && !wishes.is_queued => Err(state::left_open()),
+        Ok(()) if session.in_transaction() && !options.is_queued => Err(state::left_open()),
         Ok(()) => Ok(()),
         Err(failure) => {
             let nothing_left = out.rewind(start);
             let is_undone = failure.code == ErrorCode::IOERR_NOT_LEADER
-                || failure.is_of_leadership()
+                || failure.is_leadership_error()
                     && !session.has_hidden_write()
-                    && (wishes.extent == Extent::Reads || !may_write(statements));
+                    && (options.extent == AccessLevel::Reads || !may_write(statements));
             if nothing_left && is_undone {
                 return Err(Refusal::no_leader());
             }
             if nothing_left && failure.code == ErrorCode::MISUSE {
-                refuse_each(statements, &failure, wishes, out).await?;
+                refuse_each(statements, &failure, options, out).await?;
             }
             Err(failure)
         }
@@ -99,9 +99,9 @@ pub(super) async fn answer(
     out.push("]");
     if let Err(failure) = ran {
         json::field(out.text(), "error");
-        json::text(out.text(), told(&failure, wishes.form.kind));
+        json::text(out.text(), rqlite_message(&failure, options.form.kind));
     }
-    if wishes.timings {
+    if options.timings {
         json::field(out.text(), "time");
         json::float(out.text(), begun.elapsed().as_secs_f64());
     }
@@ -110,78 +110,85 @@ pub(super) async fn answer(
 
 /// Repeats the refusal of a request as the result of each statement, because some clients ignore the top-level error.
 async fn refuse_each(
-    statements: &[Asked],
+    statements: &[SqlRequest],
     failure: &Failure,
-    wishes: &Wishes,
+    options: &RequestOptions,
     out: &mut Output,
 ) -> Result<(), Failure> {
     for (nth, _) in nonempty(statements).enumerate() {
         if nth > 0 {
             out.push(",");
         }
-        Answer::new(out, wishes.form).finish(Err(&failure.message), None);
-        out.pause().await?;
+        ResultWriter::new(out, options.form).finish(Err(&failure.message), None);
+        out.flush_if_full().await?;
     }
     Ok(())
 }
 
 /// Whether any of the statements may change a database.
-pub(super) fn may_write(statements: &[Asked]) -> bool {
+pub(super) fn may_write(statements: &[SqlRequest]) -> bool {
     statements
         .iter()
-        .any(|asked| Effect::of_all(&asked.sql) == Effect::Writes)
+        .any(|sql_request| Effect::of_all(&sql_request.sql) == Effect::Writes)
 }
 
 /// Empty texts have no result.
-fn nonempty(statements: &[Asked]) -> impl Iterator<Item = &Asked> {
+fn nonempty(statements: &[SqlRequest]) -> impl Iterator<Item = &SqlRequest> {
     statements
         .iter()
-        .filter(|asked| !asked.sql.trim().is_empty())
+        .filter(|sql_request| !sql_request.sql.trim().is_empty())
 }
 
 /// Runs all. A failure is one of the request as a whole.
 pub(super) async fn perform(
     session: &mut impl Session,
-    statements: &[Asked],
-    wishes: &Wishes,
+    statements: &[SqlRequest],
+    options: &RequestOptions,
     out: &mut Output,
 ) -> Result<(), Failure> {
     if statements
         .iter()
-        .any(|asked| sql::is_disallowed(&asked.sql))
+        .any(|sql_request| sql::is_disallowed(&sql_request.sql))
     {
         return Err(Failure::new(ErrorCode::ERROR, sql::DISALLOWED_PRAGMA));
     }
-    if wishes.extent > Extent::Reads && may_write(statements) {
+    if options.extent > AccessLevel::Reads && may_write(statements) {
         session.prepare_to_write().await?;
     }
-    let state = match State::after(wishes.foreign_keys_off, statements, wishes.wrapping()) {
+    let state = match State::after(options.foreign_keys_off, statements, options.wrapping()) {
         // Queues of older nodes do not check what they accept.
-        Err(_) if wishes.is_queued => {
-            return each(session, statements, wishes, out).await.map(drop);
+        Err(_) if options.is_queued => {
+            return run_each(session, statements, options, out).await.map(drop);
         }
         state => state?,
     };
     // Inside the transaction of the request, the client's own PRAGMA has no effect.
-    let is_wrapped =
-        wishes.transaction && !statements.iter().all(|asked| sql::is_pragma(&asked.sql));
-    if state.wraps_without_foreign_keys() || wishes.foreign_keys_off && !is_wrapped {
+    let is_wrapped = options.transaction
+        && !statements
+            .iter()
+            .all(|sql_request| sql::is_pragma(&sql_request.sql));
+    if state.wraps_without_foreign_keys() || options.foreign_keys_off && !is_wrapped {
         control(session, "PRAGMA foreign_keys = OFF").await?;
     }
-    if let Some(limit) = wishes.statement_timeout
-        && wishes.form.kind != Kind::Query
+    if let Some(limit) = options.statement_timeout
+        && options.form.kind != Kind::Query
     {
         // What a statement takes includes its wait for the writer's turn, which no interrupt ends.
         let milliseconds = limit.as_millis().clamp(1, i32::MAX.unsigned_abs().into());
-        let patience = format!("PRAGMA busy_timeout = {milliseconds}");
-        control(session, &patience).await?;
+        let timeout = format!("PRAGMA busy_timeout = {milliseconds}");
+        control(session, &timeout).await?;
     }
     let start = out.position();
-    let is_batch = wishes.form.kind == Kind::Execute && statements.len() > 1 && !state.is_stateful;
-    if !wishes.transaction && is_batch && statements.iter().all(|asked| sql::is_write(&asked.sql)) {
-        match together(session, statements, wishes, out).await {
+    let is_batch = options.form.kind == Kind::Execute && statements.len() > 1 && !state.is_stateful;
+    if !options.transaction
+        && is_batch
+        && statements
+            .iter()
+            .all(|sql_request| sql::is_write(&sql_request.sql))
+    {
+        match run_in_transaction(session, statements, options, out).await {
             // Who has not got the writer's turn in time would wait as long for each statement.
-            Err(failure) if !is_whole(&failure) && !failure.code.is_busy() && out.rewind(start) => {
+            Err(failure) if !is_fatal(&failure) && !failure.code.is_busy() && out.rewind(start) => {
                 if session.in_transaction() {
                     control(session, "ROLLBACK").await?;
                 }
@@ -189,26 +196,26 @@ pub(super) async fn perform(
             ran => return ran,
         }
     }
-    if wishes.transaction {
-        return together(session, statements, wishes, out).await;
+    if options.transaction {
+        return run_in_transaction(session, statements, options, out).await;
     }
-    each(session, statements, wishes, out).await.map(drop)
+    run_each(session, statements, options, out).await.map(drop)
 }
 
 /// Runs all in one transaction.
-async fn together(
+async fn run_in_transaction(
     session: &mut impl Session,
-    statements: &[Asked],
-    wishes: &Wishes,
+    statements: &[SqlRequest],
+    options: &RequestOptions,
     out: &mut Output,
 ) -> Result<(), Failure> {
-    let begin = if wishes.form.kind == Kind::Query {
+    let begin = if options.form.kind == Kind::Query {
         "BEGIN"
     } else {
         "BEGIN IMMEDIATE"
     };
     control(session, begin).await?;
-    let is_complete = each(session, statements, wishes, out).await?;
+    let is_complete = run_each(session, statements, options, out).await?;
     if !session.in_transaction() {
         let message = "a statement has ended the transaction of the whole request";
         return Err(Failure::new(ErrorCode::ABORT, message));
@@ -218,72 +225,72 @@ async fn together(
 }
 
 /// Runs one after the other. Says whether all were run: where they are wanted all or not at all, the first that fails is the last.
-async fn each(
+async fn run_each(
     session: &mut impl Session,
-    statements: &[Asked],
-    wishes: &Wishes,
+    statements: &[SqlRequest],
+    options: &RequestOptions,
     out: &mut Output,
 ) -> Result<bool, Failure> {
-    for (nth, asked) in nonempty(statements).enumerate() {
+    for (nth, sql_request) in nonempty(statements).enumerate() {
         if nth > 0 {
             out.push(",");
         }
-        let has_succeeded = one(session, asked, wishes, out).await;
+        let has_succeeded = run_one(session, sql_request, options, out).await;
         // Those before it may have taken effect, so the request cannot count as undone.
         let has_succeeded = has_succeeded.map_err(|failure| {
-            if nth > 0 && !wishes.transaction && wishes.extent > Extent::Reads {
+            if nth > 0 && !options.transaction && options.extent > AccessLevel::Reads {
                 after_others(failure)
             } else {
                 failure
             }
         })?;
-        if !has_succeeded && wishes.transaction {
+        if !has_succeeded && options.transaction {
             return Ok(false);
         }
         // What is not committed yet should not be told.
         if !session.in_transaction() {
-            out.pause().await?;
+            out.flush_if_full().await?;
         }
     }
     Ok(true)
 }
 
 /// Runs a text, and writes what comes of it. Says whether it has succeeded.
-async fn one(
+async fn run_one(
     session: &mut impl Session,
-    asked: &Asked,
-    wishes: &Wishes,
+    sql_request: &SqlRequest,
+    options: &RequestOptions,
     out: &mut Output,
 ) -> Result<bool, Failure> {
     let begun = Instant::now();
-    let mut answer = Answer::new(out, wishes.form);
-    let ran = text(session, asked, wishes, &mut answer).await;
-    let took = wishes.timings.then(|| begun.elapsed());
+    let mut answer = ResultWriter::new(out, options.form);
+    let ran = run_sql(session, sql_request, options, &mut answer).await;
+    let took = options.timings.then(|| begun.elapsed());
     let outcome = ran.as_ref().copied();
     answer.finish(
-        outcome.map_err(|failure| told(failure, wishes.form.kind)),
+        outcome.map_err(|failure| rqlite_message(failure, options.form.kind)),
         took,
     );
     match ran {
-        Err(failure) if is_whole(&failure) => Err(failure),
+        Err(failure) if is_fatal(&failure) => Err(failure),
         ran => Ok(ran.is_ok()),
     }
 }
 
 /// Runs every statement of a text. Each takes as many of the parameters as it has, and leaves the others to the next.
-async fn text(
+async fn run_sql(
     session: &mut impl Session,
-    asked: &Asked,
-    wishes: &Wishes,
+    sql_request: &SqlRequest,
+    options: &RequestOptions,
     rows: &mut impl Rows,
-) -> Result<Done, Failure> {
-    let sql: Arc<str> = Arc::from(&*asked.sql);
+) -> Result<ExecSummary, Failure> {
+    let sql: Arc<str> = Arc::from(&*sql_request.sql);
     // A single statement is checked while it is bound, which saves a pass over it.
     let is_single = statements(&sql).nth(1).is_none();
     if !is_single {
-        asked.arguments.check(&sql)?;
+        sql_request.arguments.check(&sql)?;
     }
-    let mut binder = asked.arguments.binder();
+    let mut binder = sql_request.arguments.binder();
     let mut at = 0;
     loop {
         let rest = sql.get(at..).unwrap_or_default();
@@ -295,10 +302,10 @@ async fn text(
             parameters,
             sql: Arc::clone(&sql),
             at,
-            extent: wishes.extent,
+            extent: options.extent,
             alone: false,
         };
-        let done = limited(session, statement, rows, wishes).await;
+        let done = run_with_timeout(session, statement, rows, options).await;
         let done = done.map_err(|failure| {
             if at > 0 {
                 after_others(failure)
@@ -314,15 +321,15 @@ async fn text(
 }
 
 /// Runs a statement for no longer than it may take.
-async fn limited(
+async fn run_with_timeout(
     session: &mut impl Session,
     statement: Statement,
     rows: &mut impl Rows,
-    wishes: &Wishes,
-) -> Result<Done, Failure> {
+    options: &RequestOptions,
+) -> Result<ExecSummary, Failure> {
     let interrupt = session.interrupter();
     let mut running = pin!(session.run(statement, rows));
-    let Some(limit) = wishes.statement_timeout else {
+    let Some(limit) = options.statement_timeout else {
         return running.await;
     };
     if let Ok(ran) = tokio::time::timeout(limit, &mut running).await {
@@ -331,7 +338,7 @@ async fn limited(
     interrupt();
     running
         .await
-        .map_err(|failure| match (failure.code, wishes.form.kind) {
+        .map_err(|failure| match (failure.code, options.form.kind) {
             (ErrorCode::INTERRUPT, Kind::Query) => Failure::new(failure.code, "query timeout"),
             (ErrorCode::INTERRUPT, _) => Failure::new(failure.code, "execute timeout"),
             _ => failure,
@@ -344,10 +351,10 @@ pub(crate) async fn control(session: &mut impl Session, sql: &str) -> Result<(),
         sql: Arc::from(sql),
         at: 0,
         parameters: Vec::new(),
-        extent: Extent::Writes,
+        extent: AccessLevel::Writes,
         alone: true,
     };
-    session.run(statement, &mut Unseen).await.map(drop)
+    session.run(statement, &mut DiscardRows).await.map(drop)
 }
 
 /// The failure of a statement before which others have succeeded.
@@ -360,12 +367,12 @@ fn after_others(failure: Failure) -> Failure {
 }
 
 /// Whether nothing of the request can go on after this.
-fn is_whole(failure: &Failure) -> bool {
-    failure.is_of_leadership() || failure.code == ErrorCode::BUSY_TOO_STALE
+fn is_fatal(failure: &Failure) -> bool {
+    failure.is_leadership_error() || failure.code == ErrorCode::BUSY_TOO_STALE
 }
 
 /// A failure in rqlite's words, where clients look for them.
-fn told(failure: &Failure, kind: Kind) -> &str {
+fn rqlite_message(failure: &Failure, kind: Kind) -> &str {
     match failure.code {
         ErrorCode::IOERR_LEADERSHIP_LOST => "leadership lost while committing log",
         ErrorCode::IOERR_NOT_LEADER => "not leader",

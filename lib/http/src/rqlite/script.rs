@@ -10,12 +10,12 @@ use ferrolite_wire::ErrorCode;
 use super::run::control;
 use super::sql;
 use super::state::{self, State};
-use crate::access::Extent;
-use crate::arguments::Arguments;
-use crate::node::{Done, Failure, Session, Statement};
+use crate::access::AccessLevel;
+use crate::body_budget::Reservation;
+use crate::discard_rows::DiscardRows;
+use crate::named_parameters::Arguments;
+use crate::node::{ExecSummary, Failure, Session, Statement};
 use crate::refusal::Refusal;
-use crate::room::Held;
-use crate::unseen::Unseen;
 use crate::upload::Upload;
 
 /// Whose the transaction is.
@@ -23,23 +23,23 @@ use crate::upload::Upload;
 enum Transaction {
     /// Nothing has come but pragmas.
     Undecided,
-    Brought,
-    Given,
+    FromScript,
+    Implicit,
 }
 
 /// See the [module](self).
 pub(super) struct Script<S> {
     session: S,
-    extent: Extent,
+    extent: AccessLevel,
     transaction: Transaction,
     state: State,
     /// What the last statement has done.
-    last: Option<Done>,
+    last: Option<ExecSummary>,
 }
 
 impl<S: Session> Script<S> {
     /// Its statements may go so far.
-    pub(super) fn new(session: S, extent: Extent) -> Self {
+    pub(super) fn new(session: S, extent: AccessLevel) -> Self {
         Self {
             session,
             extent,
@@ -53,8 +53,8 @@ impl<S: Session> Script<S> {
     pub(super) async fn run(
         mut self,
         upload: &mut Upload,
-        mut held: Held,
-    ) -> Result<Result<Done, Failure>, Refusal> {
+        mut held: Reservation,
+    ) -> Result<Result<ExecSummary, Failure>, Refusal> {
         let mut splitter = Splitter::new();
         // The splitter wants whole lines.
         let mut line = Vec::new();
@@ -63,7 +63,7 @@ impl<S: Session> Script<S> {
             let is_last = chunk.is_none();
             let searched = line.len();
             line.extend_from_slice(&chunk.unwrap_or_default());
-            held.fit(line.len() + splitter.pending_bytes())?;
+            held.grow_to(line.len() + splitter.pending_bytes())?;
             let newline = line.iter().skip(searched).rposition(|byte| *byte == b'\n');
             if newline.is_none() && !is_last {
                 continue;
@@ -75,7 +75,9 @@ impl<S: Session> Script<S> {
                 line.split_off(end)
             };
             let lines = std::str::from_utf8(&line);
-            splitter.push(lines.map_err(|_| Refusal::bad("neither an SQLite file nor a text"))?);
+            splitter.push(
+                lines.map_err(|_| Refusal::bad_request("neither an SQLite file nor a text"))?,
+            );
             line = rest;
             let ran = self.run_whole(&mut splitter, is_last).await;
             if let Err(failure) = ran {
@@ -89,18 +91,18 @@ impl<S: Session> Script<S> {
             }
         }
         let Some(last) = self.last else {
-            return Err(Refusal::bad("no statements"));
+            return Err(Refusal::bad_request("no statements"));
         };
         Ok(self.finish().await.map(|()| last))
     }
 
     /// Commits the given transaction. A script that ends inside its own, such as a truncated dump, fails.
     async fn finish(&mut self) -> Result<(), Failure> {
-        if self.transaction == Transaction::Brought && self.session.in_transaction() {
+        if self.transaction == Transaction::FromScript && self.session.in_transaction() {
             return Err(state::left_open());
         }
         self.state.finish()?;
-        if self.transaction == Transaction::Given {
+        if self.transaction == Transaction::Implicit {
             control(&mut self.session, "COMMIT").await?;
         }
         Ok(())
@@ -123,11 +125,11 @@ impl<S: Session> Script<S> {
         }
         if self.transaction == Transaction::Undecided && !sql::is_pragma(text) {
             self.transaction = if classify(text).transaction == TransactionEffect::Opens {
-                Transaction::Brought
+                Transaction::FromScript
             } else {
                 control(&mut self.session, "BEGIN IMMEDIATE").await?;
                 self.state.wrap();
-                Transaction::Given
+                Transaction::Implicit
             };
         }
         self.state.step(text)?;
@@ -138,7 +140,7 @@ impl<S: Session> Script<S> {
             extent: self.extent,
             alone: true,
         };
-        let mut done = self.session.run(statement, &mut Unseen).await?;
+        let mut done = self.session.run(statement, &mut DiscardRows).await?;
         if !classify(text).counts_changes {
             // As SQLite counts: until there is another change, the last one is told.
             done.changes = self.last.map_or(0, |last| last.changes);

@@ -14,7 +14,7 @@ use ferrolite_sql_text::lexer::{TokenKind, tokens};
 use ferrolite_sql_text::{classify, statements};
 use ferrolite_wire::ErrorCode;
 
-use super::request::Asked;
+use super::request::SqlRequest;
 use super::sql::{self, unquoted};
 use crate::node::Failure;
 
@@ -95,14 +95,17 @@ impl State {
     /// Checks a whole request, before which its connection has left foreign keys on or off.
     pub(super) fn after(
         foreign_keys_off: bool,
-        request: &[Asked],
+        request: &[SqlRequest],
         wrapping: Wrapping,
     ) -> Result<Self, Failure> {
         let mut state = Self {
             foreign_keys_off,
             ..Self::default()
         };
-        for sql in request.iter().flat_map(|asked| statements(&asked.sql)) {
+        for sql in request
+            .iter()
+            .flat_map(|sql_request| statements(&sql_request.sql))
+        {
             state.is_wrapped |= wrapping == Wrapping::Request && !sql::is_pragma(sql);
             state.step(sql)?;
         }
@@ -341,10 +344,10 @@ fn is_on(value: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::arguments::Arguments;
+    use crate::named_parameters::Arguments;
 
     fn refusal(sql: &str, wrapping: Wrapping) -> String {
-        let request = [Asked {
+        let request = [SqlRequest {
             sql: sql.to_owned(),
             arguments: Arguments::default(),
         }];

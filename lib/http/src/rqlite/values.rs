@@ -3,12 +3,12 @@
 use base64::engine::general_purpose::STANDARD;
 use ferrolite_wire::{Value, ValueRef};
 
-use super::times;
+use super::timestamps;
 use crate::json;
 
 /// How the values of a column are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Shown {
+pub(super) enum ValueFormat {
     Boolean,
     Time,
     /// Bytes are shown as text.
@@ -16,7 +16,7 @@ pub(super) enum Shown {
     Plain,
 }
 
-impl Shown {
+impl ValueFormat {
     /// As a column is shown that is declared with this type, in lower case.
     pub(super) fn of(declared: &str) -> Self {
         const TEXTS: [&str; 6] = [
@@ -40,8 +40,10 @@ impl Shown {
         match (self, value.as_ref()) {
             (_, ValueRef::Null) => out.push_str("null"),
             (Self::Boolean, ValueRef::Integer(integer)) => json::number(out, integer > 0),
-            (Self::Time, ValueRef::Integer(seconds)) => json::text(out, &times::of_number(seconds)),
-            (Self::Time, ValueRef::Text(text)) => json::text(out, &times::of_text(text)),
+            (Self::Time, ValueRef::Integer(seconds)) => {
+                json::text(out, &timestamps::of_number(seconds))
+            }
+            (Self::Time, ValueRef::Text(text)) => json::text(out, &timestamps::of_text(text)),
             (_, ValueRef::Integer(integer) | ValueRef::UnixTime(integer)) => {
                 json::number(out, integer)
             }
@@ -74,9 +76,9 @@ pub(super) fn type_of(value: &Value) -> &'static str {
 mod tests {
     use super::*;
 
-    fn shown(declared: &str, value: Value) -> String {
+    fn format(declared: &str, value: Value) -> String {
         let mut out = String::new();
-        Shown::of(declared).write(&mut out, &value, false);
+        ValueFormat::of(declared).write(&mut out, &value, false);
         out
     }
 
@@ -102,10 +104,10 @@ mod tests {
             ("integer", Value::Integer(i64::MIN), "-9223372036854775808"),
             ("real", Value::Float(1.0), "1"),
         ] {
-            assert_eq!(shown(declared, value), expected, "{declared}");
+            assert_eq!(format(declared, value), expected, "{declared}");
         }
         let mut out = String::new();
-        Shown::Plain.write(&mut out, &blob(), true);
+        ValueFormat::Plain.write(&mut out, &blob(), true);
         assert_eq!(out, "[104,105]");
     }
 }

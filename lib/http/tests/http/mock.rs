@@ -8,9 +8,9 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use ferrolite_http::{
-    Check, Chunks, Column, Credentials, Description, Done, Extent, Failure, Family, Head,
-    Interrupter, Kind, Leader, Node, Reads, Refusal, Report, Rights, Role, Rows, Server, Session,
-    Statement, Status, Upload,
+    AccessLevel, Check, Chunks, Column, Credentials, Description, ExecSummary, Failure, Family,
+    Interrupter, Kind, Leader, Node, ReadConsistency, Refusal, Report, ResultHeader, Rights, Role,
+    Rows, Server, Session, Statement, Status, Upload,
 };
 use ferrolite_wire::{ErrorCode, Value};
 use tokio::io::{DuplexStream, copy, copy_bidirectional, sink};
@@ -155,13 +155,13 @@ fn split(sql: &str, at: usize) -> (&str, Option<usize>) {
     (rest[..end].trim(), next.map(|_| at + end + 1))
 }
 
-fn head(outcome: &Outcome, sql: &str) -> Head {
+fn head(outcome: &Outcome, sql: &str) -> ResultHeader {
     let columns = outcome.columns.iter().map(|(name, declared)| Column {
         name: (*name).to_owned(),
         declared: declared.map(str::to_owned),
         table: declared.map(|_| "t".to_owned()),
     });
-    Head {
+    ResultHeader {
         columns: columns.collect(),
         is_readonly: !outcome.writes,
         is_explain: sql.starts_with("EXPLAIN"),
@@ -169,7 +169,11 @@ fn head(outcome: &Outcome, sql: &str) -> Head {
 }
 
 impl Session for MockSession {
-    async fn run(&mut self, statement: Statement, rows: &mut impl Rows) -> Result<Done, Failure> {
+    async fn run(
+        &mut self,
+        statement: Statement,
+        rows: &mut impl Rows,
+    ) -> Result<ExecSummary, Failure> {
         let (sql, next) = split(&statement.sql, statement.at);
         if statement.alone && next.is_some() {
             return Err(Failure::new(ErrorCode::ERROR, "nonempty statement tail"));
@@ -192,7 +196,7 @@ impl Session for MockSession {
                 ));
             }
         };
-        if statement.extent == Extent::Reads && outcome.writes {
+        if statement.extent == AccessLevel::Reads && outcome.writes {
             return Err(Failure::new(
                 ErrorCode::READONLY,
                 "attempt to write a readonly database",
@@ -223,7 +227,7 @@ impl Session for MockSession {
         if outcome.last_rowid != 0 {
             self.last_rowid = outcome.last_rowid;
         }
-        Ok(Done {
+        Ok(ExecSummary {
             changes: outcome.changes,
             last_rowid: self.last_rowid,
             parameters: sql.matches('?').count(),
@@ -289,11 +293,11 @@ impl Node for Mock {
         (self.rights(caller, who, database).await, name)
     }
 
-    async fn open(&self, database: &str, reads: Reads) -> Result<MockSession, Failure> {
-        if reads == Reads::Newest && *self.leader.borrow() != Leader::Here {
+    async fn open(&self, database: &str, reads: ReadConsistency) -> Result<MockSession, Failure> {
+        if reads == ReadConsistency::Newest && *self.leader.borrow() != Leader::Here {
             return Err(Failure::new(ErrorCode::IOERR_NOT_LEADER, "not leader"));
         }
-        if reads != Reads::Newest || database != "default" {
+        if reads != ReadConsistency::Newest || database != "default" {
             self.log
                 .lock()
                 .unwrap()
@@ -380,7 +384,12 @@ impl Node for Mock {
         Ok(())
     }
 
-    async fn export(&self, _: &str, _: Reads, file: &mut impl Chunks) -> Result<(), Failure> {
+    async fn export(
+        &self,
+        _: &str,
+        _: ReadConsistency,
+        file: &mut impl Chunks,
+    ) -> Result<(), Failure> {
         let content = self.file.lock().unwrap().clone();
         if content.is_empty() {
             return Err(Failure::new(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ferrolite_http::{Database, Leader, Report, Rights, Role, Seat, Transaction, Warning};
+use ferrolite_http::{Database, Leader, MemberInfo, Report, Rights, Role, Transaction, Warning};
 use serde_json::Value;
 
 use crate::client::{Client, leading, server};
@@ -33,8 +33,8 @@ async fn cluster() -> (Arc<Mock>, Arc<Mock>, Client) {
     (leader, follower, client)
 }
 
-fn seat(id: u64) -> Seat {
-    Seat {
+fn seat(id: u64) -> MemberInfo {
+    MemberInfo {
         id,
         address: format!("h{id}:1"),
         role: Role::Voter,

@@ -19,17 +19,17 @@ const MAX_IDLE: usize = 64;
 /// Unused connections are closed after one to two of these periods, so that their heartbeats do not wake an idle node.
 const IDLE_PERIOD: Duration = Duration::from_secs(2);
 /// The longest response to a connection's first request.
-const GREETING_BYTES: usize = 4 << 10;
+const HANDSHAKE_BYTES: usize = 4 << 10;
 
 /// A connection to the HTTP side of another member.
-pub(crate) struct Link {
+pub(crate) struct PooledConnection {
     pub(crate) member: u64,
     pub(crate) sender: SendRequest<Body>,
     last_heard: LastHeard,
     last_used: Instant,
 }
 
-impl Link {
+impl PooledConnection {
     /// Connects, and checks that the member responds before anything is sent that could take effect.
     async fn open<N: Node>(node: &N, member: u64) -> io::Result<Self> {
         let stream = Receiver::new(node.dial(member).await?);
@@ -40,7 +40,7 @@ impl Link {
         request.headers_mut().insert(heartbeat::HEADER, version);
         let response = sender.send_request(request).await;
         let (head, body) = response.map_err(io::Error::other)?.into_parts();
-        let body = Limited::new(body, GREETING_BYTES).collect().await;
+        let body = Limited::new(body, HANDSHAKE_BYTES).collect().await;
         let body = body.map_err(io::Error::other)?.to_bytes();
         if !head.status.is_success() {
             let reason = String::from_utf8_lossy(&body);
@@ -64,11 +64,11 @@ impl Link {
 
 /// See the [module](self).
 #[derive(Default)]
-pub(crate) struct Links(Arc<Mutex<Idle>>);
+pub(crate) struct ConnectionPool(Arc<Mutex<Idle>>);
 
 #[derive(Default)]
 struct Idle {
-    links: Vec<Link>,
+    links: Vec<PooledConnection>,
     /// Whether the task runs that closes unused connections.
     is_swept: bool,
 }
@@ -77,17 +77,21 @@ fn lock(idle: &Mutex<Idle>) -> MutexGuard<'_, Idle> {
     idle.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Links {
+impl ConnectionPool {
     /// Returns an idle connection to `member`, or a new one.
-    pub(crate) async fn get<N: Node>(&self, node: &N, member: u64) -> io::Result<Link> {
+    pub(crate) async fn get<N: Node>(&self, node: &N, member: u64) -> io::Result<PooledConnection> {
         if let Some(link) = self.take(member) {
             return Ok(link);
         }
-        let opened = timeout(heartbeat::SILENCE_TIMEOUT, Link::open(node, member)).await;
+        let opened = timeout(
+            heartbeat::SILENCE_TIMEOUT,
+            PooledConnection::open(node, member),
+        )
+        .await;
         opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 
-    fn take(&self, member: u64) -> Option<Link> {
+    fn take(&self, member: u64) -> Option<PooledConnection> {
         let links = &mut lock(&self.0).links;
         links.retain(|link| link.member == member && link.is_healthy());
         let free = links.iter().rposition(|link| link.sender.is_ready())?;
@@ -95,7 +99,7 @@ impl Links {
     }
 
     /// Keeps a connection for the next request. Its current response may still be arriving, and is not cut off if it is dropped.
-    pub(crate) fn keep(&self, mut link: Link) {
+    pub(crate) fn keep(&self, mut link: PooledConnection) {
         link.last_used = Instant::now();
         let mut idle = lock(&self.0);
         if idle.links.len() < MAX_IDLE {

@@ -20,16 +20,16 @@ use crate::permit::Permit;
 use crate::refusal::Refusal;
 
 /// How long a stream may rest that has settings, but no transaction.
-const REST: Duration = Duration::from_secs(3600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Clients that are remembered to have been told that their streams are gone.
-const TOLD: usize = 10_000;
+const MAX_NOTIFIED: usize = 10_000;
 
 /// See the [module](self).
-pub(crate) struct Streams<S> {
-    patience: Duration,
-    most: usize,
+pub(crate) struct StreamTable<S> {
+    timeout: Duration,
+    max_streams: usize,
     waiting: Mutex<HashMap<String, Waiting<S>>>,
-    told: Mutex<VecDeque<String>>,
+    notified: Mutex<VecDeque<String>>,
 }
 
 struct Waiting<S> {
@@ -50,13 +50,13 @@ pub(super) enum Found<S> {
     Gone(Loss),
 }
 
-impl<S: Session> Streams<S> {
-    pub(crate) fn new(patience: Duration, most: usize) -> Self {
+impl<S: Session> StreamTable<S> {
+    pub(crate) fn new(timeout: Duration, max_streams: usize) -> Self {
         Self {
-            patience,
-            most,
+            timeout,
+            max_streams,
             waiting: Mutex::default(),
-            told: Mutex::default(),
+            notified: Mutex::default(),
         }
     }
 
@@ -65,12 +65,12 @@ impl<S: Session> Streams<S> {
     }
 
     /// Whether there is room for one more.
-    pub(super) fn check_room(&self) -> Result<(), Refusal> {
-        if self.waiting().len() < self.most {
+    pub(super) fn check_capacity(&self) -> Result<(), Refusal> {
+        if self.waiting().len() < self.max_streams {
             return Ok(());
         }
         let message = "too many streams are open";
-        Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message).coded("BLOCKED"))
+        Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message).with_code("BLOCKED"))
     }
 
     /// The stream that a baton names, for the holder of `permit`.
@@ -80,7 +80,8 @@ impl<S: Session> Streams<S> {
         database: &str,
         permit: &Permit,
     ) -> Result<Found<S>, Refusal> {
-        let loss = baton::loss(baton).ok_or_else(|| Refusal::bad("the baton is not known"))?;
+        let loss =
+            baton::loss(baton).ok_or_else(|| Refusal::bad_request("the baton is not known"))?;
         let mut waiting = self.waiting();
         let is_foreign = |kept: &Waiting<S>| !kept.owner.has_sender_of(permit);
         if waiting.get(baton).is_some_and(is_foreign) {
@@ -89,7 +90,7 @@ impl<S: Session> Streams<S> {
                 return Ok(Found::Gone(loss));
             }
             let message = "not authorized: the baton was issued to another user";
-            return Err(Refusal::new(StatusCode::FORBIDDEN, message).coded("SQLITE_AUTH"));
+            return Err(Refusal::new(StatusCode::FORBIDDEN, message).with_code("SQLITE_AUTH"));
         }
         let Some(kept) = waiting.remove(baton) else {
             return Ok(Found::Gone(loss));
@@ -97,7 +98,9 @@ impl<S: Session> Streams<S> {
         drop(waiting);
         kept.timer.abort();
         if kept.stream.database != database {
-            return Err(Refusal::bad("the baton is of a stream of another database"));
+            return Err(Refusal::bad_request(
+                "the baton is of a stream of another database",
+            ));
         }
         if !permit.rights().covers(kept.needed) {
             return Ok(Found::Gone(loss));
@@ -106,25 +109,25 @@ impl<S: Session> Streams<S> {
     }
 
     /// Whether the client with this baton has been told before that its stream is gone. From here on it has.
-    pub(super) fn is_told(&self, baton: &str) -> bool {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        if told.iter().any(|known| known == baton) {
+    pub(super) fn mark_notified(&self, baton: &str) -> bool {
+        let mut notified = self.notified.lock().unwrap_or_else(PoisonError::into_inner);
+        if notified.iter().any(|known| known == baton) {
             return true;
         }
-        if told.len() >= TOLD {
-            told.pop_front();
+        if notified.len() >= MAX_NOTIFIED {
+            notified.pop_front();
         }
-        told.push_back(baton.to_owned());
+        notified.push_back(baton.to_owned());
         false
     }
 
     /// Keeps a stream for the next request of its client, unless another would do as well.
     pub(super) fn keep(self: &Arc<Self>, baton: String, mut stream: Stream<S>, owner: Permit) {
         stream.session.suspend();
-        let patience = match baton::loss(&baton) {
+        let timeout = match baton::loss(&baton) {
             Some(Loss::Nothing) => return,
-            Some(Loss::Settings) if self.waiting().len() < self.most / 4 => REST,
-            _ => self.patience,
+            Some(Loss::Settings) if self.waiting().len() < self.max_streams / 4 => IDLE_TIMEOUT,
+            _ => self.timeout,
         };
         let (streams, name) = (Arc::downgrade(self), baton.clone());
         let needed = match stream.session.in_transaction() {
@@ -136,7 +139,7 @@ impl<S: Session> Streams<S> {
         let mut waiting = self.waiting();
         let timer = tokio::spawn(async move {
             // Both outcomes close the stream.
-            let _ = tokio::time::timeout(patience, permit.revoked(needed)).await;
+            let _ = tokio::time::timeout(timeout, permit.revoked(needed)).await;
             if let Some(streams) = streams.upgrade() {
                 let expired = streams.waiting().remove(&name);
                 // Its end may take a moment, in which others need the table.

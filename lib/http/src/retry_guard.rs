@@ -8,8 +8,10 @@ use ferrolite_wire::{ErrorCode, Value};
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
 
-use crate::access::Extent;
-use crate::node::{Description, Done, Failure, Head, Interrupter, Rows, Session, Statement};
+use crate::access::AccessLevel;
+use crate::node::{
+    Description, ExecSummary, Failure, Interrupter, ResultHeader, Rows, Session, Statement,
+};
 use crate::permit::Permit;
 use crate::read_only::is_query;
 
@@ -27,13 +29,13 @@ impl Resent {
 }
 
 /// See the [module](self).
-pub(crate) struct Audited<S> {
+pub(crate) struct RetryGuard<S> {
     session: S,
     resent: Resent,
     has_hidden_write: bool,
 }
 
-impl<S> Audited<S> {
+impl<S> RetryGuard<S> {
     pub(crate) fn new(session: S, resent: Resent) -> Self {
         Self {
             session,
@@ -60,7 +62,7 @@ struct Observer<'a, R> {
 }
 
 impl<R: Rows> Rows for Observer<'_, R> {
-    fn begin(&mut self, head: &Head) {
+    fn begin(&mut self, head: &ResultHeader) {
         *self.writes |= !head.is_readonly && !head.is_explain;
         self.rows.begin(head);
     }
@@ -70,17 +72,17 @@ impl<R: Rows> Rows for Observer<'_, R> {
     }
 }
 
-impl<S: Session> Session for Audited<S> {
+impl<S: Session> Session for RetryGuard<S> {
     async fn run(
         &mut self,
         mut statement: Statement,
         rows: &mut impl Rows,
-    ) -> Result<Done, Failure> {
-        let may_hide_write = statement.extent > Extent::Reads
+    ) -> Result<ExecSummary, Failure> {
+        let may_hide_write = statement.extent > AccessLevel::Reads
             && is_query(statement.sql.get(statement.at..).unwrap_or_default());
         let is_restricted = may_hide_write && self.resent.0;
         if is_restricted {
-            statement.extent = Extent::Reads;
+            statement.extent = AccessLevel::Reads;
         }
         let mut writes = false;
         let mut rows = Observer {

@@ -20,7 +20,7 @@ pub struct Report {
     /// How long it has run.
     pub up_seconds: u64,
     /// The members of its cluster.
-    pub members: Vec<Seat>,
+    pub members: Vec<MemberInfo>,
     /// Who leads, if it hears of somebody.
     pub leader: Option<u64>,
     /// How long that one has led, as far as it has seen.
@@ -61,7 +61,7 @@ pub struct Report {
 
 /// A member of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seat {
+pub struct MemberInfo {
     /// Its number.
     pub id: u64,
     /// Where other nodes reach it.
@@ -181,7 +181,7 @@ impl From<Status> for Report {
             version: status.version,
             up_seconds: status.started.elapsed().unwrap_or_default().as_secs(),
             members: members
-                .map(|(id, address, role)| Seat { id, address, role })
+                .map(|(id, address, role)| MemberInfo { id, address, role })
                 .collect(),
             leader: status.leader.map(|(id, _)| id),
             term: status.term,

@@ -1,15 +1,15 @@
 //! The status page: one file for browsers, and what it asks.
 //!
 //! Every node serves it, and every node can tell how the cluster is, with a leader or without: it asks the others
-//! ([`gather`]), puts together what they say ([`overview`]), and says in sentences what is wrong ([`findings`]). Each user
+//! ([`collector`]), puts together what they say ([`overview`]), and says in sentences what is wrong ([`findings`]). Each user
 //! sees only a part of that ([`disclosure`]).
 //!
 //! What the page shows comes from clients as well: names, SQL, messages. It is handed out as JSON alone, and the page puts it into
 //! texts, never into HTML. Should that fail, the [policy](head) forbids browsers to run anything but the page's own script.
 
+mod collector;
 mod disclosure;
 mod findings;
-mod gather;
 mod overview;
 mod report;
 
@@ -22,17 +22,17 @@ use hyper::http::request;
 use hyper::{HeaderMap, Method, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
+use self::collector::{Collector, Sender};
 pub(crate) use self::disclosure::Viewer;
-use self::gather::{Gatherer, Sender};
 use self::overview::Overview;
 pub use self::report::{
-    Database, Disk, Load, Report, RoundTrip, Seat, Times, Transaction, Warning,
+    Database, Disk, Load, MemberInfo, Report, RoundTrip, Times, Transaction, Warning,
 };
 use crate::access::Rights;
 use crate::body::Body;
 use crate::metrics;
 use crate::node::Node;
-use crate::parameters::Parameters;
+use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::service::{Call, Service};
@@ -51,10 +51,10 @@ const PAGE: &str = concat!(
 
 /// What the page needs between two requests.
 #[derive(Default)]
-pub(crate) struct Page(Gatherer);
+pub(crate) struct Page(Collector);
 
 /// Whether a path is the page's.
-pub(crate) fn has(route: &str) -> bool {
+pub(crate) fn handles(route: &str) -> bool {
     matches!(
         route,
         "/" | "/ui" | "/console" | "/console/" | "/overview/end"
@@ -79,7 +79,7 @@ pub(crate) async fn disclose<N: Node>(
     service: &Service<N>,
     route: &str,
     head: &request::Parts,
-    parameters: &Parameters,
+    parameters: &QueryString,
     viewer: Viewer<'_, N>,
 ) -> Result<Response<Body>, Refusal> {
     if !matches!(head.method, Method::GET | Method::HEAD) {
@@ -102,7 +102,7 @@ pub(crate) async fn disclose<N: Node>(
     // Other nodes may have answered with this node's rights instead of the viewer's, or run a version that does not restrict.
     let reports = others.values_mut().flatten().chain([&mut own]).collect();
     viewer.restrict_reports(reports).await;
-    json(&For {
+    json(&ViewerOverview {
         overview: &Overview::new(own, others),
         may_end: viewer.rights.cluster,
     })
@@ -117,7 +117,7 @@ fn sender(headers: &HeaderMap, rights: Rights) -> Sender<'_> {
 
 /// The overview for somebody.
 #[derive(Serialize)]
-struct For<'o> {
+struct ViewerOverview<'o> {
     #[serde(flatten)]
     overview: &'o Overview,
     /// Whether that one may end transactions.
@@ -165,16 +165,17 @@ fn head(headers: &mut HeaderMap, nonce: &str) -> Result<(), Refusal> {
 
 /// A transaction that is to end.
 #[derive(Deserialize)]
-struct Ending {
+struct EndRequest {
     node: u64,
     transaction: u64,
 }
 
 /// Ends a transaction, on whichever node it is.
 async fn end<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
-    let body = service.gather(call.upload).await?;
-    let ending: Ending = serde_json::from_slice(&body.bytes)
-        .map_err(|_| Refusal::bad("the body has to be {\"node\":NUMBER,\"transaction\":NUMBER}"))?;
+    let body = service.read_body(call.upload).await?;
+    let ending: EndRequest = serde_json::from_slice(&body.bytes).map_err(|_| {
+        Refusal::bad_request("the body has to be {\"node\":NUMBER,\"transaction\":NUMBER}")
+    })?;
     let gone = || Refusal::new(StatusCode::NOT_FOUND, "it has ended already");
     if ending.node == service.node.status().id {
         let has_ended = service.node.end_transaction(ending.transaction).await;
@@ -183,9 +184,9 @@ async fn end<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>
             .ok_or_else(gone);
     }
     if call.parameters.has("own") {
-        return Err(Refusal::bad("this is another node"));
+        return Err(Refusal::bad_request("this is another node"));
     }
-    let asked = gather::post(
+    let asked = collector::post(
         &*service.node,
         ending.node,
         "/overview/end?own",

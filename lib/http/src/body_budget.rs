@@ -13,30 +13,30 @@ const UNIT: usize = 1 << 10;
 
 /// See the [module](self).
 #[derive(Debug, Clone)]
-pub(crate) struct Room {
-    all: Arc<Semaphore>,
+pub(crate) struct BodyBudget {
+    semaphore: Arc<Semaphore>,
     /// What one body may take.
-    most: usize,
+    max_body_bytes: usize,
 }
 
 /// What one body takes of it.
 #[derive(Debug)]
-pub(crate) struct Held {
-    room: Room,
+pub(crate) struct Reservation {
+    budget: BodyBudget,
     permit: OwnedSemaphorePermit,
 }
 
-impl Room {
+impl BodyBudget {
     pub(crate) fn new(limits: &Limits) -> Self {
         Self {
-            all: Arc::new(Semaphore::new(limits.all_bodies_bytes / UNIT)),
-            most: limits.body_bytes,
+            semaphore: Arc::new(Semaphore::new(limits.all_bodies_bytes / UNIT)),
+            max_body_bytes: limits.body_bytes,
         }
     }
 
     fn take(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
         let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX);
-        let taken = Arc::clone(&self.all).try_acquire_many_owned(units);
+        let taken = Arc::clone(&self.semaphore).try_acquire_many_owned(units);
         taken.map_err(|_| {
             let message = "too many large requests at once";
             Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message)
@@ -44,10 +44,10 @@ impl Room {
     }
 
     /// Room for a body of which nothing is there. One that is announced with too many bytes is refused.
-    pub(crate) fn enter(&self, announced: u64) -> Result<Held, Refusal> {
-        if usize::try_from(announced).is_ok_and(|announced| announced <= self.most) {
-            return Ok(Held {
-                room: self.clone(),
+    pub(crate) fn reserve(&self, announced: u64) -> Result<Reservation, Refusal> {
+        if usize::try_from(announced).is_ok_and(|announced| announced <= self.max_body_bytes) {
+            return Ok(Reservation {
+                budget: self.clone(),
                 permit: self.take(0)?,
             });
         }
@@ -57,22 +57,22 @@ impl Room {
     fn too_large(&self) -> Refusal {
         Refusal::new(
             StatusCode::PAYLOAD_TOO_LARGE,
-            format!("more than {} bytes at once", self.most),
+            format!("more than {} bytes at once", self.max_body_bytes),
         )
     }
 }
 
-impl Held {
+impl Reservation {
     /// Makes room for so many bytes in all.
-    pub(crate) fn fit(&mut self, bytes: usize) -> Result<(), Refusal> {
+    pub(crate) fn grow_to(&mut self, bytes: usize) -> Result<(), Refusal> {
         let has = self.permit.num_permits() * UNIT;
-        if bytes > self.room.most {
-            return Err(self.room.too_large());
+        if bytes > self.budget.max_body_bytes {
+            return Err(self.budget.too_large());
         }
         if bytes > has {
             // As the bytes have it: they are moved to twice the room when there is none left.
-            let more = bytes.min(self.room.most - has).max(bytes - has);
-            self.permit.merge(self.room.take(more)?);
+            let more = bytes.min(self.budget.max_body_bytes - has).max(bytes - has);
+            self.permit.merge(self.budget.take(more)?);
         }
         Ok(())
     }

@@ -8,6 +8,8 @@
 //! HTTPS and loopback URLs. Pages can suppress `Referer`. For a plain GET to any other URL, only `User-Agent` and the header layout
 //! identify a browser.
 
+mod config;
+
 use hyper::header::{
     ACCEPT, ACCEPT_ENCODING, ACCEPT_LANGUAGE, ACCESS_CONTROL_ALLOW_CREDENTIALS,
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
@@ -17,7 +19,8 @@ use hyper::header::{
 use hyper::http::HeaderValue;
 use hyper::{HeaderMap, Method, StatusCode};
 
-use crate::browsers::{Browsers, authority_of, host_name, is_address, is_loopback};
+pub use self::config::Browsers;
+use self::config::{authority_of, host_name, is_address, is_loopback};
 use crate::node::Node;
 use crate::refusal::Refusal;
 
@@ -28,7 +31,7 @@ const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 pub(crate) const BROWSER_HEADERS: [HeaderName; 4] = [ORIGIN, FETCH_SITE, REFERER, USER_AGENT];
 
 /// See the [module](self).
-pub(crate) struct Guard {
+pub(crate) struct OriginGuard {
     browsers: Browsers,
     /// [`Options::allowed_origin`](crate::Options::allowed_origin), which is announced on every response.
     announced: Option<HeaderValue>,
@@ -44,7 +47,7 @@ pub(crate) struct Cors {
     preflight: Option<HeaderValue>,
 }
 
-impl Guard {
+impl OriginGuard {
     pub(crate) fn new(
         mut browsers: Browsers,
         announced: Option<HeaderValue>,

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use ferrolite_wire::Value;
 
-use super::values::{Shown, type_of};
+use super::values::{ValueFormat, type_of};
 use crate::body::Output;
 use crate::json::{self, field};
-use crate::node::{Done, Failure, Head, Rows};
+use crate::node::{ExecSummary, Failure, ResultHeader, Rows};
 
 /// Which statements may come, and which show rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,10 +30,10 @@ pub(super) struct Form {
 }
 
 /// The answer of one statement, as it is written.
-pub(super) struct Answer<'o> {
+pub(super) struct ResultWriter<'o> {
     out: &'o mut Output,
     form: Form,
-    columns: Vec<Shape>,
+    columns: Vec<ColumnFormat>,
     /// In which order the columns stand in an object.
     order: Vec<usize>,
     shows_rows: bool,
@@ -42,14 +42,14 @@ pub(super) struct Answer<'o> {
     is_settled: bool,
 }
 
-struct Shape {
+struct ColumnFormat {
     name: String,
     /// In lower case. Nothing: not declared.
     declared: String,
-    shown: Shown,
+    format: ValueFormat,
 }
 
-impl<'o> Answer<'o> {
+impl<'o> ResultWriter<'o> {
     pub(super) fn new(out: &'o mut Output, form: Form) -> Self {
         Self {
             out,
@@ -111,7 +111,7 @@ impl<'o> Answer<'o> {
                 if let (Some(column), Some(value)) = (self.columns.get(*at), values.get(*at)) {
                     json::text(out, &column.name);
                     out.push(':');
-                    column.shown.write(out, value, bytes_as_array);
+                    column.format.write(out, value, bytes_as_array);
                 }
             });
             out.push('}');
@@ -121,7 +121,7 @@ impl<'o> Answer<'o> {
                 out,
                 self.columns.iter().zip(values),
                 |out, (column, value)| {
-                    column.shown.write(out, value, bytes_as_array);
+                    column.format.write(out, value, bytes_as_array);
                 },
             );
             out.push(']');
@@ -129,7 +129,7 @@ impl<'o> Answer<'o> {
     }
 
     /// Writes what comes behind the rows, or instead of them.
-    pub(super) fn finish(mut self, outcome: Result<Done, &str>, took: Option<Duration>) {
+    pub(super) fn finish(mut self, outcome: Result<ExecSummary, &str>, took: Option<Duration>) {
         let shows_rows = self.shows_rows && (self.has_rows || outcome.is_ok());
         if shows_rows {
             if !self.has_rows {
@@ -142,7 +142,7 @@ impl<'o> Answer<'o> {
             self.out.push("{");
         }
         let out = self.out.text();
-        let mut say = |name, number: i64| {
+        let mut write_nonzero = |name, number: i64| {
             if number != 0 {
                 field(out, name);
                 json::number(out, number);
@@ -151,8 +151,8 @@ impl<'o> Answer<'o> {
         if let Ok(done) = &outcome
             && !shows_rows
         {
-            say("last_insert_id", done.last_rowid);
-            say(
+            write_nonzero("last_insert_id", done.last_rowid);
+            write_nonzero(
                 "rows_affected",
                 i64::try_from(done.changes).unwrap_or(i64::MAX),
             );
@@ -173,8 +173,8 @@ impl<'o> Answer<'o> {
     }
 }
 
-impl Rows for Answer<'_> {
-    fn begin(&mut self, head: &Head) {
+impl Rows for ResultWriter<'_> {
+    fn begin(&mut self, head: &ResultHeader) {
         self.is_settled = self.has_rows;
         if self.is_settled {
             return;
@@ -195,12 +195,12 @@ impl Rows for Answer<'_> {
                 .as_deref()
                 .unwrap_or_default()
                 .to_lowercase();
-            Shape {
+            ColumnFormat {
                 name: table.map_or_else(
                     || column.name.clone(),
                     |table| format!("{table}.{}", column.name),
                 ),
-                shown: Shown::of(&declared),
+                format: ValueFormat::of(&declared),
                 declared,
             }
         });
@@ -227,7 +227,7 @@ impl Rows for Answer<'_> {
                 self.has_rows = true;
             }
             self.row(row);
-            self.out.pause().await?;
+            self.out.flush_if_full().await?;
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use hyper::HeaderMap;
 
-use crate::parameters::decode;
+use crate::query_string::decode;
 
 /// The database of those who name none.
 const DEFAULT: &str = "default";
@@ -14,7 +14,7 @@ const APIS: [&str; 4] = ["db", "v1", "v2", "v3"];
 
 /// Paths that are not about a database, and are asked for below one by clients that put everything behind the address that they are
 /// given.
-const BESIDE: [&str; 6] = [
+const CLUSTER_PATHS: [&str; 6] = [
     "/remove", "/leader", "/status", "/nodes", "/readyz", "/health",
 ];
 
@@ -101,7 +101,7 @@ impl Target<'_> {
 fn split(path: &str) -> Option<(&str, &str)> {
     let (name, rest) = path.split_at(path.find('/')?);
     let api = rest.split('/').nth(1)?;
-    let is_known = APIS.contains(&api) || BESIDE.contains(&rest);
+    let is_known = APIS.contains(&api) || CLUSTER_PATHS.contains(&rest);
     (!name.is_empty() && is_known).then_some((name, rest))
 }
 

@@ -3,9 +3,9 @@
 use ferrolite_wire::ErrorCode;
 use hyper::{Response, StatusCode};
 
-use crate::arguments::Mismatch;
 use crate::body::Body;
 use crate::json;
+use crate::named_parameters::Mismatch;
 use crate::node::Failure;
 use crate::refusal::Refusal;
 use crate::reply::reply;
@@ -15,21 +15,21 @@ pub(super) const JSON: &str = "application/json";
 
 /// What a request of a stream is answered with that has failed. The stream goes on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Problem {
+pub(super) struct StreamError {
     pub(super) message: String,
     pub(super) code: &'static str,
 }
 
 /// What may go wrong with one of them.
 #[derive(Debug)]
-pub(super) enum Trouble {
+pub(super) enum RequestError {
     /// It has failed.
-    Here(Problem),
+    Statement(StreamError),
     /// The client has broken the protocol: the stream ends.
-    Whole(Refusal),
+    Fatal(Refusal),
 }
 
-impl Problem {
+impl StreamError {
     pub(super) fn new(code: &'static str, message: impl Into<String>) -> Self {
         Self {
             message: message.into(),
@@ -46,7 +46,7 @@ impl Problem {
     }
 }
 
-impl From<Failure> for Problem {
+impl From<Failure> for StreamError {
     fn from(failure: Failure) -> Self {
         if failure.code == ErrorCode::IOERR_NOT_LEADER {
             let message = "the leader changed: this statement had no effect, and any open transaction was rolled back; send it again";
@@ -60,44 +60,44 @@ impl From<Failure> for Problem {
     }
 }
 
-impl From<Failure> for Trouble {
+impl From<Failure> for RequestError {
     fn from(failure: Failure) -> Self {
-        Self::Here(failure.into())
+        Self::Statement(failure.into())
     }
 }
 
-impl From<Mismatch> for Trouble {
+impl From<Mismatch> for RequestError {
     fn from(mismatch: Mismatch) -> Self {
-        Self::Here(Problem::new("ARGS_INVALID", mismatch.to_string()))
+        Self::Statement(StreamError::new("ARGS_INVALID", mismatch.to_string()))
     }
 }
 
-impl From<Problem> for Trouble {
-    fn from(problem: Problem) -> Self {
-        Self::Here(problem)
+impl From<StreamError> for RequestError {
+    fn from(error: StreamError) -> Self {
+        Self::Statement(error)
     }
 }
 
-impl From<Refusal> for Trouble {
+impl From<Refusal> for RequestError {
     fn from(refusal: Refusal) -> Self {
-        Self::Whole(refusal)
+        Self::Fatal(refusal)
     }
 }
 
 /// The first version has no place for a statement's failure but the answer's status.
-impl From<Trouble> for Refusal {
-    fn from(trouble: Trouble) -> Self {
-        match trouble {
-            Trouble::Whole(refusal) => refusal,
-            Trouble::Here(problem) => {
-                let status = match problem.code {
+impl From<RequestError> for Refusal {
+    fn from(request_error: RequestError) -> Self {
+        match request_error {
+            RequestError::Fatal(refusal) => refusal,
+            RequestError::Statement(error) => {
+                let status = match error.code {
                     "SQLITE_BUSY" | "SQLITE_INTERRUPT" | "LEADER_CHANGED" => {
                         StatusCode::SERVICE_UNAVAILABLE
                     }
                     code if code.starts_with("SQLITE_") => StatusCode::INTERNAL_SERVER_ERROR,
                     _ => StatusCode::BAD_REQUEST,
                 };
-                Self::new(status, problem.message).coded(problem.code)
+                Self::new(status, error.message).with_code(error.code)
             }
         }
     }

@@ -18,7 +18,7 @@ pub(super) struct Overview {
     /// What there is to say, the worst first. There is always something.
     pub(super) findings: Vec<Finding>,
     /// Every member: who leads first, then by number.
-    pub(super) nodes: Vec<Seen>,
+    pub(super) nodes: Vec<NodeView>,
     pub(super) databases: Vec<Database>,
     pub(super) database_count: u64,
     /// That of all nodes together.
@@ -28,7 +28,7 @@ pub(super) struct Overview {
 
 /// A member of the cluster.
 #[derive(Debug, Clone, Serialize)]
-pub(super) struct Seen {
+pub(super) struct NodeView {
     pub(super) id: u64,
     pub(super) address: String,
     pub(super) role: Role,
@@ -55,18 +55,20 @@ impl Overview {
         let leading = leading.max_by_key(|report| report.term);
         let leader = leading.map(|report| report.id).or(heard_of);
         // Without a leader the foremost is the measure.
-        let foremost = || reports().map(|report| report.applied).max();
-        let committed = leading.map(|report| report.committed).or_else(foremost);
+        let most_advanced = || reports().map(|report| report.applied).max();
+        let committed = leading
+            .map(|report| report.committed)
+            .or_else(most_advanced);
         let led = leading.map_or_else(Vec::new, |report| report.load.clone());
         let load = added(reports().map(|report| &*report.load));
         let most = reports().max_by_key(|report| report.database_count);
         let (databases, database_count) = most.map_or_else(Default::default, |most| {
             (most.databases.clone(), most.database_count)
         });
-        let mut nodes: Vec<Seen> = members
+        let mut nodes: Vec<NodeView> = members
             .into_iter()
-            .map(|seat| {
-                let (mut report, problem) = match answers.remove(&seat.id) {
+            .map(|member| {
+                let (mut report, problem) = match answers.remove(&member.id) {
                     Some(Ok(report)) => (Some(report), None),
                     Some(Err(problem)) => (None, Some(problem)),
                     None => (None, Some("it was not asked".to_owned())),
@@ -79,12 +81,12 @@ impl Overview {
                 });
                 let applied = report.as_ref().map(|report| report.applied);
                 let behind_seconds = applied.and_then(|applied| behind(&led, applied));
-                Seen {
-                    is_late: findings::is_late(seat.role, lacks, behind_seconds),
+                NodeView {
+                    is_late: findings::is_late(member.role, lacks, behind_seconds),
                     behind_seconds,
-                    id: seat.id,
-                    address: seat.address,
-                    role: seat.role,
+                    id: member.id,
+                    address: member.address,
+                    role: member.role,
                     lacks,
                     report,
                     problem,
@@ -141,10 +143,10 @@ fn slower(one: Option<Times>, other: Option<Times>) -> Option<Times> {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
     use super::*;
-    use crate::page::report::Seat;
+    use crate::status_page::report::MemberInfo;
 
     fn report(id: u64, leader: Option<u64>, term: u64, applied: u64) -> Report {
-        let seat = |id| Seat {
+        let member = |id| MemberInfo {
             id,
             address: format!("h{id}"),
             role: Role::Voter,
@@ -155,7 +157,7 @@ mod tests {
             term,
             applied,
             committed: applied,
-            members: vec![seat(1), seat(2), seat(3)],
+            members: vec![member(1), member(2), member(3)],
             ..Report::default()
         }
     }

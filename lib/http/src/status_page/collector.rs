@@ -1,7 +1,7 @@
 //! Asks the other nodes how they are.
 //!
 //! However many browsers a user has open, the nodes are asked once a second at most for that user, all at once, and none is waited for longer than
-//! [`PATIENCE`]. The connections are kept from one time to the next.
+//! [`REQUEST_TIMEOUT`]. The connections are kept from one time to the next.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -26,11 +26,11 @@ use crate::node::Node;
 use crate::reply::JSON;
 
 /// How long a node may take. The page says which did not answer, and a browser asks again soon.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an overview is good enough for the next who asks.
-const FRESH: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 /// The most that an answer may take, in bytes. Reports are bounded by those who make them.
-const ANSWER_BYTES: usize = 4 << 20;
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 type Connection = SendRequest<Body>;
 /// This node's report, and the other members' reports or the reasons why they are missing.
@@ -49,18 +49,18 @@ pub(super) struct Sender<'r> {
 
 /// See the [module](self).
 #[derive(Default)]
-pub(super) struct Gatherer(Mutex<Gathered>);
+pub(super) struct Collector(Mutex<State>);
 
 #[derive(Default)]
-struct Gathered {
+struct State {
     /// Nodes answer each sender differently, so senders do not share reports.
     recent: Vec<(SenderKey, Arc<Round>)>,
     hasher: RandomState,
     connections: HashMap<u64, Connection>,
 }
 
-impl Gatherer {
-    fn gathered(&self) -> MutexGuard<'_, Gathered> {
+impl Collector {
+    fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -76,33 +76,30 @@ impl Gatherer {
 
     /// The sender's round that is in progress or still fresh, or else a new one.
     fn round_of(&self, sender: Sender<'_>) -> Arc<Round> {
-        let mut gathered = self.gathered();
-        let key = (
-            gathered.hasher.hash_one(sender.authorization),
-            sender.rights,
-        );
-        gathered.recent.retain(|(_, round)| match round.get() {
-            Some((ended, _)) => ended.elapsed() < FRESH,
+        let mut state = self.state();
+        let key = (state.hasher.hash_one(sender.authorization), sender.rights);
+        state.recent.retain(|(_, round)| match round.get() {
+            Some((ended, _)) => ended.elapsed() < CACHE_TTL,
             None => Arc::strong_count(round) > 1,
         });
-        if let Some((_, round)) = gathered.recent.iter().find(|(known, _)| *known == key) {
+        if let Some((_, round)) = state.recent.iter().find(|(known, _)| *known == key) {
             return Arc::clone(round);
         }
         let round = Arc::<Round>::default();
-        gathered.recent.push((key, Arc::clone(&round)));
+        state.recent.push((key, Arc::clone(&round)));
         round
     }
 
     async fn gather<N: Node>(&self, node: &Arc<N>, sender: Sender<'_>) -> Reports {
         let own = node.report();
         let mut asked = JoinSet::new();
-        for seat in own.members.iter().filter(|seat| seat.id != own.id) {
-            let (id, node) = (seat.id, Arc::clone(node));
-            let kept = self.gathered().connections.remove(&id);
+        for member in own.members.iter().filter(|member| member.id != own.id) {
+            let (id, node) = (member.id, Arc::clone(node));
+            let kept = self.state().connections.remove(&id);
             let request = request(Method::GET, "/overview?own", sender, Bytes::new());
             asked.spawn(async move {
-                let answer = timeout(PATIENCE, ask(&*node, id, kept, request)).await;
-                let too_late = || Err(format!("no answer within {} s", PATIENCE.as_secs()));
+                let answer = timeout(REQUEST_TIMEOUT, exchange(&*node, id, kept, request)).await;
+                let too_late = || Err(format!("no answer within {} s", REQUEST_TIMEOUT.as_secs()));
                 (id, answer.unwrap_or_else(|_| too_late()))
             });
         }
@@ -111,7 +108,7 @@ impl Gatherer {
             // One that has panicked has said so, and is missing.
             let Ok((id, answer)) = asked else { continue };
             let report = answer.and_then(|(connection, status, body)| {
-                self.gathered().connections.insert(id, connection);
+                self.state().connections.insert(id, connection);
                 read(status, &body)
             });
             answers.insert(id, report);
@@ -129,7 +126,7 @@ pub(super) async fn post<N: Node>(
     json: Bytes,
 ) -> Result<(StatusCode, Bytes), String> {
     let request = request(Method::POST, path, sender, json);
-    let answer = timeout(PATIENCE, ask(node, member, None, request)).await;
+    let answer = timeout(REQUEST_TIMEOUT, exchange(node, member, None, request)).await;
     let (_, status, body) = answer.map_err(|_| "no answer in time".to_owned())??;
     Ok((status, body))
 }
@@ -141,14 +138,14 @@ fn request(method: Method, path: &'static str, sender: Sender<'_>, json: Bytes) 
     let headers = request.headers_mut();
     headers.insert(HOST, HeaderValue::from_static("node"));
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
-    headers.insert(FORWARDED, sender.rights.told());
+    headers.insert(FORWARDED, sender.rights.to_header());
     if let Some(authorization) = sender.authorization {
         headers.insert(AUTHORIZATION, authorization.clone());
     }
     request
 }
 
-async fn ask<N: Node>(
+async fn exchange<N: Node>(
     node: &N,
     member: u64,
     kept: Option<Connection>,
@@ -157,18 +154,18 @@ async fn ask<N: Node>(
     let kept = kept.filter(|kept| kept.is_ready() && !kept.is_closed());
     let mut connection = match kept {
         Some(kept) => kept,
-        None => members::connect(node, member).await.map_err(told)?,
+        None => members::connect(node, member).await.map_err(to_message)?,
     };
-    let response = connection.send_request(request).await.map_err(told)?;
+    let response = connection.send_request(request).await.map_err(to_message)?;
     let status = response.status();
-    let body = Limited::new(response.into_body(), ANSWER_BYTES)
+    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
         .collect()
         .await;
     let body = body.map_err(|error| error.to_string())?.to_bytes();
     Ok((connection, status, body))
 }
 
-fn told(error: impl std::fmt::Display) -> String {
+fn to_message(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 

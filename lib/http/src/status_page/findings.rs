@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::overview::Seen;
+use super::overview::NodeView;
 use super::report::Report;
 use crate::node::Role;
 
@@ -30,21 +30,21 @@ pub(super) struct Finding {
 }
 
 /// How far behind a node may be before that is worth a word.
-const BEHIND_SECONDS: u64 = 10;
+const MAX_LAG_SECONDS: u64 = 10;
 /// The same in entries, of one that cannot tell it in seconds.
-const LACKS: u64 = 10_000;
+const MAX_LAG_ENTRIES: u64 = 10_000;
 const DAY: i64 = 24 * 3600;
 /// A certificate should have been renewed when it has less than this left.
 const RENEWAL: i64 = 14 * DAY;
 /// How many seconds a transaction may hold the write lock without a warning, if no writer is waiting at the moment.
-const HOLDS_UP: u64 = 10;
+const LONG_WRITE_SECONDS: u64 = 10;
 /// So slow a disk costs elections.
 const SLOW_SYNC: Duration = Duration::from_millis(250);
 /// Another leader as often as this within an hour.
-const UNSTEADY: u64 = 4;
+const FREQUENT_ELECTIONS: u64 = 4;
 
 /// What there is to say of a cluster, the worst first. `nodes` are all of its members.
-pub(super) fn of(leader: Option<u64>, nodes: &[Seen]) -> Vec<Finding> {
+pub(super) fn of(leader: Option<u64>, nodes: &[NodeView]) -> Vec<Finding> {
     let mut findings = vec![quorum(leader, nodes)];
     for node in nodes {
         match &node.report {
@@ -83,8 +83,8 @@ fn bad(text: impl Into<String>, advice: impl Into<String>) -> Finding {
 }
 
 /// Whether there is a leader, and how much may fail before there is none.
-fn quorum(leader: Option<u64>, nodes: &[Seen]) -> Finding {
-    let answers = |node: &&Seen| node.report.is_some();
+fn quorum(leader: Option<u64>, nodes: &[NodeView]) -> Finding {
+    let answers = |node: &&NodeView| node.report.is_some();
     let voters = || nodes.iter().filter(|node| node.role == Role::Voter);
     let (here, voting) = (nodes.iter().filter(answers).count(), voters().count());
     let voting_here = voters().filter(answers).count();
@@ -132,7 +132,7 @@ fn quorum(leader: Option<u64>, nodes: &[Seen]) -> Finding {
     }
 }
 
-fn of_node(leader: Option<u64>, node: &Seen, report: &Report, findings: &mut Vec<Finding>) {
+fn of_node(leader: Option<u64>, node: &NodeView, report: &Report, findings: &mut Vec<Finding>) {
     let id = node.id;
     let leads = leader == Some(id);
     if leader.is_some() && report.leader.is_none() {
@@ -171,7 +171,7 @@ fn of_node(leader: Option<u64>, node: &Seen, report: &Report, findings: &mut Vec
         ));
     }
     let writers = report.transactions.iter().filter(|open| open.writes);
-    let blockers = writers.filter(|open| open.waiting > 0 || open.seconds > HOLDS_UP);
+    let blockers = writers.filter(|open| open.waiting > 0 || open.seconds > LONG_WRITE_SECONDS);
     if let Some(worst) = blockers.max_by_key(|open| (open.waiting, open.seconds)) {
         // Writers give up after their busy timeout, so there are moments when none is waiting.
         let text = match worst.waiting {
@@ -187,7 +187,7 @@ fn of_node(leader: Option<u64>, node: &Seen, report: &Report, findings: &mut Vec
             "It is among the long transactions. Its client should commit; else end it there.",
         ));
     }
-    if leads && report.leader_changes >= UNSTEADY {
+    if leads && report.leader_changes >= FREQUENT_ELECTIONS {
         findings.push(warning(
             format!("The leader changed {} times within an hour", report.leader_changes),
             "Look at the sync times and the round trips: a leader that is not heard in time is replaced.",
@@ -216,14 +216,14 @@ fn of_node(leader: Option<u64>, node: &Seen, report: &Report, findings: &mut Vec
 /// Whether a node is so far behind that somebody should know.
 pub(super) fn is_late(role: Role, lacks: Option<u64>, behind_seconds: Option<u64>) -> bool {
     let is_far = behind_seconds.map_or_else(
-        || lacks.is_some_and(|lacks| lacks > LACKS),
-        |behind| behind > BEHIND_SECONDS,
+        || lacks.is_some_and(|lacks| lacks > MAX_LAG_ENTRIES),
+        |behind| behind > MAX_LAG_SECONDS,
     );
     is_far && role != Role::Spare
 }
 
 /// Whether an upgrade is under way, or was forgotten.
-fn versions(nodes: &[Seen]) -> Option<Finding> {
+fn versions(nodes: &[NodeView]) -> Option<Finding> {
     let known = || {
         nodes
             .iter()
@@ -261,13 +261,13 @@ mod tests {
     use super::super::report::{Disk, Transaction};
     use super::*;
 
-    fn voter(id: u64, is_here: bool) -> Seen {
+    fn voter(id: u64, is_here: bool) -> NodeView {
         let report = Report {
             id,
             leader: Some(2),
             ..Report::default()
         };
-        Seen {
+        NodeView {
             id,
             address: format!("h{id}:1"),
             role: Role::Voter,

@@ -1,5 +1,7 @@
 //! What only a leader can do, asked of a node that follows: it passes the request on, and the answer back, while both come.
 
+mod pool;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,13 +14,13 @@ use hyper::header::{
 use hyper::http::{HeaderValue, request, uri};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri, Version};
 
+use self::pool::{ConnectionPool, PooledConnection};
 use crate::access::Rights;
 use crate::body::Body;
-use crate::guard::BROWSER_HEADERS;
+use crate::cross_origin::BROWSER_HEADERS;
 use crate::heartbeat::SILENCE_TIMEOUT;
-use crate::links::{Link, Links};
 use crate::node::{Leader, Node};
-use crate::parameters::Parameters;
+use crate::query_string::QueryString;
 use crate::refusal::{self, Refusal};
 use crate::{changes, hrana, members, rqlite};
 
@@ -29,10 +31,9 @@ const USER: HeaderName = HeaderName::from_static("x-ferrolite-user");
 /// Says that nothing of a request was done, and that it may be sent again.
 pub(crate) const UNDONE: HeaderName = HeaderName::from_static("x-ferrolite-undone");
 /// Headers that are about one connection.
-const OF_CONNECTIONS: [HeaderName; 6] =
-    [CONNECTION, EXPECT, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
+const HOP_BY_HOP: [HeaderName; 6] = [CONNECTION, EXPECT, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 /// How long one that leads no more may take to answer what it was asked before.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const FORMER_LEADER_GRACE: Duration = Duration::from_secs(1);
 
 /// Who has sent a request, as far as that matters to the leader.
 #[derive(Debug, Clone, Default)]
@@ -51,17 +52,17 @@ pub(crate) fn user(headers: &HeaderMap) -> Option<&str> {
 /// Connections with other nodes.
 #[derive(Default)]
 pub(crate) struct Forwarder {
-    links: Links,
+    pool: ConnectionPool,
 }
 
 /// Whether a request needs the leader.
-pub(crate) fn needs_leader(route: &str, method: &Method, parameters: &Parameters) -> bool {
+pub(crate) fn needs_leader(route: &str, method: &Method, parameters: &QueryString) -> bool {
     match route {
         "/db/query" => !parameters
             .get("level")
             .is_some_and(|level| level.eq_ignore_ascii_case("none")),
         "/db/backup" => !parameters.has("noleader"),
-        "/db/changes" => changes::begins(parameters.get("from")),
+        "/db/changes" => changes::needs_leader(parameters.get("from")),
         // A queue is the node's own.
         "/db/execute" => !parameters.has("queue"),
         "/db/request" | "/db/load" | "/boot" | "/remove" => true,
@@ -82,13 +83,13 @@ pub(crate) fn only_reads(route: &str, body: &[u8]) -> bool {
         // The leader refuses every write on these routes.
         "/db/query" | "/db/backup" => true,
         "/db/request" | "/db/execute" => rqlite::only_reads(body),
-        route => hrana::speaks(route) && hrana::only_reads(route, body),
+        route => hrana::handles(route) && hrana::only_reads(route, body),
     }
 }
 
 impl Forwarder {
     /// Passes a request on to the member that leads.
-    pub(crate) async fn pass_on<N: Node>(
+    pub(crate) async fn forward<N: Node>(
         &self,
         node: &N,
         leader: u64,
@@ -100,12 +101,16 @@ impl Forwarder {
     }
 
     /// Returns a working connection to the leader. After a failure the request can be sent to the next leader.
-    pub(crate) async fn connect<N: Node>(&self, node: &N, leader: u64) -> Result<Link, Refusal> {
+    pub(crate) async fn connect<N: Node>(
+        &self,
+        node: &N,
+        leader: u64,
+    ) -> Result<PooledConnection, Refusal> {
         tokio::select! {
             biased;
-            link = self.links.get(node, leader) => link.map_err(|error| {
+            link = self.pool.get(node, leader) => link.map_err(|error| {
                 let why = format!("leader not contactable: {}", describe(&error));
-                Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).coded(refusal::UNDONE)
+                Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).with_code(refusal::UNDONE)
             }),
             _ = node.leader(|now| now != Leader::At(leader)) => Err(Refusal::no_leader()),
         }
@@ -115,16 +120,16 @@ impl Forwarder {
     pub(crate) async fn send<N: Node>(
         &self,
         node: &N,
-        link: Link,
+        link: PooledConnection,
         sender: &Sender,
         mut request: Request<Body>,
     ) -> Result<Response<Body>, Refusal> {
-        for header in OF_CONNECTIONS.iter().chain(&BROWSER_HEADERS) {
+        for header in HOP_BY_HOP.iter().chain(&BROWSER_HEADERS) {
             request.headers_mut().remove(header);
         }
         request
             .headers_mut()
-            .insert(FORWARDED, sender.rights.told());
+            .insert(FORWARDED, sender.rights.to_header());
         request.headers_mut().remove(USER);
         // A name that no header can have is not told.
         let user = sender.user.as_ref();
@@ -142,7 +147,7 @@ impl Forwarder {
         let is_lost = async {
             node.leader(|now| now != Leader::At(leader)).await;
             // Unless it has died, or is cut off, it says itself what has become of the request.
-            tokio::time::sleep(LAST_WORDS).await;
+            tokio::time::sleep(FORMER_LEADER_GRACE).await;
         };
         tokio::select! {
             answer = self.exchange(node, link, request) => answer,
@@ -155,7 +160,7 @@ impl Forwarder {
     async fn exchange<N: Node>(
         &self,
         node: &N,
-        mut link: Link,
+        mut link: PooledConnection,
         mut request: Request<Body>,
     ) -> Result<Response<Body>, Refusal> {
         let response = loop {
@@ -170,9 +175,9 @@ impl Forwarder {
             request = unsent;
             link = self.connect(node, link.member).await?;
         };
-        self.links.keep(link);
-        let mut response = response.map(Body::Passed);
-        for header in &OF_CONNECTIONS {
+        self.pool.keep(link);
+        let mut response = response.map(Body::Forwarded);
+        for header in &HOP_BY_HOP {
             response.headers_mut().remove(header);
         }
         Ok(response)
@@ -190,7 +195,7 @@ impl Forwarder {
     ) -> Result<Bytes, Refusal> {
         let uri = path
             .parse::<Uri>()
-            .map_err(|error| Refusal::bad(error.to_string()))?;
+            .map_err(|error| Refusal::bad_request(error.to_string()))?;
         let mut request = Request::new(Body::Whole(body));
         *request.method_mut() = Method::POST;
         *request.uri_mut() = uri;
@@ -203,7 +208,7 @@ impl Forwarder {
             ..Rights::default()
         };
         let sender = Sender { rights, user };
-        let response = self.pass_on(node, leader, &sender, request).await?;
+        let response = self.forward(node, leader, &sender, request).await?;
         let status = response.status();
         let answer = response.into_body().collect().await;
         let answer = answer.map_err(|error| lost(&error))?.to_bytes();
@@ -243,10 +248,10 @@ pub(crate) async fn redirect<N: Node>(
     node: &Arc<N>,
     leader: u64,
     head: &request::Parts,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Response<Body>, Refusal> {
     let members = tokio::select! {
-        members = members::ask(node, |id| id == leader, patience.min(SILENCE_TIMEOUT)) => members,
+        members = members::probe(node, |id| id == leader, timeout.min(SILENCE_TIMEOUT)) => members,
         _ = node.leader(|now| now != Leader::At(leader)) => Vec::new(),
     };
     let url = members.into_iter().next().map(|leader| leader.url);

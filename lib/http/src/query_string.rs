@@ -6,9 +6,9 @@ use crate::refusal::Refusal;
 
 /// The parameters of a request. Names are case-sensitive, and of a repeated one the first counts.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Parameters(Vec<(String, String)>);
+pub(crate) struct QueryString(Vec<(String, String)>);
 
-impl Parameters {
+impl QueryString {
     pub(crate) fn new(query: Option<&str>) -> Self {
         let pairs = query.unwrap_or_default().split('&');
         let pairs = pairs.filter(|pair| !pair.is_empty());
@@ -49,7 +49,7 @@ impl Parameters {
         let duration = duration(text);
         duration
             .map(Some)
-            .ok_or_else(|| Refusal::bad(format!("{name} is not a valid duration")))
+            .ok_or_else(|| Refusal::bad_request(format!("{name} is not a valid duration")))
     }
 
     /// A whole number.
@@ -60,7 +60,7 @@ impl Parameters {
         let integer = text.parse();
         integer
             .map(Some)
-            .map_err(|_| Refusal::bad(format!("{name} is not a valid integer")))
+            .map_err(|_| Refusal::bad_request(format!("{name} is not a valid integer")))
     }
 }
 
@@ -76,11 +76,10 @@ fn duration(text: &str) -> Option<Duration> {
     }
     let mut seconds = 0.0;
     while !rest.is_empty() {
-        let (number, behind) = rest.split_at(rest.find(|c: char| c != '.' && !c.is_ascii_digit())?);
-        let (unit, behind) = behind.split_at(
-            behind
-                .find(|c: char| c == '.' || c.is_ascii_digit())
-                .unwrap_or(behind.len()),
+        let (number, tail) = rest.split_at(rest.find(|c: char| c != '.' && !c.is_ascii_digit())?);
+        let (unit, tail) = tail.split_at(
+            tail.find(|c: char| c == '.' || c.is_ascii_digit())
+                .unwrap_or(tail.len()),
         );
         let scale = match unit {
             "ns" => 1e-9,
@@ -92,7 +91,7 @@ fn duration(text: &str) -> Option<Duration> {
             _ => return None,
         };
         seconds += number.parse::<f64>().ok()? * scale;
-        rest = behind;
+        rest = tail;
     }
     if is_past {
         return Some(Duration::ZERO);
@@ -104,12 +103,12 @@ fn duration(text: &str) -> Option<Duration> {
 pub(crate) fn decode(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
-    while let Some((&byte, behind)) = rest.split_first() {
-        let code = behind.split_at_checked(2).filter(|_| byte == b'%');
-        let decoded = code.and_then(|(digits, behind)| Some((hex(digits)?, behind)));
-        let (byte, behind) = decoded.unwrap_or((byte, behind));
+    while let Some((&byte, tail)) = rest.split_first() {
+        let code = tail.split_at_checked(2).filter(|_| byte == b'%');
+        let decoded = code.and_then(|(digits, tail)| Some((hex(digits)?, tail)));
+        let (byte, tail) = decoded.unwrap_or((byte, tail));
         bytes.push(byte);
-        rest = behind;
+        rest = tail;
     }
     match String::from_utf8(bytes) {
         Ok(text) => text,
@@ -134,11 +133,11 @@ mod tests {
     /// Flags count by their presence, names by their case, and the first of several.
     #[test]
     fn flags_and_values() {
-        let given = Parameters::new(Some("pretty=false&q=SELECT+%27a%2Bb%27&q=x&wait&&%zz=1"));
+        let given = QueryString::new(Some("pretty=false&q=SELECT+%27a%2Bb%27&q=x&wait&&%zz=1"));
         assert!(given.has("pretty") && given.has("wait") && !given.has("Pretty"));
         assert_eq!(given.get("q"), Some("SELECT 'a+b'"));
         assert_eq!(given.get("%zz"), Some("1"));
-        assert!(!Parameters::new(None).has(""));
+        assert!(!QueryString::new(None).has(""));
     }
 
     /// Go's durations, which clients send; a bare number is none.

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 /// A larger number of seconds is taken for milliseconds.
-const MOST_SECONDS: i64 = 1_000_000_000_000;
+const MAX_SECONDS: i64 = 1_000_000_000_000;
 const SECONDS_A_DAY: i64 = 86_400;
 /// What stands for a text that is no time.
 pub(crate) const ZERO: &str = "0001-01-01T00:00:00Z";
@@ -72,7 +72,7 @@ fn days_in(year: i64, month: i64) -> i64 {
 
 /// The time that a number in a column of times is: seconds since 1970, or milliseconds if they are too many.
 pub(crate) fn of_number(number: i64) -> String {
-    let is_milliseconds = !(-MOST_SECONDS..=MOST_SECONDS).contains(&number);
+    let is_milliseconds = !(-MAX_SECONDS..=MAX_SECONDS).contains(&number);
     if is_milliseconds {
         write(number.div_euclid(1000), number.rem_euclid(1000) * 1_000_000)
     } else {

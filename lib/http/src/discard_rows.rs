@@ -2,13 +2,13 @@
 
 use ferrolite_wire::Value;
 
-use crate::node::{Failure, Head, Rows};
+use crate::node::{Failure, ResultHeader, Rows};
 
 /// Takes rows, and forgets them.
-pub(crate) struct Unseen;
+pub(crate) struct DiscardRows;
 
-impl Rows for Unseen {
-    fn begin(&mut self, _: &Head) {}
+impl Rows for DiscardRows {
+    fn begin(&mut self, _: &ResultHeader) {}
 
     async fn take(&mut self, _: Vec<Value>) -> Result<(), Failure> {
         Ok(())
