@@ -1,9 +1,9 @@
 //! Counters, in the text form that Prometheus reads.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use hyper::StatusCode;
+use parking_lot::Mutex;
 
 use crate::json::number;
 
@@ -155,13 +155,13 @@ pub(crate) struct Requests(Mutex<BTreeMap<(&'static str, u16), u64>>);
 impl Requests {
     /// Counts one. The path is one that is known, never what was sent.
     pub(crate) fn count(&self, route: Option<&'static str>, status: StatusCode) {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.0.lock();
         let key = (route.unwrap_or("other"), status.as_u16());
         *counts.entry(key).or_default() += 1;
     }
 
     pub(crate) fn family(&self) -> Family {
-        let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let counts = self.0.lock();
         let samples = counts.iter().map(|((route, status), count)| Sample {
             suffix: "",
             labels: vec![("path", (*route).to_owned()), ("code", status.to_string())],

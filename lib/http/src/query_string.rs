@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use percent_encoding::percent_decode_str;
+
 use crate::refusal::Refusal;
 
 /// The parameters of a request. Names are case-sensitive, and of a repeated one the first counts.
@@ -101,28 +103,7 @@ fn duration(text: &str) -> Option<Duration> {
 
 /// Resolves percent signs. One that stands for nothing stays, and bytes that are no text are replaced.
 pub(crate) fn decode(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&byte, tail)) = rest.split_first() {
-        let code = tail.split_at_checked(2).filter(|_| byte == b'%');
-        let decoded = code.and_then(|(digits, tail)| Some((hex(digits)?, tail)));
-        let (byte, tail) = decoded.unwrap_or((byte, tail));
-        bytes.push(byte);
-        rest = tail;
-    }
-    match String::from_utf8(bytes) {
-        Ok(text) => text,
-        Err(error) => String::from_utf8_lossy(error.as_bytes()).into_owned(),
-    }
-}
-
-/// The byte that two hexadecimal digits are.
-pub(crate) fn hex(digits: &[u8]) -> Option<u8> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    let [high, low] = digits else {
-        return None;
-    };
-    u8::try_from(digit(high)? * 16 + digit(low)?).ok()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

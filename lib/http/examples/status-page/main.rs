@@ -56,10 +56,10 @@ fn node(cluster: &'static Cluster) -> Arc<Server<Mock>> {
         .map(|id| {
             let (id, node) = (*id, Mock::new(*id, leader_for(cluster, *id)));
             let tell = move || (cluster.tell)(cluster, id, began.elapsed().as_secs());
-            *node.report.lock().unwrap() = Some(Box::new(tell));
+            *node.report.lock() = Some(Box::new(tell));
             answer_queries(&node);
             if cluster.name == "users" {
-                let mut users = node.users.lock().unwrap();
+                let mut users = node.users.lock();
                 users.insert(
                     "bob@default".to_owned(),
                     Rights {
@@ -74,7 +74,7 @@ fn node(cluster: &'static Cluster) -> Arc<Server<Mock>> {
     let server = |node: &Arc<Mock>| Arc::new(Server::new(Arc::clone(node), Options::default()));
     let first = &nodes[0].1;
     for (id, node) in &nodes[1..] {
-        first.peers.lock().unwrap().insert(*id, server(node));
+        first.peers.lock().insert(*id, server(node));
     }
     server(first)
 }

@@ -1,12 +1,13 @@
 //! The pool of connections over which requests are forwarded to the leader.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::HeaderValue;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::body::Body;
@@ -73,10 +74,6 @@ struct Idle {
     is_swept: bool,
 }
 
-fn lock(idle: &Mutex<Idle>) -> MutexGuard<'_, Idle> {
-    idle.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl ConnectionPool {
     /// Returns an idle connection to `member`, or a new one.
     pub(crate) async fn get<N: Node>(&self, node: &N, member: u64) -> io::Result<PooledConnection> {
@@ -92,7 +89,7 @@ impl ConnectionPool {
     }
 
     fn take(&self, member: u64) -> Option<PooledConnection> {
-        let links = &mut lock(&self.0).links;
+        let links = &mut self.0.lock().links;
         links.retain(|link| link.member == member && link.is_healthy());
         let free = links.iter().rposition(|link| link.sender.is_ready())?;
         Some(links.remove(free))
@@ -101,7 +98,7 @@ impl ConnectionPool {
     /// Keeps a connection for the next request. Its current response may still be arriving, and is not cut off if it is dropped.
     pub(crate) fn keep(&self, mut link: PooledConnection) {
         link.last_used = Instant::now();
-        let mut idle = lock(&self.0);
+        let mut idle = self.0.lock();
         if idle.links.len() < MAX_IDLE {
             idle.links.push(link);
         }
@@ -118,7 +115,7 @@ async fn sweep(idle: Weak<Mutex<Idle>>) {
         let Some(idle) = idle.upgrade() else {
             return;
         };
-        let mut idle = lock(&idle);
+        let mut idle = idle.lock();
         idle.links
             .retain(|link| link.last_used.elapsed() < IDLE_PERIOD);
         if idle.links.is_empty() {

@@ -6,10 +6,11 @@
 //! A stream belongs to the user who opened it. It is closed when that user loses a right that it depends on.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
+use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
 use super::baton::{self, Loss};
@@ -60,13 +61,9 @@ impl<S: Session> StreamTable<S> {
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, HashMap<String, Waiting<S>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Whether there is room for one more.
     pub(super) fn check_capacity(&self) -> Result<(), Refusal> {
-        if self.waiting().len() < self.max_streams {
+        if self.waiting.lock().len() < self.max_streams {
             return Ok(());
         }
         let message = "too many streams are open";
@@ -82,7 +79,7 @@ impl<S: Session> StreamTable<S> {
     ) -> Result<Found<S>, Refusal> {
         let loss =
             baton::loss(baton).ok_or_else(|| Refusal::bad_request("the baton is not known"))?;
-        let mut waiting = self.waiting();
+        let mut waiting = self.waiting.lock();
         let is_foreign = |kept: &Waiting<S>| !kept.owner.has_sender_of(permit);
         if waiting.get(baton).is_some_and(is_foreign) {
             // A client that has refreshed its signed token cannot be recognised, and continues in a new stream if that loses nothing.
@@ -110,7 +107,7 @@ impl<S: Session> StreamTable<S> {
 
     /// Whether the client with this baton has been told before that its stream is gone. From here on it has.
     pub(super) fn mark_notified(&self, baton: &str) -> bool {
-        let mut notified = self.notified.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut notified = self.notified.lock();
         if notified.iter().any(|known| known == baton) {
             return true;
         }
@@ -126,7 +123,9 @@ impl<S: Session> StreamTable<S> {
         stream.session.suspend();
         let timeout = match baton::loss(&baton) {
             Some(Loss::Nothing) => return,
-            Some(Loss::Settings) if self.waiting().len() < self.max_streams / 4 => IDLE_TIMEOUT,
+            Some(Loss::Settings) if self.waiting.lock().len() < self.max_streams / 4 => {
+                IDLE_TIMEOUT
+            }
             _ => self.timeout,
         };
         let (streams, name) = (Arc::downgrade(self), baton.clone());
@@ -136,12 +135,12 @@ impl<S: Session> StreamTable<S> {
         };
         let permit = owner.clone();
         // Held until the stream is in the table: the task may look for it at once.
-        let mut waiting = self.waiting();
+        let mut waiting = self.waiting.lock();
         let timer = tokio::spawn(async move {
             // Both outcomes close the stream.
             let _ = tokio::time::timeout(timeout, permit.revoked(needed)).await;
             if let Some(streams) = streams.upgrade() {
-                let expired = streams.waiting().remove(&name);
+                let expired = streams.waiting.lock().remove(&name);
                 // Its end may take a moment, in which others need the table.
                 drop(expired);
             }
@@ -157,7 +156,7 @@ impl<S: Session> StreamTable<S> {
 
     /// Closes all.
     pub(crate) fn close(&self) {
-        let waiting = std::mem::take(&mut *self.waiting());
+        let waiting = std::mem::take(&mut *self.waiting.lock());
         for kept in waiting.values() {
             kept.timer.abort();
         }

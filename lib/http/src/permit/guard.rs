@@ -5,11 +5,12 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use hyper::body::{Body as _, Frame};
+use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
 use super::{Permit, revocation};
@@ -29,10 +30,6 @@ struct Shared {
     reader: Option<Waker>,
 }
 
-fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Permit {
     /// Makes a body that is still being produced end when the sender loses one of the `needed` rights.
     pub(crate) fn guard(self, needed: Rights, body: Body) -> Body {
@@ -50,7 +47,7 @@ impl Permit {
                 return;
             };
             let (body, reader) = {
-                let mut shared = lock(&shared);
+                let mut shared = shared.lock();
                 (shared.body.take(), shared.reader.take())
             };
             drop(body);
@@ -68,7 +65,7 @@ impl Permit {
 impl Guarded {
     /// Indents JSON, as [`Body::indent`] does.
     pub(crate) fn indent(&self) {
-        if let Some(body) = &mut lock(&self.shared).body {
+        if let Some(body) = &mut self.shared.lock().body {
             body.indent();
         }
     }
@@ -77,7 +74,7 @@ impl Guarded {
         &self,
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         let Some(body) = &mut shared.body else {
             return Poll::Ready(Some(Err(io::Error::other(revocation().message))));
         };

@@ -8,10 +8,9 @@
 //! A proxy may send the requests of several users over one connection, so the setting applies only to requests for the same
 //! database with the same credentials.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use hyper::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Request};
+use parking_lot::Mutex;
 
 use super::request::SqlRequest;
 use super::state::{State, Wrapping};
@@ -29,10 +28,6 @@ type Scope = (String, Option<HeaderValue>);
 pub(crate) struct ConnectionSettings(Mutex<Vec<Scope>>);
 
 impl ConnectionSettings {
-    fn scopes(&self) -> MutexGuard<'_, Vec<Scope>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// States the setting in a request. Returns its scope, unless the request comes from a node that remembers the setting itself.
     pub(crate) fn apply<B>(&self, target: &Target<'_>, request: &mut Request<B>) -> Option<Scope> {
         let headers = request.headers_mut();
@@ -43,7 +38,7 @@ impl ConnectionSettings {
             target.database.to_string(),
             headers.get(AUTHORIZATION).cloned(),
         );
-        if self.scopes().contains(&scope) {
+        if self.0.lock().contains(&scope) {
             report(Some(true), headers);
         }
         Some(scope)
@@ -54,7 +49,7 @@ impl ConnectionSettings {
         let Some(setting) = response.remove(HEADER) else {
             return;
         };
-        let mut scopes = self.scopes();
+        let mut scopes = self.0.lock();
         scopes.retain(|other| *other != scope);
         if setting == "off" {
             scopes.push(scope);

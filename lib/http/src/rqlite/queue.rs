@@ -4,12 +4,14 @@
 //! the node, as its clients have agreed to.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use http_body_util::BodyExt;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{Response, StatusCode};
+use parking_lot::Mutex;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::sync::{mpsc, watch};
 
 use super::foreign_keys;
@@ -92,7 +94,7 @@ impl Queue {
     /// Waits until all is written that was given a number.
     pub(crate) async fn drain(&self) {
         let (last, is_unused) = {
-            let next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+            let next = self.next.lock();
             (next.0, next.1.is_some())
         };
         if !is_unused {
@@ -122,7 +124,7 @@ impl Queue {
         let slot =
             slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "queue closed"))?;
         // Under the lock, so that they are written in the order of their numbers.
-        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = self.next.lock();
         if let Some(start) = next.1.take() {
             let (node, forwarder) = (Arc::clone(&service.node), Arc::clone(&service.forwarder));
             tokio::spawn(write_all(start, node, forwarder));
@@ -322,11 +324,6 @@ async fn write_here<N: Node>(
 
 /// A name as it stands in a path.
 fn encoded(name: &str) -> String {
-    let encode = |byte: u8| match byte {
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' => {
-            char::from(byte).to_string()
-        }
-        other => format!("%{other:02X}"),
-    };
-    name.bytes().map(encode).collect()
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+    utf8_percent_encode(name, ESCAPED).to_string()
 }

@@ -8,7 +8,6 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 
 use crate::json;
 use crate::named_parameters::Arguments;
-use crate::query_string::hex;
 use crate::refusal::Refusal;
 
 /// A text of SQL, and what its parameters are.
@@ -194,6 +193,15 @@ fn blob(text: &str) -> Option<Value> {
     let digits = digits.strip_suffix('\'')?.as_bytes();
     let bytes: Option<Vec<u8>> = digits.chunks(2).map(hex).collect();
     Some(Value::Blob(Bytes::from(bytes?)))
+}
+
+/// The byte that two hexadecimal digits are.
+fn hex(digits: &[u8]) -> Option<u8> {
+    let digit = |byte: &u8| char::from(*byte).to_digit(16);
+    let [high, low] = digits else {
+        return None;
+    };
+    u8::try_from(digit(high)? * 16 + digit(low)?).ok()
 }
 
 #[cfg(test)]

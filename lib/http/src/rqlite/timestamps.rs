@@ -2,9 +2,14 @@
 
 use std::fmt::Write;
 
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime};
+
 /// A larger number of seconds is taken for milliseconds.
 const MAX_SECONDS: i64 = 1_000_000_000_000;
-const SECONDS_A_DAY: i64 = 86_400;
+/// The Gregorian calendar repeats every 400 years, which are 146,097 days.
+const SECONDS_IN_400_YEARS: i64 = 146_097 * 86_400;
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// What stands for a text that is no time.
 pub(crate) const ZERO: &str = "0001-01-01T00:00:00Z";
 
@@ -19,7 +24,7 @@ fn read(text: &str) -> Option<String> {
     let (date, time) = text.split_at_checked(10)?;
     let (year, month, day) = (field(date, 0, 4)?, field(date, 5, 2)?, field(date, 8, 2)?);
     let is_date = date.get(4..5) == Some("-") && date.get(7..8) == Some("-");
-    if !is_date || !(1..=12).contains(&month) || !(1..=days_in(year, month)).contains(&day) {
+    if !is_date || Date::new(year, month.try_into().ok()?, day.try_into().ok()?).is_err() {
         return None;
     }
     if time.is_empty() {
@@ -55,19 +60,10 @@ fn read(text: &str) -> Option<String> {
 }
 
 /// The number that stands at a place of a text.
-fn field(text: &str, at: usize, length: usize) -> Option<i64> {
+fn field(text: &str, at: usize, length: usize) -> Option<i16> {
     let digits = text.get(at..at + length)?;
     let is_number = digits.bytes().all(|digit| digit.is_ascii_digit());
     is_number.then(|| digits.parse().ok())?
-}
-
-fn days_in(year: i64, month: i64) -> i64 {
-    match month {
-        2 if year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
 }
 
 /// The time that a number in a column of times is: seconds since 1970, or milliseconds if they are too many.
@@ -82,9 +78,16 @@ pub(crate) fn of_number(number: i64) -> String {
 
 /// The time of so many seconds and nanoseconds after 1970.
 pub(crate) fn write(seconds: i64, nanoseconds: i64) -> String {
-    let (year, month, day) = date(seconds.div_euclid(SECONDS_A_DAY));
-    let second = seconds.rem_euclid(SECONDS_A_DAY);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    // jiff ends at the year 9999, but a column can hold any number. Whole cycles are therefore added afterwards.
+    let cycles = seconds.div_euclid(SECONDS_IN_400_YEARS);
+    let in_cycle = SignedDuration::from_secs(seconds.rem_euclid(SECONDS_IN_400_YEARS));
+    let time = EPOCH.saturating_add(in_cycle);
+    let (year, month, day) = (
+        i64::from(time.year()) + 400 * cycles,
+        time.month(),
+        time.day(),
+    );
+    let (hour, minute, second) = (time.hour(), time.minute(), time.second());
     let mut text = format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
     if nanoseconds > 0 {
         let digits = format!("{nanoseconds:09}");
@@ -93,29 +96,6 @@ pub(crate) fn write(seconds: i64, nanoseconds: i64) -> String {
     }
     text.push('Z');
     text
-}
-
-/// The date of a day after 1 January 1970, by the calendar of today. Years are counted from March, so that a leap day is the last.
-fn date(day: i64) -> (i64, i64, i64) {
-    const DAYS_IN_400_YEARS: i64 = 146_097;
-    /// From 1 March of the year 0.
-    const DAYS_TO_1970: i64 = 719_468;
-    let day = day + DAYS_TO_1970;
-    let (era, day) = (
-        day.div_euclid(DAYS_IN_400_YEARS),
-        day.rem_euclid(DAYS_IN_400_YEARS),
-    );
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    // Five months from March have 153 days, and so have the next five.
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (month, next) = if month < 10 {
-        (month + 3, 0)
-    } else {
-        (month - 9, 1)
-    };
-    (era * 400 + year + next, month, day)
 }
 
 #[cfg(test)]
@@ -176,10 +156,12 @@ mod tests {
             (1_076_742_909, "2004-02-14T07:15:09Z"),
             (1_076_742_909_250, "2004-02-14T07:15:09.25Z"),
             (-62_135_596_800, ZERO),
+            (253_402_300_800, "10000-01-01T00:00:00Z"),
+            (MAX_SECONDS, "33658-09-27T01:46:40Z"),
+            (i64::MAX, "292278994-08-17T07:12:55.807Z"),
+            (i64::MIN, "-292275055-05-16T16:47:04.192Z"),
         ] {
             assert_eq!(of_number(number), expected);
         }
-        of_number(i64::MIN);
-        of_number(i64::MAX);
     }
 }

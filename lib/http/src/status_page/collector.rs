@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{Method, Request, StatusCode};
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -60,10 +61,6 @@ struct State {
 }
 
 impl Collector {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The cluster as it is now.
     pub(super) async fn reports<N: Node>(&self, node: &Arc<N>, sender: Sender<'_>) -> Reports {
         let round = self.round_of(sender);
@@ -76,7 +73,7 @@ impl Collector {
 
     /// The sender's round that is in progress or still fresh, or else a new one.
     fn round_of(&self, sender: Sender<'_>) -> Arc<Round> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let key = (state.hasher.hash_one(sender.authorization), sender.rights);
         state.recent.retain(|(_, round)| match round.get() {
             Some((ended, _)) => ended.elapsed() < CACHE_TTL,
@@ -95,7 +92,7 @@ impl Collector {
         let mut asked = JoinSet::new();
         for member in own.members.iter().filter(|member| member.id != own.id) {
             let (id, node) = (member.id, Arc::clone(node));
-            let kept = self.state().connections.remove(&id);
+            let kept = self.0.lock().connections.remove(&id);
             let request = request(Method::GET, "/overview?own", sender, Bytes::new());
             asked.spawn(async move {
                 let answer = timeout(REQUEST_TIMEOUT, exchange(&*node, id, kept, request)).await;
@@ -108,7 +105,7 @@ impl Collector {
             // One that has panicked has said so, and is missing.
             let Ok((id, answer)) = asked else { continue };
             let report = answer.and_then(|(connection, status, body)| {
-                self.state().connections.insert(id, connection);
+                self.0.lock().connections.insert(id, connection);
                 read(status, &body)
             });
             answers.insert(id, report);

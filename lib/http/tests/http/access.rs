@@ -11,7 +11,7 @@ use crate::mock::{Mock, Outcome};
 const BOB: &str = "Authorization: Basic Ym9iOnNlY3JldA==";
 
 fn allow(node: &Arc<Mock>, who: &str, rights: Rights) {
-    node.users.lock().unwrap().insert(who.to_owned(), rights);
+    node.users.lock().insert(who.to_owned(), rights);
 }
 
 fn insert() -> Outcome {
@@ -107,7 +107,7 @@ async fn streams_of_readers() {
 #[tokio::test]
 async fn leaders_ask_again() {
     let (leader, follower) = (Mock::new(1, Leader::Here), Mock::new(2, Leader::At(1)));
-    follower.peers.lock().unwrap().insert(1, server(&leader));
+    follower.peers.lock().insert(1, server(&leader));
     leader.on("INSERT", insert());
     allow(&follower, "bob@default", Rights::ALL);
     allow(&leader, "eve@default", Rights::ALL);
@@ -125,7 +125,7 @@ async fn leaders_ask_again() {
 #[tokio::test]
 async fn rights_go_along() {
     let (leader, follower) = (Mock::new(1, Leader::Here), Mock::new(2, Leader::At(1)));
-    follower.peers.lock().unwrap().insert(1, server(&leader));
+    follower.peers.lock().insert(1, server(&leader));
     leader.on("INSERT", insert());
     let read = Rights {
         read: true,

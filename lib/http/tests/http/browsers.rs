@@ -28,7 +28,7 @@ const APP: &str = "Origin: https://app.example";
 async fn follower(origins: &[&str]) -> Client {
     let (leader, follower) = (Mock::new(1, Leader::Here), Mock::new(2, Leader::At(1)));
     leader.on("SELECT", Outcome::default());
-    follower.peers.lock().unwrap().insert(1, server(&leader));
+    follower.peers.lock().insert(1, server(&leader));
     let origins: Vec<String> = origins.iter().map(|&origin| origin.to_owned()).collect();
     let browsers = Browsers::new(&origins, &["DB.example".to_owned()]).unwrap();
     let server = Server::with_browsers(follower, Options::default(), browsers);

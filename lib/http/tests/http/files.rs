@@ -19,7 +19,7 @@ fn file() -> Vec<u8> {
 async fn backup() {
     let (node, mut client) = leading().await;
     assert_eq!(client.ask("GET /db/backup", "").await.status, 404);
-    *node.file.lock().unwrap() = file();
+    *node.file.lock() = file();
     let answer = client.ask("GET /db/backup", "").await;
     assert_eq!(answer.header("content-type"), "application/octet-stream");
     assert!(answer.body == file());
@@ -46,7 +46,7 @@ async fn load_a_file() {
         .ask("POST /db/load\nContent-Type: text/plain", file())
         .await;
     assert_eq!(answer.text(), r#"{"results":[]}"#);
-    assert!(*node.file.lock().unwrap() == file());
+    assert!(*node.file.lock() == file());
     assert_eq!(client.ask("POST /boot", file()).await.status, 200);
     assert_eq!(
         client.ask("POST /boot", "SELECT 1").await.text(),

@@ -11,7 +11,7 @@ use crate::mock::{Mock, Outcome};
 /// A follower, 2, of a leader, 1.
 async fn pair() -> (Arc<Mock>, Arc<Mock>, Client) {
     let (leader, follower) = (Mock::new(1, Leader::Here), Mock::new(2, Leader::At(1)));
-    follower.peers.lock().unwrap().insert(1, server(&leader));
+    follower.peers.lock().insert(1, server(&leader));
     let client = Client::of(&server(&follower)).await;
     (leader, follower, client)
 }
@@ -52,7 +52,7 @@ async fn in_whose_name() {
         (Some("adé"), &["for adé", "INSERT"][..]),
         (None, &["INSERT"]),
     ] {
-        *follower.shown.lock().unwrap() = user;
+        *follower.shown.lock() = user;
         for (path, body) in [
             ("/db/execute", "[\"INSERT\"]"),
             ("/db/execute?queue&wait", "[\"INSERT\"]"),
@@ -118,7 +118,7 @@ async fn leaders_change() {
     let (first, second, mut client) = pair().await;
     let third = Mock::new(3, Leader::Here);
     for node in [&first, &second] {
-        node.peers.lock().unwrap().insert(3, server(&third));
+        node.peers.lock().insert(3, server(&third));
     }
     third.on("INSERT", insert());
     let gone = Outcome {

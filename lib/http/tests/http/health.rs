@@ -12,7 +12,7 @@ async fn readiness_and_liveness() {
         name,
         problem: problem.map(str::to_owned),
     };
-    *node.checks.lock().unwrap() = vec![check("leader", None), check("disk", Some("full"))];
+    *node.checks.lock() = vec![check("leader", None), check("disk", Some("full"))];
     for (path, status, body) in [
         ("/livez", 200, "ok\n"),
         (
@@ -36,7 +36,7 @@ async fn readiness_and_liveness() {
             "{path}"
         );
     }
-    node.checks.lock().unwrap().clear();
+    node.checks.lock().clear();
     assert_eq!(
         client.ask("GET /health", "").await.text(),
         r#"{"health":"true"}"#

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use ferrolite_http::{
     Rows, Server, Session, Statement, Status, Upload,
 };
 use ferrolite_wire::{ErrorCode, Value};
+use parking_lot::Mutex;
 use tokio::io::{DuplexStream, copy, copy_bidirectional, sink};
 use tokio::sync::{Notify, watch};
 
@@ -79,7 +80,7 @@ impl Mock {
     }
 
     pub fn on(&self, sql: &str, outcome: Outcome) {
-        self.script.lock().unwrap().insert(sql.to_owned(), outcome);
+        self.script.lock().insert(sql.to_owned(), outcome);
     }
 
     pub fn set_leader(&self, leader: Leader) {
@@ -102,7 +103,7 @@ impl Mock {
 
     /// What was run since it was asked last.
     pub fn ran(&self) -> Vec<String> {
-        std::mem::take(&mut self.log.lock().unwrap())
+        std::mem::take(&mut self.log.lock())
     }
 
     /// Waits until no session is open.
@@ -138,7 +139,7 @@ pub struct MockSession {
 impl Drop for MockSession {
     fn drop(&mut self) {
         if self.in_transaction {
-            self.node_log.lock().unwrap().push("rolled back".to_owned());
+            self.node_log.lock().push("rolled back".to_owned());
         }
         self.sessions.fetch_sub(1, Ordering::SeqCst);
         self.changed.notify_waiters();
@@ -182,7 +183,7 @@ impl Session for MockSession {
         for value in &statement.parameters {
             entry += &format!(" {value:?}");
         }
-        self.node_log.lock().unwrap().push(entry);
+        self.node_log.lock().push(entry);
         let control = ["BEGIN", "COMMIT", "ROLLBACK", "PRAGMA"]
             .iter()
             .any(|word| sql.starts_with(word));
@@ -247,7 +248,7 @@ impl Session for MockSession {
 
     fn run_for(&mut self, user: Option<Arc<str>>) {
         if let Some(user) = user {
-            self.node_log.lock().unwrap().push(format!("for {user}"));
+            self.node_log.lock().push(format!("for {user}"));
         }
     }
 
@@ -267,7 +268,7 @@ impl Node for Mock {
     type Caller = ();
 
     async fn rights(&self, (): &(), who: &Credentials, database: &str) -> Rights {
-        let users = self.users.lock().unwrap();
+        let users = self.users.lock();
         let name = match who {
             _ if users.is_empty() => return Rights::ALL,
             Credentials::Nobody => "",
@@ -288,7 +289,7 @@ impl Node for Mock {
         passed_on: Option<&str>,
         database: &str,
     ) -> (Rights, Option<Arc<str>>) {
-        let shown = *self.shown.lock().unwrap();
+        let shown = *self.shown.lock();
         let name = shown.or(passed_on).map(Arc::from);
         (self.rights(caller, who, database).await, name)
     }
@@ -298,15 +299,12 @@ impl Node for Mock {
             return Err(Failure::new(ErrorCode::IOERR_NOT_LEADER, "not leader"));
         }
         if reads != ReadConsistency::Newest || database != "default" {
-            self.log
-                .lock()
-                .unwrap()
-                .push(format!("open {database} {reads:?}"));
+            self.log.lock().push(format!("open {database} {reads:?}"));
         }
         self.sessions.fetch_add(1, Ordering::SeqCst);
         Ok(MockSession {
             node_log: Arc::clone(&self.log),
-            script: self.script.lock().unwrap().clone(),
+            script: self.script.lock().clone(),
             in_transaction: false,
             last_rowid: 0,
             interrupted: Arc::default(),
@@ -332,7 +330,6 @@ impl Node for Mock {
         members.extend(
             self.members
                 .lock()
-                .unwrap()
                 .iter()
                 .map(|id| (*id, address(*id), Role::Voter)),
         );
@@ -356,7 +353,7 @@ impl Node for Mock {
     }
 
     async fn dial(&self, member: u64) -> io::Result<DuplexStream> {
-        let peer = self.peers.lock().unwrap().get(&member).cloned();
+        let peer = self.peers.lock().get(&member).cloned();
         let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
         let ((stream, mut near), mut far) = (tokio::io::duplex(4096), connect(&peer));
         let mut silence = self.silence.subscribe();
@@ -374,12 +371,12 @@ impl Node for Mock {
     }
 
     async fn remove(&self, member: u64) -> Result<(), Failure> {
-        self.log.lock().unwrap().push(format!("remove {member}"));
+        self.log.lock().push(format!("remove {member}"));
         Ok(())
     }
 
     async fn transfer(&self, to: Option<u64>) -> Result<(), Failure> {
-        self.log.lock().unwrap().push(format!("transfer {to:?}"));
+        self.log.lock().push(format!("transfer {to:?}"));
         self.set_leader(Leader::At(to.unwrap_or(2)));
         Ok(())
     }
@@ -390,7 +387,7 @@ impl Node for Mock {
         _: ReadConsistency,
         file: &mut impl Chunks,
     ) -> Result<(), Failure> {
-        let content = self.file.lock().unwrap().clone();
+        let content = self.file.lock().clone();
         if content.is_empty() {
             return Err(Failure::new(
                 ErrorCode::DQLITE_NOTFOUND,
@@ -408,12 +405,12 @@ impl Node for Mock {
         while let Some(chunk) = file.next().await? {
             content.extend_from_slice(&chunk);
         }
-        *self.file.lock().unwrap() = content;
+        *self.file.lock() = content;
         Ok(())
     }
 
     fn checks(&self) -> Vec<Check> {
-        self.checks.lock().unwrap().clone()
+        self.checks.lock().clone()
     }
 
     fn metrics(&self) -> Vec<Family> {
@@ -426,14 +423,14 @@ impl Node for Mock {
     }
 
     fn report(&self) -> Report {
-        match &*self.report.lock().unwrap() {
+        match &*self.report.lock() {
             Some(tell) => tell(),
             None => self.status().into(),
         }
     }
 
     async fn end_transaction(&self, id: u64) -> bool {
-        self.log.lock().unwrap().push(format!("end {id}"));
+        self.log.lock().push(format!("end {id}"));
         let report = self.report();
         report.transactions.iter().any(|open| open.id == id)
     }

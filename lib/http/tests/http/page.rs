@@ -25,10 +25,10 @@ async fn cluster() -> (Arc<Mock>, Arc<Mock>, Client) {
             }],
             ..Report::default()
         };
-        *node.report.lock().unwrap() = Some(Box::new(tell));
+        *node.report.lock() = Some(Box::new(tell));
     }
     let peer = server(&leader);
-    follower.peers.lock().unwrap().insert(1, peer);
+    follower.peers.lock().insert(1, peer);
     let client = Client::of(&server(&follower)).await;
     (leader, follower, client)
 }
@@ -140,18 +140,13 @@ async fn transactions_are_ended_where_they_are() {
         status: true,
         ..Rights::default()
     };
-    follower
-        .users
-        .lock()
-        .unwrap()
-        .insert("@default".to_owned(), sees);
+    follower.users.lock().insert("@default".to_owned(), sees);
     let body = r#"{"node":2,"transaction":20}"#;
     assert_eq!(client.ask("POST /overview/end", body).await.status, 401);
     assert_eq!(client.ask("GET /", "").await.status, 200);
     follower
         .users
         .lock()
-        .unwrap()
         .insert("@default".to_owned(), Rights::default());
     let refused = client.ask("GET /", "").await;
     assert_eq!(refused.status, 401);
@@ -162,7 +157,7 @@ async fn transactions_are_ended_where_they_are() {
 #[tokio::test]
 async fn reports_are_restricted_before_they_are_shortened() {
     let (node, mut client) = leading().await;
-    *node.report.lock().unwrap() = Some(Box::new(|| Report {
+    *node.report.lock() = Some(Box::new(|| Report {
         id: 1,
         members: vec![seat(1)],
         databases: (0..2000)
@@ -193,7 +188,6 @@ async fn reports_are_restricted_before_they_are_shortened() {
     ];
     node.users
         .lock()
-        .unwrap()
         .extend(users.map(|(name, rights)| (name.to_owned(), rights)));
     for (user, listed, count, last) in [("root", 1000, 2000, "d999"), ("rd", 1, 1, "d1999")] {
         let request = format!("GET /overview\nAuthorization: Bearer {user}");

@@ -328,7 +328,7 @@ async fn the_cluster() {
     assert_eq!(nodes["nodes"][1]["reachable"], false);
     assert_eq!(nodes["nodes"][1]["error"], "connection refused");
     let other = Mock::new(2, Leader::At(1));
-    node.peers.lock().unwrap().insert(2, server(&other));
+    node.peers.lock().insert(2, server(&other));
     let nodes = json(client.ask("GET /nodes?nonvoters", "").await.text());
     assert_eq!(nodes["2"]["api_addr"], "http://h2:4001");
     assert_eq!(json(client.ask("GET /leader", "").await.text())["id"], "1");

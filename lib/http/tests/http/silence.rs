@@ -38,7 +38,7 @@ async fn cluster() -> ([Arc<Mock>; 3], Client) {
         node(3, Leader::Here),
     ];
     let peers = [(1, server(&nodes[0])), (3, server(&nodes[2]))];
-    nodes[1].peers.lock().unwrap().extend(peers);
+    nodes[1].peers.lock().extend(peers);
     let mut client = Client::of(&server(&nodes[1])).await;
     client.post("/db/query", r#"["SELECT 1"]"#).await;
     nodes[0].ran();
@@ -215,11 +215,11 @@ async fn redirects_wait_for_the_next_leader() {
     for path in ["/db/query?redirect", "/db/load?redirect"] {
         for is_silent in [false, true] {
             let ([_, follower, next], mut client) = cluster().await;
-            follower.members.lock().unwrap().push(next.id);
+            follower.members.lock().push(next.id);
             if is_silent {
                 follower.silence_next_connection();
             } else {
-                follower.peers.lock().unwrap().remove(&1);
+                follower.peers.lock().remove(&1);
             }
             let (request, begun) = (format!("POST {path}"), Instant::now());
             let (answer, ()) = tokio::join!(client.ask(&request, "[]"), async {
