@@ -1,11 +1,11 @@
-//! How fast a node is over HTTP, with clients that each wait for their answer:
+//! HTTP load generator with closed-loop clients:
 //!
 //! ```sh
 //! cargo run --release -p ferrolite-http --example load -- 127.0.0.1:9001 --clients 1,16,64 --seconds 5
 //! ```
 //!
-//! prints a line for each kind of request and number of clients: how many were answered a second, and the median and the 99th
-//! percentile of their latencies in milliseconds. `ferrolite bench` does the same over dqlite's protocol; `tests/bench/http` compares.
+//! Prints one line for each request kind and client count: requests per second, and the p50 and p99 latency in
+//! milliseconds. `ferrolite bench` does the same over the dqlite protocol, and `tests/bench/http` compares the two.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
-/// Rows that are there to be read.
+/// Number of rows available to reads.
 const ROWS: u64 = 10_000;
 
-/// A name, a path, and what is sent, with a number that is another each time.
+/// A name, a path, and a function that builds the body from a number that differs for each request.
 type Kind = (&'static str, &'static str, fn(u64) -> String);
 
 const KINDS: [Kind; 4] = [

@@ -1,9 +1,9 @@
-//! Who may do what.
+//! Authentication headers and per-route authorization.
 //!
-//! A request says who sends it, in one of the ways that clients have; the node knows what that one may do. A node that follows asks,
-//! and the leader to which it passes the request on asks again. The leader may take the connection for that of a node, which may do
-//! everything, so the follower forwards the sender's rights, and the leader allows no more. Both nodes end the request if its
-//! [permit](crate::Permit) is revoked.
+//! A request carries credentials, which the node maps to rights. A follower checks them, and the leader checks them
+//! again when the request is forwarded. The leader may authenticate the connection as a node, which has all rights, so
+//! the follower forwards the sender's rights and the leader allows no more than those. Both nodes end the request if
+//! its [permit](crate::Permit) is revoked.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,39 +13,39 @@ use hyper::{HeaderMap, Method, StatusCode};
 use crate::forward::{self, FORWARDED};
 use crate::refusal::Refusal;
 
-/// Who sends a request, as it says. Nothing of it is checked.
+/// The unverified credentials of a request.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Credentials {
-    /// It does not say.
+    /// No credentials.
     Nobody,
-    /// A user.
+    /// A user name and password.
     Password {
-        /// The name.
+        /// The user name.
         name: String,
         /// The password.
         password: String,
     },
-    /// Who has this token.
+    /// A bearer token.
     Token(String),
 }
 
-/// What somebody may do. By default nothing.
+/// The permissions of a client. The default allows nothing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Rights {
-    /// Read the database that the request is about.
+    /// Read the database that the request addresses.
     pub read: bool,
-    /// Change it.
+    /// Write to the database.
     pub write: bool,
-    /// Replace it as a whole, or delete it.
+    /// Replace or delete the database.
     pub replace: bool,
-    /// See how the node and its cluster are.
+    /// View node and cluster status.
     pub status: bool,
-    /// Change who the members are, and who leads.
+    /// Change membership and transfer leadership.
     pub cluster: bool,
 }
 
 impl Rights {
-    /// Everything, as everybody may where there are no users.
+    /// All rights. Every client has them in a cluster without users.
     pub const ALL: Self = Self {
         read: true,
         write: true,
@@ -85,7 +85,7 @@ impl Rights {
         }
     }
 
-    /// Only those that concern the database.
+    /// Keeps only the rights on the database.
     pub(crate) fn on_database(self) -> Self {
         Self {
             status: false,
@@ -94,7 +94,7 @@ impl Rights {
         }
     }
 
-    /// How far statements may go.
+    /// The highest access level that these rights give to statements.
     pub(crate) fn access_level(self) -> AccessLevel {
         match (self.write, self.replace) {
             (true, true) => AccessLevel::Replaces,
@@ -104,22 +104,22 @@ impl Rights {
     }
 }
 
-/// How far a statement may go. Each includes those before it.
+/// The access level of a statement. Each level includes the preceding ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AccessLevel {
-    /// It is refused with [`ErrorCode::READONLY`](ferrolite_wire::ErrorCode::READONLY) if it would change the database.
+    /// Read only. A statement that would write fails with [`ErrorCode::READONLY`](ferrolite_wire::ErrorCode::READONLY).
     Reads,
-    /// It may change the database.
+    /// The statement may write to the database.
     Writes,
-    /// It may delete the database.
+    /// The statement may delete the database.
     Replaces,
 }
 
-/// What each right is called between nodes.
+/// The names of the rights in the forwarding header.
 const NAMES: [&str; 5] = ["read", "write", "replace", "status", "cluster"];
 
 impl Rights {
-    /// Those that a node has found, for the one to which it passes a request on.
+    /// Encodes the rights for the header of a forwarded request.
     pub(crate) fn to_header(self) -> HeaderValue {
         let has = [
             self.read,
@@ -133,7 +133,7 @@ impl Rights {
         HeaderValue::try_from(names.join(" ")).unwrap_or_else(|_| HeaderValue::from_static(""))
     }
 
-    /// What of them is left to a request that was passed on with those that are `header`.
+    /// Intersects these rights with those in the `header` of a forwarded request.
     pub(crate) fn limit_to_header(self, header: &HeaderValue) -> Self {
         let header = header.to_str().unwrap_or_default();
         let [read, write, replace, status, cluster] =
@@ -167,7 +167,7 @@ impl<'a> Forwarded<'a> {
         }
     }
 
-    /// Those of `rights` that the forwarding node has granted too.
+    /// Intersects `rights` with the rights that the forwarding node has granted.
     pub fn limit(self, rights: Rights) -> Rights {
         self.rights.map_or(rights, |granted| rights.and(granted))
     }
@@ -191,7 +191,7 @@ impl Credentials {
                 password: password.to_owned(),
             });
         }
-        // Clients of libSQL that were given no token send this.
+        // libSQL clients send `Bearer None` when they have no token.
         let is_token = scheme.eq_ignore_ascii_case("bearer") && !matches!(content, "" | "None");
         if is_token {
             Self::Token(content.to_owned())
@@ -215,7 +215,7 @@ pub(crate) fn check(route: &str, method: &Method, rights: Rights) -> Result<Righ
     // Statements may use any right that their sender has on the database.
     let all = rights.on_database();
     let (is_allowed, needed) = match route {
-        // Those who ask have no password, and learn little.
+        // Probes have no credentials, and these routes disclose little.
         "/livez" | "/readyz" | "/health" | "/version" | "/v1" | "/v2" | "/v3" => only(Rights::NONE),
         "/db/query" | "/db/sql" | "/db/backup" | "/db/changes" => only(Rights::READ),
         "/db/execute" | "/db/load" => (rights.write, all),
@@ -225,7 +225,7 @@ pub(crate) fn check(route: &str, method: &Method, rights: Rights) -> Result<Righ
         "/" | "/ui" | "/console" | "/console/" | "/overview" => only(STATUS),
         "/leader" if method == Method::GET => only(STATUS),
         "/leader" | "/remove" | "/snapshot" | "/reap" | "/overview/end" => only(CLUSTER),
-        // Who may only read is refused the statements that write.
+        // For a read-only sender, writes are rejected per statement.
         _ => (rights.read, all),
     };
     is_allowed.then_some(needed).ok_or_else(unauthorized)
@@ -240,7 +240,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
-    /// What was found by one node is never more at another.
+    /// Forwarding never increases rights.
     #[test]
     fn rights_on_their_way() {
         let reads = Rights {
@@ -254,7 +254,7 @@ mod tests {
         assert_eq!(Rights::ALL.limit_to_header(&unreadable), Rights::default());
     }
 
-    /// What clients send, also those that were given nothing to send.
+    /// Parses the headers that clients send, including clients without credentials.
     #[test]
     fn credentials() {
         let of = |header: &str| {

@@ -1,7 +1,8 @@
-//! Answers on their way to a client.
+//! Response bodies, buffered or streamed.
 //!
-//! A small answer is made as a whole, and has a length. A large one leaves in chunks while it is made, by the [`Producer`] that travels
-//! in the body itself: no task outlives a client that has gone, and one that reads slowly makes the work wait.
+//! A small response is buffered and has a content length. A large one is sent in chunks while it is produced. The body
+//! owns its [`Producer`] and polls it, so no task outlives a disconnected client, and a slow reader applies
+//! backpressure.
 
 use std::io;
 use std::pin::Pin;
@@ -17,45 +18,45 @@ use crate::permit::Guarded;
 use crate::pretty::Indenter;
 use crate::refusal::Refusal;
 
-/// An answer leaves as soon as this much of it is there.
+/// Output is sent as soon as this many bytes are buffered.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Chunks that may be ready before the client has taken them.
+/// Maximum number of chunks queued for the client.
 const READY_CHUNKS: usize = 2;
 
-/// What makes an answer.
+/// The future that writes a response.
 type Producer = Pin<Box<dyn Future<Output = Result<Output, Refusal>> + Send>>;
 
-/// The body of an answer.
+/// A response body.
 pub(crate) enum Body {
     Whole(Bytes),
-    /// Still being made.
+    /// A body that is still being produced.
     Streamed(Box<Streamed>),
-    /// Another node's.
+    /// A body that is relayed from another node.
     Forwarded(Incoming),
-    /// One of the two before, which ends if access is revoked.
+    /// A streamed or forwarded body that ends if access is revoked.
     Guarded(Guarded),
 }
 
-/// See the [module](self).
+/// A body that is sent while its producer runs.
 pub(crate) struct Streamed {
     first: Option<Bytes>,
     ready: mpsc::Receiver<Bytes>,
     producer: Option<Producer>,
-    /// How the work has ended.
+    /// The producer's result: the last chunk, or its error.
     end: Option<Result<Bytes, Refusal>>,
     indenter: Option<Indenter>,
 }
 
-/// Where an answer is written.
+/// The buffer to which a producer writes.
 pub(crate) struct Output {
     text: String,
     chunks: mpsc::Sender<Bytes>,
-    /// How many bytes have left.
+    /// Number of bytes already sent.
     sent_bytes: usize,
 }
 
 impl Output {
-    /// What is written next goes to its end.
+    /// The unsent output, for appending.
     pub(crate) fn text(&mut self) -> &mut String {
         &mut self.text
     }
@@ -64,12 +65,12 @@ impl Output {
         self.text.push_str(text);
     }
 
-    /// How many bytes the answer has so far.
+    /// Total number of bytes written so far.
     pub(crate) fn position(&self) -> usize {
         self.sent_bytes + self.text.len()
     }
 
-    /// Takes back all that was written since it had so many bytes, unless some of that has left.
+    /// Discards everything written after `position`. Returns false, and discards nothing, if some of it has been sent.
     pub(crate) fn rewind(&mut self, position: usize) -> bool {
         let kept = position.checked_sub(self.sent_bytes);
         if let Some(kept) = kept {
@@ -78,7 +79,7 @@ impl Output {
         kept.is_some()
     }
 
-    /// Between two parts of the answer: lets go of a chunk that is full.
+    /// Sends the buffer if it holds a full chunk. Called between two parts of the response.
     pub(crate) async fn flush_if_full(&mut self) -> Result<(), Failure> {
         if self.text.len() < CHUNK_BYTES {
             return Ok(());
@@ -100,7 +101,8 @@ impl Chunks for Output {
     }
 }
 
-/// The body that `write` makes. It is there when the first chunk is; a refusal before that is one of the whole request.
+/// Runs `write` until it finishes or produces its first chunk, and returns the body. An error before that point fails
+/// the whole request.
 pub(crate) async fn produce<F>(write: impl FnOnce(Output) -> F) -> Result<Body, Refusal>
 where
     F: Future<Output = Result<Output, Refusal>> + Send + 'static,
@@ -132,19 +134,19 @@ where
 }
 
 impl Body {
-    /// Has JSON indented.
+    /// Pretty-prints a JSON body.
     pub(crate) fn indent(&mut self) {
         match self {
             Self::Whole(json) => *json = indented(&mut Indenter::default(), json),
             Self::Streamed(written) => written.indenter = Some(Indenter::default()),
-            // It was asked for it as well.
+            // The other node received the same option.
             Self::Forwarded(_) => {}
             Self::Guarded(guarded) => guarded.indent(),
         }
     }
 }
 
-/// Chunks of JSON are texts: each was made of whole characters.
+/// Every JSON chunk is valid UTF-8, because chunks end at character boundaries.
 fn indented(indenter: &mut Indenter, json: &Bytes) -> Bytes {
     indenter.indent(&String::from_utf8_lossy(json)).into()
 }
@@ -163,7 +165,7 @@ impl Streamed {
         if let Some(chunk) = ready!(self.ready.poll_recv(context)) {
             return Poll::Ready(Some(Ok(chunk)));
         }
-        // An answer that was begun can only be broken off: the client sees that its end is missing.
+        // A response that has started can only be aborted. The client detects the truncation.
         let end = self.end.take().map(|end| {
             end.map_err(|refusal| {
                 log::debug!(reason = refusal.message.as_str(); "an answer was broken off");

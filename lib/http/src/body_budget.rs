@@ -1,4 +1,4 @@
-//! The memory that all bodies share.
+//! Memory budget shared by all buffered request bodies.
 
 use std::sync::Arc;
 
@@ -8,18 +8,18 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::limits::Limits;
 use crate::refusal::Refusal;
 
-/// It is counted in these.
+/// Bytes per semaphore permit.
 const UNIT: usize = 1 << 10;
 
-/// See the [module](self).
+/// A semaphore that limits the total size of buffered bodies.
 #[derive(Debug, Clone)]
 pub(crate) struct BodyBudget {
     semaphore: Arc<Semaphore>,
-    /// What one body may take.
+    /// Maximum size of one body.
     max_body_bytes: usize,
 }
 
-/// What one body takes of it.
+/// One body's share of the budget, released on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     budget: BodyBudget,
@@ -43,7 +43,7 @@ impl BodyBudget {
         })
     }
 
-    /// Room for a body of which nothing is there. One that is announced with too many bytes is refused.
+    /// Returns an empty reservation. Fails if the `announced` length exceeds the limit for one body.
     pub(crate) fn reserve(&self, announced: u64) -> Result<Reservation, Refusal> {
         if usize::try_from(announced).is_ok_and(|announced| announced <= self.max_body_bytes) {
             return Ok(Reservation {
@@ -63,14 +63,14 @@ impl BodyBudget {
 }
 
 impl Reservation {
-    /// Makes room for so many bytes in all.
+    /// Grows the reservation to at least `bytes` in total.
     pub(crate) fn grow_to(&mut self, bytes: usize) -> Result<(), Refusal> {
         let has = self.permit.num_permits() * UNIT;
         if bytes > self.budget.max_body_bytes {
             return Err(self.budget.too_large());
         }
         if bytes > has {
-            // As the bytes have it: they are moved to twice the room when there is none left.
+            // Mirrors the buffer, which doubles its capacity when it is full.
             let more = bytes.min(self.budget.max_body_bytes - has).max(bytes - has);
             self.permit.merge(self.budget.take(more)?);
         }

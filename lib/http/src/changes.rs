@@ -1,7 +1,8 @@
-//! What changes in a database, as [server-sent events](https://html.spec.whatwg.org/multipage/server-sent-events.html).
+//! The change feed as [server-sent events](https://html.spec.whatwg.org/multipage/server-sent-events.html).
 //!
-//! Each event has its position for its id. A browser's `EventSource` that has lost its connection says which it has seen last, and so
-//! misses nothing, whichever node it comes to. A stream ends when its reader's access is revoked, and in any case after some minutes.
+//! The ID of an event is its position. A browser's `EventSource` sends the last ID when it reconnects, so it misses no
+//! change, whichever node it reaches. A stream ends when the reader's access is revoked, and at the latest after
+//! [`MAX_DURATION`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,13 +24,13 @@ use crate::reply::reply;
 use crate::service::{Call, Service};
 
 const EVENTS: &str = "text/event-stream";
-/// What a client has seen last that comes again.
+/// The ID of the last event that a reconnecting client has received.
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
-/// Keeps proxies from gathering events.
+/// Stops proxies from buffering events.
 const UNBUFFERED: HeaderName = HeaderName::from_static("x-accel-buffering");
-/// How long a client that has lost its connection waits before it comes again.
+/// Sets the client's reconnection delay, in milliseconds.
 const RETRY: &str = "retry: 500\n\n";
-/// How long a stream lasts.
+/// Maximum duration of a stream.
 const MAX_DURATION: Duration = Duration::from_secs(600);
 
 pub(crate) async fn answer<N: Node>(
@@ -85,7 +86,7 @@ pub(crate) async fn answer<N: Node>(
     Ok(response)
 }
 
-/// Where the stream begins, and in which history.
+/// Parses the start position and its history.
 fn from(text: Option<&str>) -> Result<(ChangesFrom, Option<History>), Refusal> {
     match text {
         None | Some("" | "now") => Ok((ChangesFrom::Now, None)),
@@ -97,7 +98,7 @@ fn from(text: Option<&str>) -> Result<(ChangesFrom, Option<History>), Refusal> {
     }
 }
 
-/// Whether only the leader may know where that is, or has to note that changes are to be kept.
+/// Whether the request needs the leader, to resolve the start position or to enable change capture.
 pub(crate) fn needs_leader(position: Option<&str>) -> bool {
     !matches!(from(position), Ok((ChangesFrom::After(_), _)))
 }
@@ -143,7 +144,7 @@ impl ChangeSink for Events {
             self.text.push_str("\n\n");
         }
         if changes.changes.is_empty() {
-            // Without any data it is no event, and yet where to go on.
+            // An ID without data dispatches no event, but updates the position from which the client resumes.
             json::number(
                 &mut self.text,
                 format_args!("id: {}\n\n", id(changes.position())),

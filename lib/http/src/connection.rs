@@ -1,8 +1,7 @@
-//! What lies between a socket and HTTP.
+//! Socket wrapper that replays sniffed bytes and enforces a write timeout.
 //!
-//! Who has looked at a connection to tell what it speaks hands over what was read, and that comes first. And a client may not read for
-//! ever: what waits for it holds a snapshot of a database and memory, so a connection whose client takes too long over
-//! [`PACE_BYTES`] fails.
+//! Bytes that the listener read to detect the protocol are returned first. A pending response holds memory and a
+//! database snapshot, so the connection fails if the client takes too long to read [`PACE_BYTES`].
 
 use std::io;
 use std::pin::Pin;
@@ -17,13 +16,13 @@ use crate::limits::PACE_BYTES;
 
 /// See the [module](self).
 pub(crate) struct Connection<S> {
-    /// What was read of it already.
+    /// Bytes that were read before the connection was handed over.
     received: Bytes,
     stream: S,
     timeout: Duration,
-    /// Until when the next bytes have to be taken, while any wait.
+    /// The deadline for writing the next [`PACE_BYTES`]. Set only while output is pending.
     deadline: Option<Pin<Box<Sleep>>>,
-    /// How many were taken since that was set.
+    /// Bytes written since the deadline was set.
     taken: usize,
 }
 
@@ -38,7 +37,7 @@ impl<S> Connection<S> {
         }
     }
 
-    /// Looks at the clock if a write has to wait.
+    /// Applies the timeout to the result of a write.
     fn watch(
         &mut self,
         context: &mut Context<'_>,
@@ -100,7 +99,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = ready!(Pin::new(&mut self.stream).poll_flush(context));
-        // Nothing waits any more.
+        // No output is pending.
         self.deadline = None;
         Poll::Ready(flushed)
     }

@@ -1,10 +1,10 @@
-//! Rows that nobody wants.
+//! A row sink for statements whose result is not needed.
 
 use ferrolite_wire::Value;
 
 use crate::node::{Failure, ResultHeader, Rows};
 
-/// Takes rows, and forgets them.
+/// Discards all rows.
 pub(crate) struct DiscardRows;
 
 impl Rows for DiscardRows {

@@ -1,7 +1,8 @@
-//! Whether the node is well, for those who start, stop and balance nodes.
+//! Health checks for orchestrators and load balancers.
 //!
-//! `/livez` says that the process answers, never that anything is wrong: to start it again would not mend that. `/readyz` says whether
-//! requests should come here, and what is in the way. `/health` says the same in the form that etcd has.
+//! `/livez` reports only that the process responds. It never fails, because a restart would not fix the problems that
+//! it could report. `/readyz` reports whether the node should receive requests, and lists the failing checks. `/health`
+//! reports the same in etcd's format.
 
 use hyper::StatusCode;
 
@@ -9,7 +10,7 @@ use crate::json::number;
 use crate::node::Node;
 use crate::query_string::QueryString;
 
-/// What `/readyz` answers.
+/// The response to `/readyz`.
 pub(crate) fn readiness<N: Node>(node: &N, parameters: &QueryString) -> (StatusCode, String) {
     let mut text = "[+]node ok\n".to_owned();
     let mut is_ready = true;
@@ -42,7 +43,7 @@ pub(crate) fn readiness<N: Node>(node: &N, parameters: &QueryString) -> (StatusC
     (status, text)
 }
 
-/// What `/health` answers.
+/// The response to `/health`.
 pub(crate) fn health<N: Node>(node: &N) -> (StatusCode, &'static str) {
     if node.checks().iter().all(|check| check.problem.is_none()) {
         (StatusCode::OK, r#"{"health":"true"}"#)

@@ -1,11 +1,11 @@
-//! JSON as it is written, piece by piece: answers may be larger than memory.
+//! Incremental JSON writer, for responses that may be larger than memory.
 
 use std::fmt::Write;
 
 use base64::Engine;
 use base64::engine::GeneralPurpose;
 
-/// Writes a text in quotes.
+/// Writes a quoted and escaped string.
 pub(crate) fn text(out: &mut String, text: &str) {
     out.push('"');
     let mut rest = text;
@@ -27,13 +27,13 @@ pub(crate) fn text(out: &mut String, text: &str) {
     out.push('"');
 }
 
-/// Writes what needs no quotes.
+/// Writes a value without quoting or escaping it.
 pub(crate) fn number(out: &mut String, number: impl std::fmt::Display) {
-    // A String takes everything.
+    // Writing to a `String` cannot fail.
     let _ = write!(out, "{number}");
 }
 
-/// Writes a float in the fewest digits that say all of it, as Go and JavaScript do. JSON has none that is not finite.
+/// Writes a float in the shortest form that round-trips, as Go and JavaScript do. Non-finite values become `null`.
 pub(crate) fn float(out: &mut String, float: f64) {
     let size = float.abs();
     if !float.is_finite() {
@@ -83,7 +83,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
-    /// Whatever stands in a text, a parser reads the same.
+    /// Any string survives a round trip through a JSON parser.
     #[test]
     fn texts_come_back() {
         for sample in [
@@ -99,7 +99,7 @@ mod tests {
         }
     }
 
-    /// Floats are written as rqlite's clients expect them: 1.0 as 1, and exponents as Go has them.
+    /// Floats are formatted as rqlite clients expect: 1.0 as 1, and exponents as in Go.
     #[test]
     fn floats_as_go_writes_them() {
         let written = |value: f64| {

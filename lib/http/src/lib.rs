@@ -1,12 +1,14 @@
-//! The HTTP side of a node: what clients in any language and monitoring ask of it.
+//! The HTTP server of a Ferrolite node.
 //!
-//! It speaks the APIs of rqlite (`rqlite`) and of libSQL (`hrana`), so that their clients work with Ferrolite, and tells whether the
-//! node is well (`health`), how busy it is (`metrics`), and how the whole cluster is (`page`). What a node is, it does not know: it asks a [`Node`] for sessions, and
-//! for what there is to tell.
+//! The server implements rqlite's API (`rqlite`) and libSQL's Hrana protocol (`hrana`), so that their clients work with
+//! Ferrolite. It also serves health checks (`health`), Prometheus metrics (`metrics`) and the cluster status page
+//! (`status_page`). The crate does not depend on the node's implementation: it gets sessions and status through the
+//! [`Node`] trait.
 //!
-//! A [`Server`] is given connections, wherever they come from, and serves each in the task that calls it. Bodies, their pace, and
-//! the memory of all of them have [`Limits`]. An answer leaves while it is made (`body`), and when its client vanishes it is
-//! dropped, with the session that makes it. What only a leader can do is passed on to it (`forward`).
+//! A [`Server`] accepts established connections of any transport and serves each in the calling task. [`Limits`] bound
+//! the size, transfer rate and total memory of bodies. Responses are streamed (`body`). If a client disconnects, its
+//! response is dropped together with the session that produces it. Requests that need the leader are forwarded
+//! (`forward`).
 
 mod access;
 mod body;

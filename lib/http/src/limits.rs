@@ -1,25 +1,25 @@
-//! What clients may take of a node.
+//! Resource limits for clients.
 
 use std::time::Duration;
 
-/// Bounds for connections and bodies.
+/// Limits for connections and bodies.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Bytes of a body that is read as a whole. Databases are not: they are passed on while they come.
+    /// Maximum size of a buffered request body, in bytes. Database uploads are streamed and exempt.
     pub body_bytes: usize,
-    /// Bytes of all such bodies that are there at once.
+    /// Maximum total size of all buffered bodies, in bytes.
     pub all_bodies_bytes: usize,
-    /// How long the head of a request may take, and a connection rest before it comes.
+    /// Timeout for receiving a request head, including the idle time before it.
     pub head: Duration,
-    /// How long a client may take to send, or to read, the next 16 KiB.
+    /// Timeout for a client to send or read the next 16 KiB.
     pub patience: Duration,
-    /// How long a stream of Hrana's may rest between two requests.
+    /// Idle timeout of a Hrana stream between two requests.
     pub stream: Duration,
-    /// Streams that may be open at once.
+    /// Maximum number of open Hrana streams.
     pub streams: usize,
 }
 
-/// A client that sends or reads less than this in the time it is given is too slow.
+/// A client must send or read this many bytes within each timeout period.
 pub const PACE_BYTES: usize = 16 << 10;
 
 impl Default for Limits {

@@ -1,6 +1,7 @@
-//! The members of the cluster, each asked how it is.
+//! Probes the members of the cluster.
 //!
-//! Whether a member answers over HTTP, where, and which version it has, it says to anybody who asks for `/version`.
+//! `/version` needs no credentials. Its response shows that a member is reachable over HTTP, and gives the member's URL
+//! and version.
 
 use std::io;
 use std::sync::Arc;
@@ -18,26 +19,26 @@ use crate::body::Body;
 use crate::node::{Node, Role};
 use crate::rqlite::SERVED_BY;
 
-/// The longest version that is read.
+/// Maximum length of a version string.
 const VERSION_BYTES: usize = 100;
 
-/// A member, as it was found.
+/// A member and the result of probing it.
 #[derive(Debug, Clone)]
 pub(crate) struct Member {
     pub(crate) id: u64,
-    /// Where other nodes reach it.
+    /// The address for other nodes.
     pub(crate) address: String,
-    /// Where HTTP clients reach it. Empty if that is not known.
+    /// The URL for HTTP clients. Empty if unknown.
     pub(crate) url: String,
-    /// Ferrolite's version there. Empty if that is not known.
+    /// The member's Ferrolite version. Empty if unknown.
     pub(crate) version: String,
     pub(crate) role: Role,
     pub(crate) leads: bool,
-    /// How long its answer took, or why there was none.
+    /// The response time, or the reason why the probe failed.
     pub(crate) answered: Result<Duration, String>,
 }
 
-/// Asks those members that are wanted, all at once, and each for no longer than `timeout`.
+/// Probes the selected members concurrently, each with the given `timeout`.
 pub(crate) async fn probe<N: Node>(
     node: &Arc<N>,
     is_wanted: impl Fn(u64) -> bool,
@@ -88,7 +89,7 @@ pub(crate) async fn probe<N: Node>(
     members
 }
 
-/// Where a member says that clients reach it, its version, and how long it took to say so.
+/// Returns a member's client URL, its version, and its response time.
 async fn fetch_version<N: Node>(node: &N, member: u64) -> io::Result<(String, String, Duration)> {
     let begun = Instant::now();
     let mut connection = connect(node, member).await?;
@@ -118,12 +119,12 @@ pub(crate) fn version_request() -> Request<Body> {
     request
 }
 
-/// Connects to the HTTP side of another member.
+/// Opens an HTTP connection to another member.
 pub(crate) async fn connect<N: Node>(node: &N, member: u64) -> io::Result<SendRequest<Body>> {
     handshake(node.dial(member).await?).await
 }
 
-/// Starts HTTP on a connection to another member. The connection ends with its sender.
+/// Starts HTTP on a connection to another member. The connection closes when the returned sender is dropped.
 pub(crate) async fn handshake(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
 ) -> io::Result<SendRequest<Body>> {

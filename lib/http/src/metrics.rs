@@ -1,4 +1,4 @@
-//! Counters, in the text form that Prometheus reads.
+//! Metrics in the Prometheus text exposition format.
 
 use std::collections::BTreeMap;
 
@@ -7,46 +7,46 @@ use parking_lot::Mutex;
 
 use crate::json::number;
 
-/// The type of the text. Prometheus refuses a scrape without one that it knows.
+/// Prometheus rejects a scrape without a content type that it knows.
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// What a family of samples is.
+/// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// It only grows.
+    /// A value that only increases.
     Counter,
-    /// It goes up and down.
+    /// A value that can increase and decrease.
     Gauge,
-    /// How many values there were up to each bound, and their sum.
+    /// Cumulative bucket counts and the sum of the observations.
     Histogram,
 }
 
-/// Samples of one name.
+/// A metric family: all samples with one name.
 #[derive(Debug, Clone)]
 pub struct Family {
     /// The name, such as `ferrolite_has_leader`.
     pub name: &'static str,
-    /// What it tells, in a line.
+    /// A one-line description.
     pub help: &'static str,
-    /// What it is.
+    /// The metric type.
     pub kind: Kind,
     /// The samples.
     pub samples: Vec<Sample>,
 }
 
-/// A value.
+/// One sample of a metric.
 #[derive(Debug, Clone)]
 pub struct Sample {
-    /// What stands behind the family's name: `_bucket`, `_sum` or `_count` of a histogram.
+    /// The suffix after the family's name: `_bucket`, `_sum` or `_count` for a histogram, otherwise empty.
     pub suffix: &'static str,
-    /// Names and values that tell it from others. Few values for each name: all of them are kept for ever.
+    /// Label names and values. Keep the cardinality low, because every combination is stored permanently.
     pub labels: Vec<(&'static str, String)>,
     /// The value.
     pub value: f64,
 }
 
 impl Family {
-    /// A family of one sample without labels.
+    /// Creates a family with one unlabelled sample.
     pub fn single(name: &'static str, help: &'static str, kind: Kind, value: f64) -> Self {
         let sample = Sample {
             suffix: "",
@@ -63,8 +63,8 @@ impl Family {
 }
 
 impl Sample {
-    /// The samples of a histogram: for each bound how many values were above the one before it and not above this; how many were above
-    /// all; and the sum of all.
+    /// Creates the samples of a histogram. `buckets` holds each upper bound with its non-cumulative count, `above`
+    /// counts the observations above the last bound, and `sum` is the sum of all observations.
     pub fn histogram(
         labels: &[(&'static str, String)],
         buckets: &[(f64, u64)],
@@ -92,7 +92,7 @@ impl Sample {
     }
 }
 
-/// A count as Prometheus has all values: exact up to 2⁵³.
+/// Converts a count to a Prometheus value, which is exact up to 2⁵³.
 #[expect(
     clippy::cast_precision_loss,
     reason = "a count that large is never reached"
@@ -111,7 +111,7 @@ fn format_value(value: f64) -> String {
     }
 }
 
-/// Writes families as text.
+/// Renders families in the text format.
 pub(crate) fn write(families: &[Family]) -> String {
     let mut out = String::new();
     for family in families {
@@ -148,12 +148,12 @@ pub(crate) fn write(families: &[Family]) -> String {
     out
 }
 
-/// How many requests were answered, by path and status.
+/// Request counts by route and status.
 #[derive(Debug, Default)]
 pub(crate) struct Requests(Mutex<BTreeMap<(&'static str, u16), u64>>);
 
 impl Requests {
-    /// Counts one. The path is one that is known, never what was sent.
+    /// Counts a request. The label is a known route, never the path that the client sent.
     pub(crate) fn count(&self, route: Option<&'static str>, status: StatusCode) {
         let mut counts = self.0.lock();
         let key = (route.unwrap_or("other"), status.as_u16());
@@ -181,7 +181,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
-    /// The text is what Prometheus' format demands: buckets add up, and labels cannot break out of their quotes.
+    /// Buckets are cumulative and label values are escaped, as the format requires.
     #[test]
     fn text_form() {
         let labels = [("database", "a\"b\\c\nd".to_owned())];

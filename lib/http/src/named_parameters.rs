@@ -12,7 +12,7 @@ use ferrolite_wire::{ErrorCode, Value};
 
 use crate::node::Failure;
 
-/// The values that a client sends with an SQL text.
+/// The values that a client sends with its SQL.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Arguments {
     pub(crate) positional: Vec<Value>,
@@ -62,7 +62,7 @@ impl Arguments {
         }
     }
 
-    /// Checks all statements of a text before any of them runs. Unused names are allowed, as in rqlite.
+    /// Checks all statements of a script before any of them runs. Unused names are allowed, as in rqlite.
     pub(crate) fn check(&self, text: &str) -> Result<(), Mismatch> {
         let mut binder = self.binder();
         for sql in statements(text) {

@@ -1,4 +1,4 @@
-//! What the HTTP side wants of a node.
+//! The interface between the HTTP server and a node.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -18,17 +18,17 @@ use crate::refusal::Refusal;
 use crate::status_page::Report;
 use crate::upload::Upload;
 
-/// Why something failed: SQLite's (extended) result code, and its text.
+/// An error with an SQLite extended result code and a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// The code, or one of those that dqlite and Ferrolite add.
+    /// An SQLite result code, or one that dqlite or Ferrolite adds.
     pub code: ErrorCode,
-    /// What went wrong, as SQLite says it, without the code.
+    /// The message in SQLite's wording, without the code.
     pub message: String,
 }
 
 impl Failure {
-    /// A failure with this code and text.
+    /// Creates a failure.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self {
             code,
@@ -36,7 +36,7 @@ impl Failure {
         }
     }
 
-    /// Whether it failed because this node does not lead, or not any more.
+    /// Whether the cause is that this node is not the leader, or has lost leadership.
     pub(crate) fn is_leadership_error(&self) -> bool {
         matches!(
             self.code,
@@ -45,38 +45,38 @@ impl Failure {
     }
 }
 
-/// How new what a session reads has to be.
+/// The read consistency of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadConsistency {
-    /// All that was committed before: only the leader can tell.
+    /// Linearizable: reads see every earlier commit. Requires the leader.
     Newest,
-    /// What this node has, whatever it is.
+    /// Reads see this node's data, however stale.
     Any,
-    /// All that was committed longer ago than this; else [`ErrorCode::BUSY_TOO_STALE`].
+    /// Bounded staleness: reads see every commit older than this, or fail with [`ErrorCode::BUSY_TOO_STALE`].
     Within(Duration),
 }
 
-/// Who leads, as far as a node knows.
+/// The leader, as known to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leader {
-    /// This node, and its databases are open.
+    /// This node is the leader and is serving its databases.
     Here,
-    /// Another member.
+    /// The member with this ID is the leader.
     At(u64),
-    /// Nobody, or this node is about to.
+    /// No leader is known, or this node was elected and is not serving yet.
     Unknown,
 }
 
-/// A node of a cluster, as the HTTP side sees it.
+/// A cluster node, as seen by the HTTP server.
 pub trait Node: Send + Sync + 'static {
-    /// A session with one of its databases.
+    /// A session on one of the node's databases.
     type Session: Session;
-    /// A connection with another node.
+    /// A connection to another node.
     type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
-    /// What a connection itself tells of who has made it. By default nothing.
+    /// The identity that the transport establishes for a client. The default value is anonymous.
     type Caller: Clone + Default + Send + Sync + 'static;
 
-    /// What somebody may do, with a database and with the cluster. Who has given a wrong password or token may do nothing.
+    /// Returns a client's rights on `database` and on the cluster. A wrong password or token gives no rights.
     fn rights(
         &self,
         caller: &Self::Caller,
@@ -84,9 +84,9 @@ pub trait Node: Send + Sync + 'static {
         database: &str,
     ) -> impl Future<Output = Rights> + Send;
 
-    /// The same, and the name of the user who has logged in, for those who are told who has changed a database. `forwarded_user` is the name
-    /// that another node has found, if one has passed the request on; whoever is no node may say what they like. By default nobody has a
-    /// name.
+    /// Like [`Node::rights`], and also returns the authenticated user's name, which the change feed reports.
+    /// `forwarded_user` is the name that a forwarding node has authenticated, and must be trusted only if the caller is
+    /// a node. By default no name is returned.
     fn rights_and_name(
         &self,
         caller: &Self::Caller,
@@ -114,8 +114,9 @@ pub trait Node: Send + Sync + 'static {
         }
     }
 
-    /// Opens a database for the holder of `permit`. The server opens every session this way. No statement may exceed the permit or
-    /// its own [extent](Statement::extent). By default this calls [`Node::open`] and [`Session::renew`].
+    /// Opens a database for the holder of `permit`. The server opens every session this way. No statement may exceed
+    /// the permit or its own [access level](Statement::extent). By default this calls [`Node::open`] and
+    /// [`Session::renew`].
     fn open_for(
         &self,
         permit: &Permit,
@@ -133,33 +134,35 @@ pub trait Node: Send + Sync + 'static {
         }
     }
 
-    /// Opens a database. One that does not exist is made by its first write. [`ErrorCode::IOERR_NOT_LEADER`] if only the leader
-    /// can do that. Only the default [`Node::open_for`] calls this.
+    /// Opens a database. A database that does not exist is created by its first write. Fails with
+    /// [`ErrorCode::IOERR_NOT_LEADER`] if the leader is required and this node is not the leader. Only the default
+    /// [`Node::open_for`] calls this.
     fn open(
         &self,
         database: &str,
         reads: ReadConsistency,
     ) -> impl Future<Output = Result<Self::Session, Failure>> + Send;
 
-    /// Waits until what is known of the leader is as wanted, and says it. [`Leader::Unknown`] also if the node ends.
+    /// Waits until the known leader satisfies `is_wanted`, and returns it. Returns [`Leader::Unknown`] if the node
+    /// shuts down.
     fn leader(
         &self,
         is_wanted: impl Fn(Leader) -> bool + Send + Sync,
     ) -> impl Future<Output = Leader> + Send;
 
-    /// What the node knows of itself and its cluster, without asking anybody.
+    /// Returns the node's local view of itself and its cluster, without contacting other nodes.
     fn status(&self) -> Status;
 
-    /// Connects to the HTTP side of another member.
+    /// Connects to the HTTP server of another member.
     fn dial(&self, member: u64) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
-    /// Takes a member out of the cluster. Only the leader can.
+    /// Removes a member from the cluster. Requires the leader.
     fn remove(&self, member: u64) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Has another member lead, this one if it is named. Only the leader can.
+    /// Transfers leadership to the member `to`, or to any other member if `to` is `None`. Requires the leader.
     fn transfer(&self, to: Option<u64>) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Hands out a database as an SQLite file, in one state.
+    /// Streams a consistent snapshot of a database as an SQLite file.
     fn export(
         &self,
         database: &str,
@@ -167,14 +170,14 @@ pub trait Node: Send + Sync + 'static {
         file: &mut impl Chunks,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Replaces a database by an SQLite file. The old one stays until all of the new one is there, and sound.
+    /// Replaces a database with an SQLite file. The old database is kept until the new one is complete and validated.
     fn import(
         &self,
         database: &str,
         file: &mut Upload,
     ) -> impl Future<Output = Result<(), Refusal>> + Send;
 
-    /// The same for a user. By default it does not matter who that is.
+    /// Like [`Node::import`], on behalf of `user`. By default the user is ignored.
     fn import_for(
         &self,
         database: &str,
@@ -185,7 +188,8 @@ pub trait Node: Send + Sync + 'static {
         self.import(database, file)
     }
 
-    /// Tells what changes in a database, until `sink` takes no more, or all is told that was wanted. By default nothing is.
+    /// Streams the changes of a database until `sink` fails or the subscription is complete. The default implementation
+    /// returns an error.
     fn changes(
         &self,
         database: &str,
@@ -196,13 +200,13 @@ pub trait Node: Send + Sync + 'static {
         async { Err(Failure::new(ErrorCode::ERROR, "this node tells no changes")) }
     }
 
-    /// What has to be in order for the node to serve: first whether there is a leader that it hears of.
+    /// Returns the readiness checks. The first is whether a leader is known.
     fn checks(&self) -> Vec<Check>;
 
-    /// Its counters.
+    /// Returns the node's metrics.
     fn metrics(&self) -> Vec<Family>;
 
-    /// Returns those of `databases` that the caller may read. By default [`Node::rights`] is asked for each.
+    /// Returns those of `databases` that the caller may read. By default this calls [`Node::rights`] for each.
     fn readable(
         &self,
         caller: &Self::Caller,
@@ -220,35 +224,35 @@ pub trait Node: Send + Sync + 'static {
         }
     }
 
-    /// What it tells of itself for the status page. Not more than what [`Node::status`] has, if it keeps no more.
+    /// Returns the node's report for the status page. By default it contains only the data of [`Node::status`].
     fn report(&self) -> Report {
         self.status().into()
     }
 
-    /// Rolls back one of the [transactions](Report::transactions) that it has told of, with [`ErrorCode::INTERRUPT`] for its client.
-    /// Says whether it was still open.
+    /// Rolls back one of the reported [transactions](Report::transactions). Its client receives
+    /// [`ErrorCode::INTERRUPT`]. Returns whether the transaction was still open.
     fn end_transaction(&self, id: u64) -> impl Future<Output = bool> + Send {
         let _ = id;
         async { false }
     }
 }
 
-/// A session with a database: its transaction, its temporary tables, its last rowid.
+/// A database session, which owns a transaction, temporary tables and the last rowid.
 ///
-/// It may be dropped at any time, also while a future of it is under way: what runs is ended then, what is open rolled back, and
-/// the writer's turn given back.
+/// A session may be dropped at any time, even while one of its futures is pending. That must interrupt the running
+/// statement, roll back the open transaction and release the write lock.
 pub trait Session: Send + 'static {
-    /// Runs a statement, and returns when a quorum has all that its outcome says.
+    /// Runs a statement. Returns once a quorum has stored everything that the outcome depends on.
     fn run(
         &mut self,
         statement: Statement,
         rows: &mut impl Rows,
     ) -> impl Future<Output = Result<ExecSummary, Failure>> + Send;
 
-    /// What the first statement of a text is, without running it.
+    /// Describes the first statement in `sql` without running it.
     fn describe(&mut self, sql: &str) -> impl Future<Output = Result<Description, Failure>> + Send;
 
-    /// Says for whom statements run from now on: the user who has logged in, if one has. By default that does not matter.
+    /// Sets the authenticated user on whose behalf later statements run. By default the user is ignored.
     fn run_for(&mut self, user: Option<Arc<str>>) {
         let _ = user;
     }
@@ -270,7 +274,8 @@ pub trait Session: Send + 'static {
     /// Whether a transaction is open.
     fn in_transaction(&self) -> bool;
 
-    /// Ends the statement that runs, with [`ErrorCode::INTERRUPT`], and none that comes later.
+    /// Returns a function that interrupts the running statement with [`ErrorCode::INTERRUPT`]. Later statements are not
+    /// affected.
     fn interrupter(&self) -> Interrupter;
 }
 
@@ -280,100 +285,101 @@ pub type Interrupter = Arc<dyn Fn() + Send + Sync>;
 /// A statement to run.
 #[derive(Debug, Clone)]
 pub struct Statement {
-    /// The text that it stands in.
+    /// The SQL that contains the statement.
     pub sql: Arc<str>,
-    /// Where it begins there.
+    /// The byte offset of the statement in `sql`.
     pub at: usize,
-    /// Its parameters, by their numbers.
+    /// The parameter values, ordered by parameter number.
     pub parameters: Vec<Value>,
-    /// How far it may go.
+    /// The highest access level that the statement may use.
     pub extent: AccessLevel,
-    /// It is refused if the text has another statement after it.
+    /// If true, the statement is rejected when another one follows it in `sql`.
     pub alone: bool,
 }
 
-/// What a statement has done.
+/// The outcome of a successful statement.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ExecSummary {
-    /// How many rows it has changed itself: none, if it is no INSERT, UPDATE or DELETE.
+    /// The number of rows that the statement changed directly. Zero unless it is an INSERT, UPDATE or DELETE.
     pub changes: u64,
-    /// The rowid that was inserted last in this session.
+    /// The last rowid inserted in this session.
     pub last_rowid: i64,
-    /// How many parameters it has.
+    /// The number of parameters of the statement.
     pub parameters: usize,
-    /// Where the text's next statement begins, if there is one.
+    /// The offset of the next statement in the SQL, if there is one.
     pub next: Option<usize>,
 }
 
-/// What is known of a statement when it begins to run.
+/// The metadata that is available when a statement starts to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResultHeader {
-    /// The columns of its result.
+    /// The result columns.
     pub columns: Arc<[Column]>,
-    /// Whether it does not change the database, as `sqlite3_stmt_readonly` says it.
+    /// Whether the statement is read-only, as defined by `sqlite3_stmt_readonly`.
     pub is_readonly: bool,
-    /// Whether it is an EXPLAIN.
+    /// Whether the statement is an EXPLAIN.
     pub is_explain: bool,
 }
 
 /// A column of a result.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Column {
-    /// Its name.
+    /// The column name.
     pub name: String,
-    /// The type that the schema declares, if it is a column of a table.
+    /// The declared type, if this is a column of a table.
     pub declared: Option<String>,
     /// The table, if it is known.
     pub table: Option<String>,
 }
 
-/// What a statement is.
+/// The description of a statement that has not been run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Description {
-    /// What it will say when it runs.
+    /// The header that its result would have.
     pub head: ResultHeader,
-    /// Where the text's next statement begins, if there is one.
+    /// The offset of the next statement in the SQL, if there is one.
     pub next: Option<usize>,
 }
 
-/// Where the rows of a statement go.
+/// A sink for the rows of a statement.
 pub trait Rows: Send {
-    /// The statement begins. It may begin again as long as no rows have come.
+    /// Called when the statement starts. It is called again if the statement restarts before any row was delivered.
     fn begin(&mut self, head: &ResultHeader);
 
-    /// Takes rows, one after the other, and waits while their reader is slow. Values are of the five classes that SQLite stores.
+    /// Receives whole rows in row-major order, and may wait to apply backpressure. Values have one of SQLite's five
+    /// storage classes.
     fn take(&mut self, values: Vec<Value>) -> impl Future<Output = Result<(), Failure>> + Send;
 }
 
-/// Where the parts of a file go.
+/// A sink for the chunks of a file.
 pub trait Chunks: Send {
-    /// Takes the next part, and waits while its reader is slow.
+    /// Receives the next chunk, and may wait to apply backpressure.
     fn take(&mut self, chunk: Bytes) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Receives the change feed position of an export, before its first part. By default it is ignored.
+    /// Receives the change feed position of an export, before its first chunk. By default it is ignored.
     fn set_position(&mut self, position: FullPosition) {
         let _ = position;
     }
 }
 
-/// Which changes somebody wants to be told.
+/// A subscription to the change feed of a database.
 #[derive(Debug, Clone)]
 pub struct Subscription {
-    /// Where that begins.
+    /// The start position.
     pub from: ChangesFrom,
-    /// Whether it ends with what is committed by now.
+    /// Whether the feed ends after the changes that are committed now.
     pub until_now: bool,
-    /// Only changes of these tables, if any are named.
+    /// If not empty, only changes to these tables are delivered.
     pub tables: Vec<String>,
-    /// Only these columns, and only changes of them, if any are named.
+    /// If not empty, only these columns, and only changes to them, are delivered.
     pub columns: Vec<String>,
-    /// Whether changes may be kept from now on that are not so far.
+    /// Whether the subscription may enable change capture for the database.
     pub may_begin: bool,
 }
 
-/// Whom a node tells what changes.
+/// A sink for a change feed.
 pub trait ChangeSink: Send {
-    /// Takes the next changes. None at all say how far the node is.
+    /// Receives the next changes. An empty batch only reports the current position.
     fn take(&mut self, changes: &Changes) -> impl Future<Output = Result<(), Failure>> + Send;
 
     /// The history of the position in [`Subscription::from`], which the node checks. By default there is none.
@@ -387,58 +393,58 @@ pub trait ChangeSink: Send {
     }
 }
 
-/// What a member does.
+/// The role of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// It counts for the quorum.
+    /// Counts towards the quorum.
     Voter,
-    /// It has a copy.
+    /// Replicates the data but does not vote.
     Standby,
-    /// It has nothing.
+    /// Holds no data.
     Spare,
 }
 
-/// What a node knows of itself and its cluster.
+/// A node's view of itself and its cluster.
 #[derive(Debug, Clone)]
 pub struct Status {
-    /// Its number.
+    /// The node ID.
     pub id: u64,
-    /// Where other nodes reach it.
+    /// The address for other nodes.
     pub address: String,
-    /// Where its HTTP clients reach it, `http://HOST:PORT`.
+    /// The URL for HTTP clients, `http://HOST:PORT`.
     pub url: String,
     /// Ferrolite's version.
     pub version: String,
-    /// When the node began.
+    /// When the node started.
     pub started: SystemTime,
-    /// Who leads, if it has heard of that: the number and the address.
+    /// The ID and address of the leader, if known.
     pub leader: Option<(u64, String)>,
-    /// Whether it stands for election now.
+    /// Whether the node is a candidate in an election.
     pub is_candidate: bool,
-    /// Raft's term.
+    /// The Raft term.
     pub term: u64,
-    /// The first index of its log: what is before stands in the databases alone.
+    /// The first log index. Earlier entries exist only as database contents.
     pub first: u64,
-    /// The last index of its log.
+    /// The last log index.
     pub last: u64,
-    /// Up to where a quorum has the log.
+    /// The commit index.
     pub committed: u64,
-    /// Up to where its databases have it.
+    /// The applied index.
     pub applied: u64,
-    /// The members: number, address, role.
+    /// The ID, address and role of each member.
     pub members: Vec<(u64, String, Role)>,
-    /// Where its files are.
+    /// The data directory.
     pub directory: String,
-    /// How many bytes they take.
+    /// The size of the node's files, in bytes.
     pub directory_bytes: u64,
 }
 
-/// Something that has to be in order.
+/// The result of a readiness check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
-    /// One word for it.
+    /// A one-word name.
     pub name: &'static str,
-    /// What is wrong with it, if anything is.
+    /// The reason why the check failed, or `None` if it passed.
     pub problem: Option<String>,
 }

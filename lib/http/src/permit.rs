@@ -19,7 +19,7 @@ pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Tracks the rights of one authenticated sender on one database as they change.
 pub trait Authority: Send + Sync {
-    /// The sender's present rights, with every change that the node has applied.
+    /// The sender's current rights, including every change that the node has applied.
     fn rights(&self) -> Pending<'_, Rights>;
 
     /// Completes when the sender no longer has all of the `needed` rights.

@@ -1,17 +1,17 @@
-//! JSON for people, indented while it leaves.
+//! Streaming JSON pretty-printer.
 
-/// Indents JSON that comes in pieces.
+/// Indents JSON that arrives in chunks.
 #[derive(Debug, Default)]
 pub(crate) struct Indenter {
     depth: usize,
     in_text: bool,
     is_escaped: bool,
-    /// A bracket was opened, and it is not known yet whether anything stands in it.
+    /// An object or array was just opened, and may turn out to be empty.
     is_open: bool,
 }
 
 impl Indenter {
-    /// Indents the next piece.
+    /// Indents the next chunk.
     pub(crate) fn indent(&mut self, json: &str) -> String {
         let mut out = String::with_capacity(json.len() * 2);
         for c in json.chars() {
@@ -51,7 +51,7 @@ impl Indenter {
 mod tests {
     use super::*;
 
-    /// The same text comes out in whatever pieces it goes in, with what stands in quotes untouched.
+    /// The output does not depend on chunk boundaries, and strings are unchanged.
     #[test]
     fn in_pieces() {
         let json = r#"{"a":[1,"x,\"{"],"b":{},"c":[]}"#;

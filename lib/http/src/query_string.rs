@@ -1,4 +1,4 @@
-//! What stands behind the `?`, and in percent signs.
+//! Query string parsing and percent-decoding.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::refusal::Refusal;
 
-/// The parameters of a request. Names are case-sensitive, and of a repeated one the first counts.
+/// The query parameters of a request. Names are case-sensitive, and the first of repeated parameters is used.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct QueryString(Vec<(String, String)>);
 
@@ -32,18 +32,18 @@ impl QueryString {
             .map(|(_, value)| value.as_str())
     }
 
-    /// All values of a name that may come several times.
+    /// All values of a repeatable parameter.
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let pairs = self.0.iter().filter(move |(known, _)| known == name);
         pairs.map(|(_, value)| value.as_str())
     }
 
-    /// Whether a flag is set: it is when it is there, whatever its value.
+    /// Whether a flag is present. Its value is ignored.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.get(name).is_some()
     }
 
-    /// A length of time as Go writes it, such as `1m30s`.
+    /// Parses a parameter as a Go duration, such as `1m30s`.
     pub(crate) fn duration(&self, name: &str) -> Result<Option<Duration>, Refusal> {
         let Some(text) = self.get(name) else {
             return Ok(None);
@@ -54,7 +54,7 @@ impl QueryString {
             .ok_or_else(|| Refusal::bad_request(format!("{name} is not a valid duration")))
     }
 
-    /// A whole number.
+    /// Parses a parameter as an unsigned integer.
     pub(crate) fn integer(&self, name: &str) -> Result<Option<u64>, Refusal> {
         let Some(text) = self.get(name) else {
             return Ok(None);
@@ -66,7 +66,7 @@ impl QueryString {
     }
 }
 
-/// Reads a length of time. One before now is none.
+/// Parses a Go duration. A negative duration becomes zero.
 fn duration(text: &str) -> Option<Duration> {
     let is_past = text.starts_with('-');
     let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
@@ -101,7 +101,7 @@ fn duration(text: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-/// Resolves percent signs. One that stands for nothing stays, and bytes that are no text are replaced.
+/// Percent-decodes a string. Invalid escapes are kept, and invalid UTF-8 is replaced.
 pub(crate) fn decode(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
@@ -111,7 +111,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
-    /// Flags count by their presence, names by their case, and the first of several.
+    /// Flags are set by their presence, names are case-sensitive, and the first value wins.
     #[test]
     fn flags_and_values() {
         let given = QueryString::new(Some("pretty=false&q=SELECT+%27a%2Bb%27&q=x&wait&&%zz=1"));
@@ -121,7 +121,7 @@ mod tests {
         assert!(!QueryString::new(None).has(""));
     }
 
-    /// Go's durations, which clients send; a bare number is none.
+    /// Go durations are accepted. A number without a unit is not.
     #[test]
     fn durations() {
         for (text, milliseconds) in [
@@ -156,7 +156,7 @@ mod tests {
         }
     }
 
-    /// A name in a path may be written in any way, and nothing in it ends the node.
+    /// Decoding accepts any input.
     #[test]
     fn percent_signs() {
         assert_eq!(decode("a%20b%C3%A4%"), "a bä%");

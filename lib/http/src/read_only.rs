@@ -1,6 +1,7 @@
-//! Decides from its text whether SQL cannot change a database, so that it may be sent to the next leader.
+//! Lexical classification of read-only SQL, which is safe to retry on the next leader.
 //!
-//! This is an allow-list: anything that is not recognized counts as a write. Queries that write are caught [when they run](crate::retry_guard).
+//! This is an allow-list: anything that is not recognized counts as a write. Queries that write are caught
+//! [when they run](crate::retry_guard).
 
 use ferrolite_sql_text::classify;
 use ferrolite_sql_text::lexer::{TokenKind, tokens};
@@ -49,7 +50,7 @@ pub(crate) enum Effect {
 }
 
 impl Effect {
-    /// The effect of the first statement of a text.
+    /// The effect of the first statement in `sql`.
     pub(crate) fn of_first(sql: &str) -> Self {
         let Some(first) = tokens(sql).find(|token| token.kind != TokenKind::Semicolon) else {
             return Self::Reads;
@@ -74,7 +75,7 @@ impl Effect {
         }
     }
 
-    /// The strongest effect of the statements of a text.
+    /// The strongest effect of the statements in `sql`.
     pub(crate) fn of_all(sql: &str) -> Self {
         let (mut strongest, mut is_start) = (Self::Reads, true);
         for token in tokens(sql) {
@@ -92,7 +93,7 @@ impl Effect {
     }
 }
 
-/// Whether a text begins like a query.
+/// Whether `sql` begins like a query.
 pub(crate) fn is_query(sql: &str) -> bool {
     let first = tokens(sql).find(|token| token.kind != TokenKind::Semicolon);
     first.is_some_and(|first| {
@@ -102,7 +103,7 @@ pub(crate) fn is_query(sql: &str) -> bool {
     })
 }
 
-/// A text up to its first semicolon.
+/// The part of `sql` before its first semicolon.
 fn first_statement(sql: &str) -> &str {
     let end = tokens(sql).find(|token| token.kind == TokenKind::Semicolon);
     end.and_then(|end| sql.get(..end.range.start))

@@ -1,23 +1,23 @@
-//! Requests that are refused as a whole.
+//! Errors that fail a whole request.
 
 use ferrolite_wire::ErrorCode;
 use hyper::StatusCode;
 
 use crate::node::Failure;
 
-/// The code of those after which another node may be asked.
+/// The code of a request that had no effect and may be retried on another node.
 pub(crate) const UNDONE: &str = "NOT_LEADER";
 /// The code of a forwarded request whose response never arrived.
 const LOST: &str = "LEADER_LOST";
 
-/// Why a request gets no answer of its own, as its client is told.
+/// An HTTP error response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// HTTP's status.
+    /// The HTTP status.
     pub status: StatusCode,
-    /// A word for programs, where an API has one.
+    /// A machine-readable code, for APIs that report one.
     pub code: &'static str,
-    /// What is wrong. Nothing, where an API wants an empty body.
+    /// The error message. Empty if the API requires an empty body.
     pub message: String,
 }
 
@@ -31,17 +31,17 @@ impl Refusal {
         }
     }
 
-    /// The request makes no sense.
+    /// A malformed request.
     pub(crate) fn bad_request(message: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, message)
     }
 
-    /// The same, with a word for programs.
+    /// Adds a machine-readable code.
     pub(crate) fn with_code(self, code: &'static str) -> Self {
         Self { code, ..self }
     }
 
-    /// There is nobody who could do it, and nothing of it was done.
+    /// No leader is available, and the request had no effect.
     pub(crate) fn no_leader() -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "leader not found").with_code(UNDONE)
     }
@@ -56,7 +56,7 @@ impl Refusal {
         self.code == LOST
     }
 
-    /// Whether certainly nothing was done, and another node may be asked.
+    /// Whether the request certainly had no effect, so that it may be retried on another node.
     pub(crate) fn is_undone(&self) -> bool {
         self.code == UNDONE
     }

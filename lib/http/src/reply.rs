@@ -1,4 +1,4 @@
-//! Answers that are whole.
+//! Constructors for responses.
 
 use bytes::Bytes;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -9,7 +9,7 @@ use crate::body::Body;
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 pub(crate) const JSON: &str = "application/json; charset=utf-8";
 
-/// An answer of this type.
+/// A response with the content type `kind`.
 pub(crate) fn reply(status: StatusCode, kind: &'static str, body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     *response.status_mut() = status;
@@ -18,17 +18,17 @@ pub(crate) fn reply(status: StatusCode, kind: &'static str, body: Body) -> Respo
     response
 }
 
-/// A text.
+/// A plain text response.
 pub(crate) fn text(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
     reply(status, TEXT, Body::Whole(text.into()))
 }
 
-/// JSON.
+/// A JSON response with status 200.
 pub(crate) fn json(json: impl Into<Bytes>) -> Response<Body> {
     reply(StatusCode::OK, JSON, Body::Whole(json.into()))
 }
 
-/// Nothing but a status.
+/// A response without a body.
 pub(crate) fn empty(status: StatusCode) -> Response<Body> {
     let mut response = Response::new(Body::Whole(Bytes::new()));
     *response.status_mut() = status;

@@ -1,8 +1,8 @@
-//! A session that makes the retry of reads safe for queries that write.
+//! A session wrapper that keeps retries safe when a query writes.
 //!
-//! Whether a request [only reads](crate::read_only) is decided from its text. But `SELECT nextval('s')` advances a sequence, and a view
-//! can hide that call. So a session notes when a query turns out to write, and a request that is resent after its response was lost
-//! may not write at all.
+//! Whether a request [only reads](crate::read_only) is decided from its SQL. But `SELECT nextval('s')` advances a
+//! sequence, and a view can hide that call. The wrapper therefore records when a query turns out to write, and forbids
+//! all writes in a request that is resent after its response was lost.
 
 use ferrolite_wire::{ErrorCode, Value};
 use hyper::HeaderMap;
@@ -55,7 +55,7 @@ impl<S> RetryGuard<S> {
     }
 }
 
-/// Passes rows on, and notes whether their statement writes.
+/// Forwards rows and records whether their statement writes.
 struct Observer<'a, R> {
     rows: &'a mut R,
     writes: &'a mut bool,

@@ -1,4 +1,4 @@
-//! Which database a path is about, and what is asked of it.
+//! Routing: maps a request path to a database and a route.
 
 use std::borrow::Cow;
 
@@ -6,21 +6,21 @@ use hyper::HeaderMap;
 
 use crate::query_string::decode;
 
-/// The database of those who name none.
+/// The database for requests that name none.
 const DEFAULT: &str = "default";
 
-/// The first parts of the paths of a database.
+/// The first segments of database routes.
 const APIS: [&str; 4] = ["db", "v1", "v2", "v3"];
 
-/// Paths that are not about a database, and are asked for below one by clients that put everything behind the address that they are
-/// given.
+/// Cluster routes that are also accepted after a database name, because some clients append every path to their base
+/// URL.
 const CLUSTER_PATHS: [&str; 6] = [
     "/remove", "/leader", "/status", "/nodes", "/readyz", "/health",
 ];
 
-/// Paths that are known, each before those that it begins with.
+/// Routes that match by prefix. A route must precede any route that is a prefix of it.
 ///
-/// rqlite looks only at how a path begins, and its users rely on that.
+/// rqlite matches only the beginning of a path, and its users rely on that.
 const PREFIXES: [&str; 15] = [
     "/db/changes",
     "/db/execute",
@@ -59,16 +59,16 @@ const EXACT: [&str; 18] = [
     "/version",
 ];
 
-/// What a request is about.
+/// The database and route of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Target<'p> {
     pub(crate) database: Cow<'p, str>,
-    /// One of the paths that are known, without the database, if it is one.
+    /// The matched route, without the database name. `None` if the path is unknown.
     pub(crate) route: Option<&'static str>,
 }
 
 impl<'p> Target<'p> {
-    /// Reads `/db/execute`, `/NAME/db/execute`, and `/dev/NAME/v2/pipeline`, as libSQL's server has it.
+    /// Parses `/db/execute`, `/NAME/db/execute`, and the form of libSQL's server, `/dev/NAME/v2/pipeline`.
     pub(crate) fn new(path: &'p str) -> Self {
         let named = path.strip_prefix("/dev/").and_then(split);
         let named = named.or_else(|| split(path.strip_prefix('/')?));
@@ -86,7 +86,7 @@ impl<'p> Target<'p> {
 }
 
 impl Target<'_> {
-    /// Takes the database from the headers if the path names none, for clients that can say it only there.
+    /// Takes the database from `x-namespace` if the path names none. Some clients can only use that header.
     pub(crate) fn or_namespace(&mut self, headers: &HeaderMap) {
         let named = headers
             .get("x-namespace")
@@ -110,7 +110,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
-    /// Every way to name a database leads to it, also one that is called like an API.
+    /// Every way to name a database works, even for a database named like an API prefix.
     #[test]
     fn databases_in_paths() {
         for (path, database, route) in [

@@ -1,4 +1,4 @@
-//! Connections, from the first request to a graceful end.
+//! The HTTP server: connection handling and graceful shutdown.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,38 +19,38 @@ use crate::limits::Limits;
 use crate::node::Node;
 use crate::service::Service;
 
-/// The most that the head of a request may take, in bytes.
+/// Maximum size of a request head, in bytes.
 const HEAD_BYTES: usize = 128 << 10;
 
-/// How a server behaves.
+/// Server configuration.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// What clients may take.
+    /// Resource limits for clients.
     pub limits: Limits,
-    /// The origin whose pages may use the node from a browser; `*` is any. The node's own always may.
+    /// An origin whose pages may use the node from a browser, or `*` for any. The node's own origin is always allowed.
     pub allowed_origin: Option<HeaderValue>,
 }
 
-/// Whether a connection that begins with this byte speaks HTTP: every method begins with a letter. Neither the versions of dqlite's protocol
-/// nor TLS do.
+/// Whether a connection that begins with this byte is HTTP. Every method begins with an uppercase letter, unlike
+/// dqlite's protocol versions and TLS.
 pub fn is_http(first: u8) -> bool {
     first.is_ascii_uppercase()
 }
 
-/// The HTTP side of a node.
+/// The HTTP server of a node.
 pub struct Server<N: Node> {
     service: Arc<Service<N>>,
-    /// Every connection listens to it.
+    /// The shutdown signal, to which every connection subscribes.
     is_ending: watch::Sender<bool>,
 }
 
 impl<N: Node> Server<N> {
-    /// The HTTP side of `node`.
+    /// Creates a server for `node`.
     pub fn new(node: Arc<N>, options: Options) -> Self {
         Self::with_browsers(node, options, Browsers::default())
     }
 
-    /// The HTTP side of `node`, with further origins and host names for browsers.
+    /// Creates a server for `node` that allows additional browser origins and host names.
     pub fn with_browsers(node: Arc<N>, options: Options, browsers: Browsers) -> Self {
         Self {
             service: Arc::new(Service::new(node, options, browsers)),
@@ -58,7 +58,8 @@ impl<N: Node> Server<N> {
         }
     }
 
-    /// Serves a connection of `caller` until it ends. What was `received` on it already, to tell that it [is HTTP](is_http), comes first.
+    /// Serves a connection from `caller` until it closes. `received` holds the bytes that were already read to
+    /// [detect HTTP](is_http).
     pub async fn serve(
         &self,
         received: Bytes,
@@ -102,8 +103,8 @@ impl<N: Node> Server<N> {
         }
     }
 
-    /// Lets every connection finish the request that it is at, and no other, rolls back what waits for a next one, and writes what is queued. Returns when that is done; who
-    /// has less time stops waiting.
+    /// Shuts down gracefully: lets each connection finish its current request, closes idle streams, which rolls back
+    /// their transactions, and writes the queued writes. To limit the wait, apply a timeout to the future.
     pub async fn end(&self) {
         self.is_ending.send_replace(true);
         self.is_ending.closed().await;

@@ -1,4 +1,4 @@
-//! What every request goes through: where it leads to, who has to answer it, and how a refusal is told.
+//! The request pipeline: routing, authorization, dispatch to the leader, and error responses.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -31,20 +31,20 @@ use crate::server::Options;
 use crate::upload::{BufferedBody, Upload};
 use crate::{access, changes, health, hrana, rqlite, status_page};
 
-/// How long a request waits for a leader, if its client does not say.
+/// Default timeout for waiting for a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Before a node is asked again that has not led.
+/// Delay before a request is retried on a node that was not the leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// What all requests share.
+/// State shared by all requests.
 pub(crate) struct Service<N: Node> {
     pub(crate) node: Arc<N>,
     pub(crate) options: Options,
     pub(crate) forwarder: Arc<Forwarder>,
     pub(crate) queue: rqlite::Queue,
     pub(crate) streams: Arc<hrana::StreamTable<N::Session>>,
-    /// Where clients reach the node.
+    /// The node's client URL.
     url: HeaderValue,
     pub(crate) body_budget: BodyBudget,
     pub(crate) page: status_page::Page,
@@ -52,14 +52,14 @@ pub(crate) struct Service<N: Node> {
     pub(crate) requests: Requests,
 }
 
-/// A request that this node answers.
+/// A request that is handled on this node.
 pub(crate) struct Call {
     pub(crate) route: &'static str,
     pub(crate) method: Method,
     pub(crate) database: String,
-    /// What its sender may do.
+    /// The sender's rights.
     pub(crate) rights: Rights,
-    /// The user who has sent it, if one has.
+    /// The authenticated user, if any.
     pub(crate) user: Option<Arc<str>>,
     /// Needed to open a session.
     pub(crate) permit: Permit,
@@ -68,7 +68,7 @@ pub(crate) struct Call {
     pub(crate) upload: Upload,
 }
 
-/// What is asked by a request whose sender may ask it.
+/// A request that has passed authorization.
 struct AuthorizedRequest<'a> {
     route: &'static str,
     database: &'a str,
@@ -78,7 +78,7 @@ struct AuthorizedRequest<'a> {
 }
 
 impl AuthorizedRequest<'_> {
-    /// How long there may be no leader.
+    /// How long the request waits for a leader.
     fn leader_timeout(&self) -> Result<Duration, Refusal> {
         Ok(self
             .parameters
@@ -121,7 +121,7 @@ impl<N: Node> Service<N> {
         }
     }
 
-    /// Reads a body as a whole.
+    /// Buffers a request body.
     pub(crate) async fn read_body(&self, upload: Upload) -> Result<BufferedBody, Refusal> {
         upload.read_to_end(&self.body_budget).await
     }
@@ -179,7 +179,7 @@ impl<N: Node> Service<N> {
             rqlite::VERSION,
             HeaderValue::from_static(rqlite::API_VERSION),
         );
-        // Of what was passed on, the leader has said so.
+        // A forwarded response already has the leader's header.
         if !headers.contains_key(rqlite::SERVED_BY) {
             headers.insert(rqlite::SERVED_BY, self.url.clone());
         }
@@ -204,7 +204,7 @@ impl<N: Node> Service<N> {
         let permit = permit.await;
         let (rights, user) = (permit.rights(), permit.user().cloned());
         let needed = access::check(route, request.method(), rights)?;
-        // They are made without being asked for. But a number is one.
+        // Retries are automatic, so the parameter is only validated.
         parameters.integer("retries")?;
         let (head, body) = request.into_parts();
         if matches!(route, "/overview" | "/metrics") {
@@ -259,7 +259,8 @@ impl<N: Node> Service<N> {
             .await
     }
 
-    /// This answer to a request without a body; or the leader's, if what was wanted is gone here: another node may have it.
+    /// Returns `answer`, unless it is 410 Gone. Then the request, which has no body, is forwarded, because the leader
+    /// may still have the data.
     async fn or_leader(
         &self,
         answer: Result<Response<Body>, Refusal>,
@@ -281,7 +282,8 @@ impl<N: Node> Service<N> {
         }
     }
 
-    /// The member that leads, if it is another, and if this node may pass the request on to it.
+    /// Waits for a leader. Returns `None` if it is this node, and fails if an already forwarded request would have to
+    /// be forwarded again.
     async fn leader(
         &self,
         leader_timeout: Duration,
@@ -296,7 +298,8 @@ impl<N: Node> Service<N> {
         }
     }
 
-    /// Has the current leader answer. The request is retried across a change of leader as long as it cannot have taken effect.
+    /// Runs a request on the current leader. It is retried across a change of leader as long as it cannot have taken
+    /// effect.
     async fn answer_at_leader(
         &self,
         authorized: &AuthorizedRequest<'_>,
@@ -343,7 +346,7 @@ impl<N: Node> Service<N> {
             if std::mem::take(&mut is_first) {
                 deadline += sent.elapsed();
             }
-            // Whoever has passed it on tries again.
+            // The forwarding node does the retries.
             let is_last = head.headers.contains_key(FORWARDED) || Instant::now() >= deadline;
             if !is_undone || is_last {
                 return answer;
@@ -352,7 +355,7 @@ impl<N: Node> Service<N> {
         }
     }
 
-    /// The same for a body that can be sent only once: only the search for a reachable leader is retried.
+    /// Runs a request whose body can be sent only once. Only the search for a reachable leader is retried.
     async fn stream_to_leader(
         &self,
         authorized: &AuthorizedRequest<'_>,
@@ -422,7 +425,7 @@ impl<N: Node> Service<N> {
     }
 }
 
-/// Says why there is no answer, in a line.
+/// Builds a plain text error response.
 fn refused(refusal: &Refusal) -> Response<Body> {
     if refusal.status == StatusCode::UNAUTHORIZED {
         let mut response = reply::empty(refusal.status);

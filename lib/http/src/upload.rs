@@ -1,4 +1,4 @@
-//! Bodies on their way in.
+//! Request bodies, streamed or buffered.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,28 +13,28 @@ use crate::body_budget::{BodyBudget, Reservation};
 use crate::limits::PACE_BYTES;
 use crate::refusal::Refusal;
 
-/// A body, as it comes.
+/// A request body that is read incrementally.
 pub struct Upload {
     body: Source,
     timeout: Duration,
     deadline: Instant,
-    /// How much has come since the deadline was set.
+    /// Bytes received since the deadline was set.
     since: usize,
-    /// What was looked at already.
+    /// Bytes that were peeked at and not yet consumed.
     head: BytesMut,
 }
 
 enum Source {
     Streaming(Incoming),
-    /// Nothing once it was taken.
+    /// `None` once the body has been consumed.
     Whole(Option<BufferedBody>),
 }
 
-/// A body that is there as a whole.
+/// A fully buffered request body.
 #[derive(Debug, Clone)]
 pub(crate) struct BufferedBody {
     pub(crate) bytes: Bytes,
-    /// Held as long as anything of the body is there.
+    /// Must be kept as long as any data from the body is in memory.
     pub(crate) held: Arc<Reservation>,
 }
 
@@ -43,7 +43,7 @@ impl Upload {
         Self::of(Source::Streaming(body), timeout)
     }
 
-    /// One that is there already.
+    /// Wraps a body that is already buffered.
     pub(crate) fn whole(body: BufferedBody) -> Self {
         Self::of(Source::Whole(Some(body)), Duration::ZERO)
     }
@@ -58,7 +58,7 @@ impl Upload {
         }
     }
 
-    /// The next part; nothing after the last.
+    /// Returns the next chunk, or `None` at the end of the body.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Refusal> {
         if !self.head.is_empty() {
             return Ok(Some(self.head.split().freeze()));
@@ -81,7 +81,7 @@ impl Upload {
             };
             let frame =
                 frame.map_err(|error| Refusal::bad_request(format!("broken body: {error}")))?;
-            // Trailers say nothing here.
+            // Trailers are ignored.
             let Ok(chunk) = frame.into_data() else {
                 continue;
             };
@@ -105,7 +105,7 @@ impl Upload {
         Ok(self.head.starts_with(beginning))
     }
 
-    /// Reads all of it.
+    /// Buffers the whole body.
     pub(crate) async fn read_to_end(
         mut self,
         budget: &BodyBudget,
@@ -117,7 +117,7 @@ impl Upload {
                 return body.take().ok_or_else(taken);
             }
         };
-        // Room is taken for what has come: to announce a body costs its client nothing.
+        // Memory is reserved only for received bytes, because announcing a length costs the client nothing.
         let mut held = budget.reserve(announced)?;
         let mut bytes = Vec::new();
         while let Some(chunk) = self.next().await? {

@@ -1,4 +1,4 @@
-//! What the nodes of these clusters tell, so many seconds after the program began.
+//! Simulated clusters: each node's report as a function of the seconds since the program started.
 
 use ferrolite_http::{
     Database, Disk, Load, MemberInfo, Report, Role, RoundTrip, Times, Transaction, Warning,
@@ -7,7 +7,7 @@ use ferrolite_http::{
 pub struct Cluster {
     pub name: &'static str,
     pub members: &'static [(u64, Role)],
-    /// Those that answer. The first serves the page.
+    /// The nodes that respond. The first serves the page.
     pub running: &'static [u64],
     pub leader: Option<u64>,
     pub tell: fn(&Cluster, u64, u64) -> Report,
@@ -60,7 +60,7 @@ pub const CLUSTERS: &[Cluster] = &[
     },
 ];
 
-/// What somebody might call a database, a table or himself.
+/// Adversarial database, table and user names.
 pub const NAMES: [&str; 8] = [
     "<img src=x onerror=\"hacked=1\">",
     "</script><script>hacked=1</script>",
@@ -72,11 +72,11 @@ pub const NAMES: [&str; 8] = [
     "a name that goes on and on, without any end that one could see, because nobody has told its author to stop, and so it fills line after line",
 ];
 
-/// What the shop had committed when the program began, and what comes in a second.
+/// The commit index at program start, and its growth per second.
 const COMMITTED: u64 = 48_213_907;
 const A_SECOND: u64 = 1153;
 
-/// A node of a shop's cluster: busier by day, with a follower that is a little behind.
+/// A node of a healthy cluster with varying load and one slightly lagging follower.
 fn well(cluster: &Cluster, id: u64, now: u64) -> Report {
     let leads = cluster.leader == Some(id);
     let committed = COMMITTED + A_SECOND * now;
@@ -153,7 +153,7 @@ fn well(cluster: &Cluster, id: u64, now: u64) -> Report {
     }
 }
 
-/// A node that has just begun, with nothing to tell yet.
+/// A node that has just started and has no statistics yet.
 fn young(cluster: &Cluster, id: u64, now: u64) -> Report {
     Report {
         id,
@@ -170,7 +170,7 @@ fn young(cluster: &Cluster, id: u64, now: u64) -> Report {
     }
 }
 
-/// Everything is wrong, and everything that somebody may choose is chosen to break the page.
+/// A node with every possible problem, and with user-controlled strings designed to break the page.
 fn hostile(cluster: &Cluster, id: u64, now: u64) -> Report {
     let fine = well(cluster, id, now);
     let names = NAMES.iter().map(|name| (*name).to_owned());
@@ -263,12 +263,12 @@ fn warning(seconds_ago: u64, text: &str, advice: &str) -> Warning {
     }
 }
 
-/// Ten minutes of work, which go on.
+/// A sliding ten-minute window of load.
 fn day(now: u64) -> Vec<Load> {
     let first = now / Load::SECONDS;
     (first..first + Load::SPANS as u64)
         .map(|span| {
-            // Some noise, the same in every run.
+            // Deterministic noise.
             let noise = |most: u64| span.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(17) % most;
             let wave = (span % 48).abs_diff(24) * 60;
             let writes = 5 * (900 + wave / 2 + noise(160));
@@ -281,7 +281,7 @@ fn day(now: u64) -> Vec<Load> {
                     median_micros: 1_050 + noise(220),
                     p99_micros: 4_800 + noise(1_900) + slow,
                 }),
-                // Of ten minutes before the program began as well.
+                // Also covers the ten minutes before the program started.
                 committed: Some(COMMITTED + 5 * A_SECOND * span - 595 * A_SECOND),
             }
         })

@@ -1,10 +1,10 @@
-//! The status page over clusters that are only told of, to look at it and to test it in a browser:
+//! Serves the status page for simulated clusters, for inspection and browser tests:
 //!
 //! ```sh
 //! cargo run -p ferrolite-http --example status-page
 //! ```
 //!
-//! prints a line for each: what it shows, and where. It ends with its standard input.
+//! Prints the name and URL of each cluster, and exits when standard input is closed.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -47,7 +47,7 @@ async fn main() -> std::io::Result<()> {
     Ok(())
 }
 
-/// The first node of a cluster, which knows the way to those others that run.
+/// Creates the first node of a cluster, connected to the other running nodes.
 fn node(cluster: &'static Cluster) -> Arc<Server<Mock>> {
     let began = Instant::now();
     let nodes: Vec<_> = cluster
@@ -79,7 +79,7 @@ fn node(cluster: &'static Cluster) -> Arc<Server<Mock>> {
     server(first)
 }
 
-/// Who leads, as a node of the cluster knows it.
+/// The leader as seen by node `id`.
 fn leader_for(cluster: &Cluster, id: u64) -> Leader {
     match cluster.leader {
         Some(leader) if leader == id => Leader::Here,
@@ -88,7 +88,7 @@ fn leader_for(cluster: &Cluster, id: u64) -> Leader {
     }
 }
 
-/// What the page asks when a database is opened, and some more.
+/// Scripts the queries that the page sends when a database is opened, and a few others.
 fn answer_queries(node: &Mock) {
     let text = |text: &str| Value::Text(text.into());
     let table = |name: &str| {

@@ -1,12 +1,12 @@
-//! Protects a node from the pages of other sites.
+//! Cross-origin protection (CSRF and DNS rebinding) and CORS headers.
 //!
-//! A browser sends requests on behalf of any page, to any address it can reach, with the credentials it remembers. A request from a
-//! browser is accepted only if it comes from an allowed origin, or from the node's own page or the address bar under a host name
-//! that cannot have been rebound. Requests from other clients are not restricted.
+//! A browser sends requests on behalf of any page, to any address it can reach, with its stored credentials. A request
+//! from a browser is accepted only if it comes from an allowed origin, or from the node's own page or the address bar
+//! under a host name that cannot have been rebound. Requests from other clients are not restricted.
 //!
-//! No single header settles this. `Origin` is absent from same-origin GETs, images and navigations. `Sec-Fetch-Site` is sent only to
-//! HTTPS and loopback URLs. Pages can suppress `Referer`. For a plain GET to any other URL, only `User-Agent` and the header layout
-//! identify a browser.
+//! No single header decides this. `Origin` is absent from same-origin GETs, images and navigations. `Sec-Fetch-Site` is
+//! sent only to HTTPS and loopback URLs. Pages can suppress `Referer`. For a plain GET to any other URL, only
+//! `User-Agent` and the header layout identify a browser.
 
 mod config;
 

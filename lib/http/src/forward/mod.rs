@@ -1,4 +1,4 @@
-//! What only a leader can do, asked of a node that follows: it passes the request on, and the answer back, while both come.
+//! Request forwarding from a follower to the leader. Bodies are streamed in both directions.
 
 mod pool;
 
@@ -24,32 +24,32 @@ use crate::query_string::QueryString;
 use crate::refusal::{self, Refusal};
 use crate::{changes, hrana, members, rqlite};
 
-/// Says that a node has passed the request on, so that it is not passed on again, and what its sender may do.
+/// Marks a request as forwarded, so that it is not forwarded again. The value lists the sender's rights.
 pub(crate) const FORWARDED: HeaderName = HeaderName::from_static("x-ferrolite-forwarded");
-/// Says for which user a node has passed the request on. Whoever is no node is not believed.
+/// The user for whom a request is forwarded. Trusted only if the caller is a node.
 const USER: HeaderName = HeaderName::from_static("x-ferrolite-user");
-/// Says that nothing of a request was done, and that it may be sent again.
+/// Marks a response to a request that had no effect and may be retried.
 pub(crate) const UNDONE: HeaderName = HeaderName::from_static("x-ferrolite-undone");
-/// Headers that are about one connection.
+/// Hop-by-hop headers, which are not forwarded.
 const HOP_BY_HOP: [HeaderName; 6] = [CONNECTION, EXPECT, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
-/// How long one that leads no more may take to answer what it was asked before.
+/// How long a former leader may take to answer a request that it has already received.
 const FORMER_LEADER_GRACE: Duration = Duration::from_secs(1);
 
-/// Who has sent a request, as far as that matters to the leader.
+/// The original sender of a forwarded request.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sender {
-    /// What they may do.
+    /// The sender's rights.
     pub(crate) rights: Rights,
-    /// The user who has logged in, if one has.
+    /// The authenticated user, if any.
     pub(crate) user: Option<Arc<str>>,
 }
 
-/// The user for whom another node has passed a request on, as it says.
+/// The unverified user name in a forwarded request.
 pub(crate) fn user(headers: &HeaderMap) -> Option<&str> {
     std::str::from_utf8(headers.get(USER)?.as_bytes()).ok()
 }
 
-/// Connections with other nodes.
+/// Forwards requests over pooled connections.
 #[derive(Default)]
 pub(crate) struct Forwarder {
     pool: ConnectionPool,
@@ -63,7 +63,7 @@ pub(crate) fn needs_leader(route: &str, method: &Method, parameters: &QueryStrin
             .is_some_and(|level| level.eq_ignore_ascii_case("none")),
         "/db/backup" => !parameters.has("noleader"),
         "/db/changes" => changes::needs_leader(parameters.get("from")),
-        // A queue is the node's own.
+        // Each node has its own queue.
         "/db/execute" => !parameters.has("queue"),
         "/db/request" | "/db/load" | "/boot" | "/remove" => true,
         "/leader" => method == Method::POST,
@@ -72,7 +72,7 @@ pub(crate) fn needs_leader(route: &str, method: &Method, parameters: &QueryStrin
     }
 }
 
-/// Whether a body may be larger than memory, so that it can be passed on only once.
+/// Whether the request body may be larger than memory, so that it can be forwarded only once.
 pub(crate) fn is_streamed(route: &str) -> bool {
     matches!(route, "/db/load" | "/boot")
 }
@@ -88,7 +88,7 @@ pub(crate) fn only_reads(route: &str, body: &[u8]) -> bool {
 }
 
 impl Forwarder {
-    /// Passes a request on to the member that leads.
+    /// Forwards a request to `leader`.
     pub(crate) async fn forward<N: Node>(
         &self,
         node: &N,
@@ -116,7 +116,7 @@ impl Forwarder {
         }
     }
 
-    /// Passes a request on over a connection to the leader.
+    /// Forwards a request over an established connection to the leader.
     pub(crate) async fn send<N: Node>(
         &self,
         node: &N,
@@ -131,7 +131,7 @@ impl Forwarder {
             .headers_mut()
             .insert(FORWARDED, sender.rights.to_header());
         request.headers_mut().remove(USER);
-        // A name that no header can have is not told.
+        // A name that is not a valid header value is omitted.
         let user = sender.user.as_ref();
         let user = user.and_then(|user| HeaderValue::from_bytes(user.as_bytes()).ok());
         if let Some(user) = user {
@@ -146,7 +146,7 @@ impl Forwarder {
         let leader = link.member;
         let is_lost = async {
             node.leader(|now| now != Leader::At(leader)).await;
-            // Unless it has died, or is cut off, it says itself what has become of the request.
+            // Unless it has crashed or is partitioned, the former leader reports the outcome itself.
             tokio::time::sleep(FORMER_LEADER_GRACE).await;
         };
         tokio::select! {
@@ -168,7 +168,7 @@ impl Forwarder {
                 Ok(response) => break response,
                 Err(error) => error,
             };
-            // The request comes back if the connection was closed before it was sent.
+            // hyper returns the request if the connection was closed before it was sent.
             let Some(unsent) = error.take_message() else {
                 return Err(lost(error.error()));
             };
@@ -183,7 +183,7 @@ impl Forwarder {
         Ok(response)
     }
 
-    /// Sends writes that this node has taken, and returns what is answered to them.
+    /// Sends queued writes to the leader and returns the response body.
     pub(crate) async fn post<N: Node>(
         &self,
         node: &N,
@@ -220,7 +220,7 @@ impl Forwarder {
     }
 }
 
-/// The leader has gone after it was sent something.
+/// The error for a connection that failed after the request was sent.
 fn lost(error: &dyn std::error::Error) -> Refusal {
     let cause = describe(error);
     Refusal::lost(format!(
@@ -236,7 +236,7 @@ fn describe(error: &dyn std::error::Error) -> String {
     }
 }
 
-/// A request for a server names no host in its target.
+/// Strips the scheme and authority: a request to an origin server has only a path and a query.
 fn path_of(uri: &Uri) -> Uri {
     let mut parts = uri::Parts::default();
     parts.path_and_query = uri.path_and_query().cloned();

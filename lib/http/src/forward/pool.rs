@@ -15,14 +15,14 @@ use crate::heartbeat::{self, LastHeard, Receiver};
 use crate::members;
 use crate::node::Node;
 
-/// Connections that are kept for the next request.
+/// Maximum number of idle connections.
 const MAX_IDLE: usize = 64;
 /// Unused connections are closed after one to two of these periods, so that their heartbeats do not wake an idle node.
 const IDLE_PERIOD: Duration = Duration::from_secs(2);
-/// The longest response to a connection's first request.
+/// Maximum size of the response to a connection's first request.
 const HANDSHAKE_BYTES: usize = 4 << 10;
 
-/// A connection to the HTTP side of another member.
+/// An HTTP connection to another member.
 pub(crate) struct PooledConnection {
     pub(crate) member: u64,
     pub(crate) sender: SendRequest<Body>,
@@ -57,7 +57,8 @@ impl PooledConnection {
         })
     }
 
-    /// A connection that has missed a heartbeat gets no request, whose outcome would probably be unknown.
+    /// A connection that has missed a heartbeat is not used, because the outcome of a request would probably be
+    /// unknown.
     fn is_healthy(&self) -> bool {
         !self.sender.is_closed() && self.last_heard.get().elapsed() < 2 * heartbeat::INTERVAL
     }
@@ -70,7 +71,7 @@ pub(crate) struct ConnectionPool(Arc<Mutex<Idle>>);
 #[derive(Default)]
 struct Idle {
     links: Vec<PooledConnection>,
-    /// Whether the task runs that closes unused connections.
+    /// Whether the task that closes unused connections is running.
     is_swept: bool,
 }
 

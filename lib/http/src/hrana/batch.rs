@@ -1,4 +1,4 @@
-//! Batches: statements with conditions, by which clients make transactions.
+//! Batches: sequences of conditional statements, from which clients build transactions.
 
 use super::error::{RequestError, StreamError};
 use super::model::{Batch, Condition};
@@ -9,11 +9,11 @@ use crate::json;
 use crate::node::Session;
 use crate::refusal::Refusal;
 
-/// How the steps before have ended. Nothing: one was not run.
+/// Whether each earlier step succeeded. `None` if it was skipped.
 type Ended = [Option<bool>];
 
 impl Batch {
-    /// Refuses conditions about steps that do not come before.
+    /// Rejects conditions that do not refer to an earlier step.
     fn check(&self) -> Result<(), Refusal> {
         let is_valid = |(nth, condition): (usize, Option<&Condition>)| {
             condition.is_none_or(|condition| condition.is_about_steps_before(nth))
@@ -53,7 +53,7 @@ impl Condition {
     }
 }
 
-/// Whether the next step is to be run.
+/// Whether the next step runs.
 fn is_next(condition: Option<&Condition>, ended: &Ended, session: &impl Session) -> bool {
     condition.is_none_or(|condition| condition.holds(ended, !session.in_transaction()))
 }
@@ -100,7 +100,7 @@ pub(super) async fn write<S: Session>(
     Ok(())
 }
 
-/// Runs a batch, and writes what comes of it in lines, while it comes.
+/// Runs a batch and streams its result as newline-delimited JSON.
 pub(super) async fn write_lines<S: Session>(
     stream: &mut Stream<S>,
     batch: &Batch,

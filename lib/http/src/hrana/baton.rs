@@ -1,8 +1,9 @@
-//! Batons: the names of streams, which also say what would be lost with them.
+//! Batons: stream identifiers that also encode which state would be lost with the stream.
 //!
-//! A stream ends when it rests for too long, and with its leader. Some clients keep one for as long as they run, go on with the last
-//! baton that they were given, and would be refused for ever. So that they need not notice, another stream takes the place of one
-//! with which [nothing](Loss) was lost. That stands in the baton, because another node may be asked.
+//! A stream expires when it is idle for too long or the leader changes. Some clients keep one stream for their whole
+//! lifetime and always send the last baton, so they would fail forever. A new stream therefore transparently replaces
+//! one whose expiry [lost no state](Loss). The baton carries this information because the next request may reach
+//! another node.
 
 use ferrolite_sql_text::lexer::{Token, TokenKind, tokens};
 use ferrolite_sql_text::{TransactionEffect, classify};
@@ -10,17 +11,17 @@ use hyper::StatusCode;
 
 use crate::refusal::Refusal;
 
-/// What a client loses with its stream.
+/// The state that a client loses when its stream expires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Loss {
-    /// Nothing: it is as if it had just been opened.
+    /// Nothing: the stream is equivalent to a new one.
     #[default]
     Nothing,
-    /// What SQL's functions tell of its writes.
+    /// The values of `last_insert_rowid()`, `changes()` and `total_changes()`.
     Counts,
-    /// What was set or stored in it.
+    /// Settings, temporary objects or stored SQL.
     Settings,
-    /// Its transaction.
+    /// An open transaction.
     Transaction,
 }
 
@@ -31,10 +32,10 @@ const LOSSES: [(Loss, char); 4] = [
     (Loss::Transaction, 't'),
 ];
 
-/// Bytes of a baton that nobody can guess.
+/// Number of random bytes in a baton.
 const SECRET_BYTES: usize = 16;
 
-/// A baton for a stream with which this would be lost.
+/// Generates a baton that encodes `loss`.
 pub(super) fn new(loss: Loss) -> Result<String, Refusal> {
     let mut bytes = [0; SECRET_BYTES];
     getrandom::fill(&mut bytes).map_err(|error| {
@@ -48,7 +49,7 @@ pub(super) fn new(loss: Loss) -> Result<String, Refusal> {
         .collect())
 }
 
-/// What is lost with the stream that a baton named, if it is one.
+/// Decodes the loss from a baton. Returns `None` if the baton is malformed.
 pub(super) fn loss(baton: &str) -> Option<Loss> {
     let mut losses = LOSSES.iter();
     let (loss, letter) = losses.find(|(_, letter)| baton.ends_with(*letter))?;
@@ -61,7 +62,7 @@ fn is_one_of(first: &Token, sql: &str, words: &[&str]) -> bool {
 }
 
 impl Loss {
-    /// What the first statement of a text leaves in its stream, apart from a transaction.
+    /// The state that the first statement in `sql` leaves in its stream, apart from a transaction.
     pub(super) fn after(sql: &str) -> Self {
         const NOTHING: [&str; 6] = [
             "select", "values", "explain", "analyze", "reindex", "vacuum",
@@ -91,7 +92,7 @@ impl Loss {
         }
     }
 
-    /// As [`by`](Self::after), before the statement is run.
+    /// Like [`after`](Self::after), for a statement that has not run yet and may open a transaction.
     pub(super) fn predicted(sql: &str) -> Self {
         if classify(sql).transaction == TransactionEffect::Opens {
             return Self::Transaction;
@@ -119,21 +120,21 @@ fn is_read_only_pragma(sql: &str) -> bool {
     true
 }
 
-/// Whether it is about a transaction itself.
+/// Whether the first statement is transaction control.
 pub(super) fn is_control(sql: &str) -> bool {
     const WORDS: [&str; 6] = ["begin", "savepoint", "release", "commit", "end", "rollback"];
     let first = tokens(sql).next();
     first.is_some_and(|first| is_one_of(&first, sql, &WORDS))
 }
 
-/// Whether it takes a whole transaction back.
+/// Whether the first statement rolls back the whole transaction.
 pub(super) fn rolls_back(sql: &str) -> bool {
     let first = tokens(sql).next();
     first.is_some_and(|first| first.is_keyword(sql, "rollback"))
         && classify(sql).transaction == TransactionEffect::Closes
 }
 
-/// Whether it may ask what the writes before it have done.
+/// Whether `sql` calls a function that reports on earlier writes.
 pub(super) fn reads_change_counters(sql: &str) -> bool {
     const FUNCTIONS: [&str; 3] = ["last_insert_rowid", "changes", "total_changes"];
     let mut tokens = tokens(sql).peekable();
@@ -148,7 +149,7 @@ pub(super) fn reads_change_counters(sql: &str) -> bool {
     false
 }
 
-/// `BEGIN READONLY` is libSQL's own. The same text with a BEGIN that the engine knows, of the same length.
+/// Rewrites libSQL's `BEGIN READONLY` at offset `at` to a plain `BEGIN`, preserving all offsets.
 pub(super) fn without_readonly(sql: &str, at: usize) -> Option<String> {
     let rest = sql.get(at..)?;
     let mut tokens = tokens(rest);
@@ -174,7 +175,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
-    /// A baton says what it was made with, and nothing else is one.
+    /// A baton round-trips its loss, and other strings are rejected.
     #[test]
     fn written_and_read() {
         for (known, _) in LOSSES {
@@ -188,7 +189,7 @@ mod tests {
         }
     }
 
-    /// Nobody is given another stream who would miss something in it.
+    /// A stream with state that its client would miss is never replaced silently.
     #[test]
     fn what_statements_leave() {
         for (sql, left) in [
@@ -211,7 +212,7 @@ mod tests {
         assert_eq!(Loss::predicted("SELECT 1"), Loss::Nothing);
     }
 
-    /// The questions that a new stream cannot answer for an old one, and the one statement that ends what is lost.
+    /// Detects reads of the change counters, and the statement that ends a lost transaction.
     #[test]
     fn words() {
         assert!(reads_change_counters(
@@ -223,7 +224,7 @@ mod tests {
         assert!(rolls_back("rollback;") && !rolls_back("ROLLBACK TO a") && !rolls_back("COMMIT"));
     }
 
-    /// libSQL's way to begin a transaction that only reads, in both forms, with what comes behind it.
+    /// Both forms of `BEGIN READONLY` are rewritten, and the following statements are preserved.
     #[test]
     fn readonly() {
         let begin = "SELECT 1; begin transaction READONLY; SELECT 2";

@@ -1,4 +1,4 @@
-//! What goes wrong, in the words of libSQL's clients.
+//! Errors in the format that libSQL clients expect.
 
 use ferrolite_wire::ErrorCode;
 use hyper::{Response, StatusCode};
@@ -10,22 +10,22 @@ use crate::node::Failure;
 use crate::refusal::Refusal;
 use crate::reply::reply;
 
-/// The type of all answers. Clients look for an error's text only if it is exactly this.
+/// The content type of responses. Clients parse an error message only if the type matches exactly.
 pub(super) const JSON: &str = "application/json";
 
-/// What a request of a stream is answered with that has failed. The stream goes on.
+/// The error result of one request in a stream. The stream remains usable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct StreamError {
     pub(super) message: String,
     pub(super) code: &'static str,
 }
 
-/// What may go wrong with one of them.
+/// The ways in which a request in a stream can fail.
 #[derive(Debug)]
 pub(super) enum RequestError {
-    /// It has failed.
+    /// Only this request failed.
     Statement(StreamError),
-    /// The client has broken the protocol: the stream ends.
+    /// The stream ends, for example after a protocol violation.
     Fatal(Refusal),
 }
 
@@ -84,7 +84,7 @@ impl From<Refusal> for RequestError {
     }
 }
 
-/// The first version has no place for a statement's failure but the answer's status.
+/// Version 1 can report a statement's failure only through the HTTP status.
 impl From<RequestError> for Refusal {
     fn from(request_error: RequestError) -> Self {
         match request_error {
@@ -103,7 +103,7 @@ impl From<RequestError> for Refusal {
     }
 }
 
-/// A refusal. Clients differ in which of its fields they show.
+/// Builds an error response. The message appears twice because clients read different fields.
 pub(crate) fn refused(refusal: &Refusal) -> Response<Body> {
     let mut out = String::from("{");
     for (name, value) in [

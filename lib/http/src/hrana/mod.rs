@@ -1,7 +1,8 @@
-//! libSQL's protocol over HTTP, in its versions 1, 2 and 3: its clients work with Ferrolite.
+//! Hrana, libSQL's protocol, over HTTP in versions 1, 2 and 3.
 //!
-//! [`model`] is what they send. A [`stream`] is a session that may live over several requests; in between it waits with the other
-//! [`streams`], under a [`baton`]. Answers are written while they are made; the baton for the next request comes last, when the stream waits for it.
+//! [`model`] defines the request types. A [`stream`] is a session that can span several requests. Between requests it
+//! is kept in the [`stream_table`] under a [`baton`]. Responses are streamed. The baton for the next request comes
+//! last, after the stream has been stored.
 
 mod batch;
 mod baton;
@@ -37,18 +38,18 @@ use crate::retry_guard::{Resent, RetryGuard};
 use crate::rqlite::control;
 use crate::service::{Call, Service};
 
-/// Whether a path is one of this protocol.
+/// Whether a route belongs to this protocol.
 pub(crate) fn handles(route: &str) -> bool {
     matches!(route.as_bytes(), [b'/', b'v', b'0'..=b'9', ..])
 }
 
-/// Answers one of the protocol's requests.
+/// Handles a Hrana request.
 pub(crate) async fn answer<N: Node>(
     service: &Service<N>,
     call: Call,
 ) -> Result<Response<Body>, Refusal> {
     match (call.route, &call.method) {
-        // Whether this version is spoken.
+        // Version probe.
         ("/v1" | "/v2" | "/v3", &Method::GET) => {
             Ok(reply(StatusCode::OK, JSON, Body::Whole("{}".into())))
         }
@@ -60,7 +61,7 @@ pub(crate) async fn answer<N: Node>(
     }
 }
 
-/// Reads a body. With it comes what it takes of the memory for bodies.
+/// Reads and parses a request body. Also returns the body's memory reservation.
 async fn read<N: Node, T: DeserializeOwned>(
     service: &Service<N>,
     call: Call,
@@ -71,7 +72,7 @@ async fn read<N: Node, T: DeserializeOwned>(
     Ok((read, body.held))
 }
 
-/// The stream that a baton names, or a new one. `first` is what is to be run in it first.
+/// Returns the stream that a baton identifies, or a new one. `first` is the first statement to run.
 async fn resume<N: Node>(
     service: &Service<N>,
     baton: Option<&str>,
@@ -95,9 +96,9 @@ async fn resume<N: Node>(
     let first = first.and_then(|stmt| stmt.sql.as_deref());
     let is_known = match lost {
         Loss::Nothing | Loss::Counts => true,
-        // What is not there any more is not missed by who has been told.
+        // Lost settings are reported once. A retry with the same baton gets a new stream.
         Loss::Settings => baton.is_some_and(|baton| service.streams.mark_notified(baton)),
-        // Nothing that was meant for the transaction may be run without it, until its client has ended it too.
+        // Statements meant for the lost transaction must not run outside it. Only a rollback is accepted.
         Loss::Transaction => first.is_some_and(baton::rolls_back),
     };
     if !is_known {
@@ -154,7 +155,7 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
             json::text(out.text(), &baton);
             streams.keep(baton, stream, permit);
         } else {
-            // Before its client learns that it is closed, so that others can have the writer's turn.
+            // Dropped before the client sees the response, so that the write lock is already free.
             drop(stream);
             out.push("null");
         }
@@ -179,7 +180,7 @@ async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Bo
     )
     .await?;
     let streams = Arc::clone(&service.streams);
-    // It comes first here, so it has to say what will be.
+    // A cursor sends the baton first, so the loss has to be predicted.
     let baton = baton::new(stream.loss_after(&cursor.batch))?;
     let body = body::produce(move |mut out| async move {
         json::number(
@@ -188,14 +189,14 @@ async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Bo
         );
         batch::write_lines(&mut stream, &cursor.batch, &mut out).await?;
         drop(held);
-        // The last lines leave after this: who has read them finds the stream.
+        // The last lines are sent after this, so a client that has read them finds the stream.
         streams.keep(baton, stream, permit);
         Ok(out)
     });
     Ok(reply(StatusCode::OK, "text/plain", body.await?))
 }
 
-/// The first version's answer: a result, without a stream.
+/// Builds a version 1 response: one result, without a stream.
 async fn single_result<F>(write: impl FnOnce(Output) -> F) -> Result<Response<Body>, Refusal>
 where
     F: Future<Output = Result<Output, RequestError>> + Send + 'static,

@@ -1,6 +1,6 @@
-//! What libSQL's clients send.
+//! Hrana request types.
 //!
-//! A field that is missing and one that is null are the same, and fields that are not known are left alone.
+//! A missing field is equivalent to null, and unknown fields are ignored.
 
 use base64::Engine;
 use base64::alphabet;
@@ -9,7 +9,7 @@ use ferrolite_wire::Value;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
-/// Bytes come with the padding of Base64 or without, and are sent without.
+/// Base64 that is decoded with or without padding, and encoded without.
 pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new()
@@ -25,7 +25,7 @@ pub(crate) struct Pipeline {
 }
 
 impl Pipeline {
-    /// The statement that is to be run first, if one is.
+    /// The statement that runs first, if the pipeline begins with one.
     pub(super) fn first(&self) -> Option<&Stmt> {
         match self.requests.first()? {
             Request::Execute { stmt } => Some(stmt),
@@ -62,7 +62,7 @@ pub(crate) enum Request {
     Close,
 }
 
-/// SQL, or the number that it was stored under.
+/// SQL, or the ID under which it was stored.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Text {
     pub(super) sql: Option<String>,
@@ -84,7 +84,7 @@ pub(crate) struct NamedArg {
     pub(super) value: Arg,
 }
 
-/// A value, as it is sent.
+/// A value in its wire format.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum Arg {
@@ -100,13 +100,13 @@ pub(crate) enum Arg {
         value: String,
     },
     Blob {
-        // libSQL's client for Go leaves it out where there are no bytes.
+        // libSQL's Go client omits the field for an empty blob.
         #[serde(default, deserialize_with = "bytes")]
         base64: Vec<u8>,
     },
 }
 
-/// Integers are texts, because JavaScript has none of 64 bits.
+/// Integers are sent as strings, because JavaScript numbers cannot hold 64 bits.
 fn integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     let text = String::deserialize(deserializer)?;
     text.parse().map_err(D::Error::custom)
@@ -147,7 +147,7 @@ pub(crate) struct Step {
     pub(super) stmt: Stmt,
 }
 
-/// When a step is run.
+/// The condition under which a step runs.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum Condition {

@@ -1,4 +1,4 @@
-//! Results, as libSQL's clients read them.
+//! Encodes statement results as Hrana JSON.
 
 use ferrolite_wire::{ErrorCode, Value, ValueRef};
 
@@ -71,16 +71,16 @@ pub(super) fn columns(out: &mut String, columns: &[Column]) {
     out.push(']');
 }
 
-/// How a result is written.
+/// The layout of a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layout {
     /// As one object.
     Whole,
-    /// In lines, as that of a step: one at its beginning, one for each row, one at its end.
+    /// As the lines of a cursor step: one at the beginning, one for each row, and one at the end.
     Lines { step: usize },
 }
 
-/// The result of a statement, as it is written.
+/// Writes the result of one statement.
 pub(super) struct ResultWriter<'o> {
     out: &'o mut Output,
     start: usize,
@@ -135,7 +135,7 @@ impl<'o> ResultWriter<'o> {
         Ok(())
     }
 
-    /// Writes what the statement has done.
+    /// Writes the row count and last rowid, and closes the result.
     pub(super) fn finish(self, done: ExecSummary) {
         let (before, after) = match self.layout {
             Layout::Whole => ("]", ""),
@@ -154,7 +154,7 @@ impl<'o> ResultWriter<'o> {
 impl Rows for ResultWriter<'_> {
     fn begin(&mut self, head: &ResultHeader) {
         self.columns = head.columns.len();
-        // No rows have come, so nothing of it has left.
+        // No rows have been written, so none of this result has been sent.
         self.out.rewind(self.start);
         self.open(&head.columns);
     }

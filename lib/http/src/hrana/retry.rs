@@ -1,4 +1,4 @@
-//! Which of libSQL's requests may be sent again when their outcome is unknown.
+//! Decides which Hrana requests are safe to retry when their outcome is unknown.
 
 use std::collections::HashMap;
 
@@ -39,7 +39,7 @@ pub(crate) fn only_reads(route: &str, body: &[u8]) -> bool {
 #[derive(Default)]
 struct EffectScan {
     strongest: Effect,
-    /// The texts that the request itself stores. Those of earlier requests are known only to the leader.
+    /// The SQL that this request stores. SQL stored by earlier requests is known only to the leader.
     stored: HashMap<i64, Effect>,
 }
 

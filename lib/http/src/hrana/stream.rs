@@ -1,4 +1,4 @@
-//! A stream: one session, and the requests that are run in it, in their order.
+//! A Hrana stream: one session, in which requests run in order.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::read_only::Effect;
 use crate::refusal::Refusal;
 use crate::retry_guard::RetryGuard;
 
-/// Texts that a client may store, and the bytes of one.
+/// Maximum number of SQL strings that a stream may store, and the maximum size of each.
 const MAX_STORED_SQL: usize = 50;
 const MAX_STORED_SQL_BYTES: usize = 5000;
 
@@ -29,16 +29,16 @@ const MAX_STORED_SQL_BYTES: usize = 5000;
 pub(crate) struct Stream<S> {
     pub(super) database: String,
     pub(super) session: RetryGuard<S>,
-    /// How far its client may go.
+    /// The client's access level.
     pub(super) extent: AccessLevel,
     stored: HashMap<i64, Arc<str>>,
     /// The current request may have committed a write, so it cannot be sent to another leader.
     pub(super) may_have_committed: bool,
-    /// What its statements have left in it.
+    /// The state that statements have left in the session.
     left: Loss,
-    /// It took the place of one that has written.
+    /// This stream replaces an expired one that had written.
     pub(super) has_lost_counts: bool,
-    /// Its transaction was begun to read only.
+    /// The open transaction was begun with `BEGIN READONLY`.
     only_reads: bool,
 }
 
@@ -56,7 +56,7 @@ impl<S: Session> Stream<S> {
         }
     }
 
-    /// What its client would lose with it.
+    /// The state that the client would lose if the stream expired now.
     pub(super) fn loss(&self) -> Loss {
         if self.session.in_transaction() {
             Loss::Transaction
@@ -69,7 +69,7 @@ impl<S: Session> Stream<S> {
         }
     }
 
-    /// What its client would lose with it after a batch.
+    /// The state that the client would lose if the stream expired after `batch`.
     pub(super) fn loss_after(&self, batch: &Batch) -> Loss {
         let by = |stmt: &Stmt| {
             stmt.sql
@@ -93,7 +93,7 @@ impl<S: Session> Stream<S> {
         }
     }
 
-    /// Runs a statement, which has to stand alone.
+    /// Runs a single statement. SQL with a second statement is rejected.
     pub(super) async fn run(
         &mut self,
         stmt: &Stmt,
@@ -150,7 +150,7 @@ impl<S: Session> Stream<S> {
                     || !self.session.in_transaction() && Effect::of_first(text) != Effect::Reads;
                 let was_aborted =
                     was_in_transaction && ran.is_err() && !self.session.in_transaction();
-                // What its client sends next may be meant for the transaction that this has ended.
+                // The client's next statements may be meant for the transaction that this failure has aborted.
                 let left = if was_aborted {
                     Loss::Transaction
                 } else {
@@ -158,7 +158,7 @@ impl<S: Session> Stream<S> {
                 };
                 self.left = self.left.max(left);
                 let done = ran?;
-                // From here on they are about its own.
+                // After an insert, the counters describe this stream's own writes.
                 self.has_lost_counts &= done.last_rowid == 0;
                 Ok(done)
             }
@@ -185,7 +185,7 @@ impl<S: Session> Stream<S> {
         Ok(())
     }
 
-    /// Runs all statements of a text, up to the first that fails.
+    /// Runs all statements of a script, stopping at the first failure.
     async fn sequence(&mut self, text: &Text) -> Result<(), RequestError> {
         let sql = self.sql(text.sql.as_deref(), text.sql_id)?;
         let mut next = Some(0);
@@ -248,7 +248,7 @@ impl<S: Session> Stream<S> {
         Ok(())
     }
 
-    /// Answers a request, and writes the fields of its response.
+    /// Runs a request and writes the fields of its response.
     async fn respond(&mut self, request: Request, out: &mut Output) -> Result<(), RequestError> {
         let kind = match &request {
             Request::Execute { .. } => "execute",
@@ -292,7 +292,7 @@ impl<S: Session> Stream<S> {
         Ok(())
     }
 
-    /// Answers a request of a pipeline. One that fails says so in its place.
+    /// Runs one request of a pipeline. If it fails, an error result is written instead.
     pub(super) async fn answer(
         &mut self,
         request: Request,
@@ -314,7 +314,7 @@ impl<S: Session> Stream<S> {
     }
 }
 
-/// Takes back what was written of a result that has failed. Where some has left, the whole answer has to be broken off.
+/// Discards the partial output of a failed result. If some of it has been sent, the whole response must be aborted.
 pub(super) fn discard_partial_result(
     out: &mut Output,
     start: usize,

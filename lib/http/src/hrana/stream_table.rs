@@ -1,7 +1,8 @@
-//! Streams between two requests of their clients.
+//! The table of idle Hrana streams.
 //!
-//! Each waits under its [baton](super::baton), which nobody can guess and which is good once. One that is not asked for in time is closed:
-//! its transaction is rolled back, and others get the writer's turn. Those without a transaction keep nobody waiting, and have more time.
+//! Between requests, a stream is stored under its [baton](super::baton), which is unguessable and valid once. A stream
+//! that is not resumed in time is closed, which rolls back its transaction and releases the write lock. Streams without
+//! a transaction block no other client and have a longer timeout.
 //!
 //! A stream belongs to the user who opened it. It is closed when that user loses a right that it depends on.
 
@@ -20,9 +21,9 @@ use crate::node::Session;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 
-/// How long a stream may rest that has settings, but no transaction.
+/// Idle timeout of a stream that has settings but no transaction.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
-/// Clients that are remembered to have been told that their streams are gone.
+/// Maximum number of batons remembered as already reported expired.
 const MAX_NOTIFIED: usize = 10_000;
 
 /// See the [module](self).
@@ -39,15 +40,15 @@ struct Waiting<S> {
     owner: Permit,
     /// The rights that its owner must keep.
     needed: Rights,
-    /// Closes it on timeout or revocation.
+    /// The task that closes the stream on timeout or revocation.
     timer: AbortHandle,
 }
 
-/// What a baton leads to.
+/// The result of looking up a baton.
 pub(super) enum Found<S> {
-    /// Its stream.
+    /// The stream is still open.
     Waiting(Box<Stream<S>>),
-    /// That has ended, and with it went this.
+    /// The stream has expired, and this state was lost.
     Gone(Loss),
 }
 
@@ -61,7 +62,7 @@ impl<S: Session> StreamTable<S> {
         }
     }
 
-    /// Whether there is room for one more.
+    /// Fails if no further stream may be opened.
     pub(super) fn check_capacity(&self) -> Result<(), Refusal> {
         if self.waiting.lock().len() < self.max_streams {
             return Ok(());
@@ -70,7 +71,7 @@ impl<S: Session> StreamTable<S> {
         Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message).with_code("BLOCKED"))
     }
 
-    /// The stream that a baton names, for the holder of `permit`.
+    /// Removes and returns the stream that a baton identifies, for the holder of `permit`.
     pub(super) fn take(
         &self,
         baton: &str,
@@ -105,7 +106,7 @@ impl<S: Session> StreamTable<S> {
         Ok(Found::Waiting(Box::new(kept.stream)))
     }
 
-    /// Whether the client with this baton has been told before that its stream is gone. From here on it has.
+    /// Records that the expiry of this baton's stream is being reported. Returns whether it was reported before.
     pub(super) fn mark_notified(&self, baton: &str) -> bool {
         let mut notified = self.notified.lock();
         if notified.iter().any(|known| known == baton) {
@@ -118,7 +119,7 @@ impl<S: Session> StreamTable<S> {
         false
     }
 
-    /// Keeps a stream for the next request of its client, unless another would do as well.
+    /// Stores a stream for the client's next request, unless a new stream would be equivalent.
     pub(super) fn keep(self: &Arc<Self>, baton: String, mut stream: Stream<S>, owner: Permit) {
         stream.session.suspend();
         let timeout = match baton::loss(&baton) {
@@ -141,7 +142,7 @@ impl<S: Session> StreamTable<S> {
             let _ = tokio::time::timeout(timeout, permit.revoked(needed)).await;
             if let Some(streams) = streams.upgrade() {
                 let expired = streams.waiting.lock().remove(&name);
-                // Its end may take a moment, in which others need the table.
+                // Closing a session can be slow, so it happens outside the lock.
                 drop(expired);
             }
         });
@@ -154,7 +155,7 @@ impl<S: Session> StreamTable<S> {
         waiting.insert(baton, kept);
     }
 
-    /// Closes all.
+    /// Closes all streams.
     pub(crate) fn close(&self) {
         let waiting = std::mem::take(&mut *self.waiting.lock());
         for kept in waiting.values() {

@@ -1,4 +1,4 @@
-//! Who the members are, how this one is, and who leads.
+//! The cluster endpoints: `/nodes`, `/status`, `/leader` and `/remove`.
 
 use std::time::{Duration, SystemTime};
 
@@ -16,7 +16,7 @@ use crate::refusal::Refusal;
 use crate::reply;
 use crate::service::{Call, Service};
 
-/// How long a member may take to say how it is: clients ask for all of them before they connect.
+/// Default timeout for probing a member. Clients request the member list before they connect.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 fn described(member: &Member) -> Value {
@@ -72,7 +72,7 @@ pub(super) async fn leader<N: Node>(
     Ok(reply::json(described(leader).to_string()))
 }
 
-/// Reads `{"id":"NODE"}`, which names a node and nothing else.
+/// Parses `{"id":"NODE"}`. Other fields are rejected.
 fn named(body: &[u8]) -> Result<u64, Refusal> {
     let fields: Map<String, Value> =
         serde_json::from_slice(body).map_err(|_| Refusal::bad_request("invalid JSON body"))?;

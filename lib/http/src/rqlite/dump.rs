@@ -1,4 +1,4 @@
-//! A database as SQL, read in one transaction. [`ferrolite_sql_text::dump`] lays out the text.
+//! SQL dump of a database, read in one transaction. [`ferrolite_sql_text::dump`] determines the layout.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::access::AccessLevel;
 use crate::body::Output;
 use crate::node::{Failure, ResultHeader, Rows, Session, Statement};
 
-/// Writes the whole database, or the tables of these names with what belongs to them.
+/// Dumps the whole database, or only `tables` and the objects that belong to them.
 pub(super) async fn write(
     session: &mut impl Session,
     tables: Option<&[String]>,
@@ -70,7 +70,7 @@ async fn run(session: &mut impl Session, sql: &str, rows: &mut impl Rows) -> Res
     session.run(statement, rows).await.map(drop)
 }
 
-/// A row of the schema table, if it belongs to one of the wanted tables.
+/// Converts a row of the schema table, if it belongs to one of the selected tables.
 fn entry(row: &[Value], tables: Option<&[String]>) -> Option<Entry> {
     let [
         Value::Text(kind),
@@ -93,7 +93,7 @@ fn entry(row: &[Value], tables: Option<&[String]>) -> Option<Entry> {
     })
 }
 
-/// A few rows.
+/// Collects a small result in memory.
 #[derive(Default)]
 struct Collected {
     columns: usize,
@@ -117,7 +117,7 @@ impl Rows for Collected {
     }
 }
 
-/// Rows as statements that insert them.
+/// Writes rows as INSERT statements.
 struct Writer<'o> {
     inserts: Inserts,
     columns: usize,
@@ -150,7 +150,7 @@ fn cell(value: &Value) -> Cell<'_> {
     }
 }
 
-/// The failure of a dump that cannot be made in a form.
+/// The error for an unsupported backup format.
 pub(super) fn invalid_format() -> Failure {
     Failure::new(ErrorCode::ERROR, "invalid backup format")
 }

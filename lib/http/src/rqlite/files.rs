@@ -1,4 +1,4 @@
-//! Whole databases, out and in.
+//! Backup and restore: `/db/backup`, `/db/load` and `/boot`.
 
 use std::io::Write;
 use std::sync::{Arc, OnceLock};
@@ -22,19 +22,19 @@ use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::service::{Call, Service};
 
-/// How every SQLite file begins.
+/// The magic string at the start of every SQLite file.
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
-/// Where its header says whether the journal is rolled back or a log written ahead.
+/// The header bytes that select a rollback journal or WAL mode.
 const JOURNAL: std::ops::Range<usize> = 18..20;
 const ROLLED_BACK: u8 = 1;
 /// The change feed position of a backup.
 const POSITION: HeaderName = HeaderName::from_static("x-ferrolite-position");
 
-/// Parts of a file on their way out, changed as the client wants them.
+/// Streams a database file, optionally compressed or with a changed journal mode.
 struct BackupWriter {
     out: Output,
     compressed: Option<GzEncoder<Vec<u8>>>,
-    /// The header is to say that there is no log.
+    /// Whether the header still has to be set to rollback journal mode.
     without_log: bool,
     position: Arc<OnceLock<FullPosition>>,
 }
@@ -128,7 +128,7 @@ pub(super) async fn backup<N: Node>(
     Ok(response)
 }
 
-/// Takes an SQLite file, which replaces the database, or SQL, which is run.
+/// Handles `/db/load`. An SQLite file replaces the database, and SQL is executed.
 pub(super) async fn load<N: Node>(
     service: &Service<N>,
     mut call: Call,
@@ -144,7 +144,7 @@ pub(super) async fn load<N: Node>(
         return Ok(reply::json(r#"{"results":[]}"#));
     }
     let begun = Instant::now();
-    // It comes in parts, and its length does not matter.
+    // The script is streamed, so its total length is not limited.
     let held = service.body_budget.reserve(0)?;
     let session = service
         .node
@@ -167,7 +167,7 @@ pub(super) async fn load<N: Node>(
     Ok(reply(StatusCode::OK, reply::JSON, body.await?))
 }
 
-/// Takes an SQLite file, and nothing else.
+/// Handles `/boot`, which accepts only an SQLite file.
 pub(super) async fn boot<N: Node>(
     service: &Service<N>,
     mut call: Call,

@@ -1,12 +1,12 @@
-//! `PRAGMA foreign_keys` lasts for the client's connection.
+//! Keeps `PRAGMA foreign_keys` in effect for the client's connection.
 //!
-//! A migration that turns foreign keys off and drops a table in a later request must not cascade. Sessions end with their request,
-//! so the node that has the client's connection remembers the setting, and states it in a header of each later request. That header
-//! also reaches the leader when the request is forwarded, whichever node leads by then. The response reports the new setting in the
-//! same header.
+//! A migration that turns foreign keys off and drops a table in a later request must not cascade. Sessions end with
+//! their request, so the node that has the client's connection remembers the setting and adds it as a header to each
+//! later request. That header also reaches the current leader when the request is forwarded. The response reports the
+//! new setting in the same header.
 //!
-//! A proxy may send the requests of several users over one connection, so the setting applies only to requests for the same
-//! database with the same credentials.
+//! A proxy may send the requests of several users over one connection, so the setting applies only to requests for the
+//! same database with the same credentials.
 
 use hyper::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Request};
@@ -28,7 +28,8 @@ type Scope = (String, Option<HeaderValue>);
 pub(crate) struct ConnectionSettings(Mutex<Vec<Scope>>);
 
 impl ConnectionSettings {
-    /// States the setting in a request. Returns its scope, unless the request comes from a node that remembers the setting itself.
+    /// Adds the setting to a request. Returns its scope, unless the request comes from a node that remembers the
+    /// setting itself.
     pub(crate) fn apply<B>(&self, target: &Target<'_>, request: &mut Request<B>) -> Option<Scope> {
         let headers = request.headers_mut();
         if headers.contains_key(FORWARDED) {

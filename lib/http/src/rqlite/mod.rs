@@ -1,7 +1,8 @@
-//! rqlite's API: its clients, and the `curl` lines of its users, work with Ferrolite.
+//! rqlite's HTTP API, for its client libraries and for `curl`.
 //!
-//! [`request`] reads what they ask, [`run`] runs it, and [`answer`] writes what comes of it. [`queue`] takes writes that nobody waits
-//! for. [`state`] refuses session state that would be lost with its request. [`cluster`] tells who the members are, and [`files`] moves whole databases.
+//! [`request`] parses statements, [`run`] executes them, and [`result`] encodes the results. [`queue`] implements
+//! queued writes. [`state`] rejects session state that would be lost with its request. [`cluster`] serves membership
+//! and status, and [`files`] backup and restore.
 
 mod cluster;
 mod dump;
@@ -41,15 +42,15 @@ use crate::reply::{self, reply};
 use crate::retry_guard::{Resent, RetryGuard};
 use crate::service::{Call, Service};
 
-/// The version of rqlite whose API this is.
+/// The rqlite version whose API is implemented.
 pub(crate) const API_VERSION: &str = "v10.2.7";
 pub(crate) const VERSION: HeaderName = HeaderName::from_static("x-rqlite-version");
 pub(crate) const SERVED_BY: HeaderName = HeaderName::from_static("x-rqlite-served-by");
 
-/// How long what waits for others may take, if the client does not say.
+/// Default for the `timeout` parameter.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Answers one of the API's requests.
+/// Handles an rqlite request.
 pub(crate) async fn answer<N: Node>(
     service: &Service<N>,
     call: Call,
@@ -65,7 +66,7 @@ pub(crate) async fn answer<N: Node>(
         ("/db/backup", &Method::GET) => files::backup(service, call).await,
         ("/db/load", &Method::POST) => files::load(service, call).await,
         ("/boot", &Method::POST) => files::boot(service, call).await,
-        // A node writes snapshots by itself, when one is needed: there is never anything to do.
+        // A node takes snapshots automatically, so there is nothing to do.
         ("/snapshot", &Method::POST) => Ok(reply::empty(StatusCode::NO_CONTENT)),
         ("/reap", &Method::POST) => Ok(reply::json(
             r#"{"snapshots_reaped":0,"wals_checkpointed":0}"#,
@@ -84,11 +85,11 @@ pub(crate) fn only_reads(body: &[u8]) -> bool {
     request::parse(body).is_ok_and(|statements| !run::may_write(&statements))
 }
 
-/// The statements that a request brings.
+/// The statements of a request.
 #[derive(Default)]
 struct Submission {
     statements: Vec<SqlRequest>,
-    /// What they take of the memory for bodies.
+    /// Their reservation in the body budget.
     held: Option<Arc<Reservation>>,
 }
 
@@ -149,7 +150,7 @@ impl RequestOptions {
     }
 }
 
-/// How new a client wants what it reads. Only what asks for no level may be old: all others are the newest.
+/// The requested read consistency. Only `level=none` allows stale reads; all other levels are linearizable.
 fn reads(parameters: &QueryString) -> Result<ReadConsistency, Refusal> {
     let freshness = parameters
         .duration("freshness")?
@@ -208,7 +209,7 @@ async fn statements<N: Node>(
     Ok(response)
 }
 
-/// Statements as they are run: as they were sent, since none needs to be run twice.
+/// Handles `/db/sql`. Statements are returned unchanged: each runs only once, so none needs rewriting.
 async fn rewritten<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
     let sql_request = read_statements(service, call).await?;
     let mut out = r#"{"results":["#.to_owned();

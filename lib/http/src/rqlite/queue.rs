@@ -1,7 +1,8 @@
-//! Writes that nobody waits for: they are numbered, gathered, and written by one task, in their order, until they are.
+//! Queued writes: requests that are acknowledged before they are committed.
 //!
-//! A number is of this node, and rises from the time in nanoseconds at its start. What waits here is in memory alone: it is lost with
-//! the node, as its clients have agreed to.
+//! One task batches the requests and writes them in order, with retries. Sequence numbers are local to the node and
+//! start at its start time in nanoseconds. The queue is held only in memory and is lost with the node, which clients
+//! accept by using it.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -29,13 +30,13 @@ use crate::refusal::Refusal;
 use crate::reply;
 use crate::service::{Call, Service};
 
-/// Statements that are written together.
+/// A batch is closed once it has this many statements.
 const BATCH_STATEMENTS: usize = 128;
-/// How long the first of them waits for others.
+/// How long the first request of a batch waits for more.
 const BATCH_DELAY: Duration = Duration::from_millis(50);
-/// Requests that may wait.
+/// Maximum number of queued requests.
 const MAX_QUEUED: usize = 1024;
-/// After a write that has failed.
+/// Delay before a failed batch is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 struct Item {
@@ -46,11 +47,11 @@ struct Item {
     is_stateful: bool,
 }
 
-/// What a batch has in common.
+/// The database and sender, which all requests in a batch must share.
 #[derive(PartialEq, Eq)]
 struct Origin {
     database: String,
-    /// For the leader, if it is another node.
+    /// Sent to the leader if the batch is forwarded.
     authorization: Option<HeaderValue>,
     permit: Permit,
 }
@@ -59,7 +60,7 @@ struct Origin {
 pub(crate) struct Queue {
     items: mpsc::Sender<Item>,
     written: watch::Receiver<u64>,
-    /// The last number that was given, and what the task begins with.
+    /// The last sequence number issued, and the writer task's channels until that task is spawned.
     next: Mutex<(u64, Option<Start>)>,
 }
 
@@ -86,12 +87,12 @@ impl Queue {
         }
     }
 
-    /// The number up to which all is written.
+    /// The sequence number up to which the queue has been processed.
     pub(crate) fn written(&self) -> u64 {
         *self.written.borrow()
     }
 
-    /// Waits until all is written that was given a number.
+    /// Waits until all accepted requests have been processed.
     pub(crate) async fn drain(&self) {
         let (last, is_unused) = {
             let next = self.next.lock();
@@ -123,7 +124,7 @@ impl Queue {
         let slot = self.items.reserve().await;
         let slot =
             slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "queue closed"))?;
-        // Under the lock, so that they are written in the order of their numbers.
+        // Holding the lock keeps the queue in sequence number order.
         let mut next = self.next.lock();
         if let Some(start) = next.1.take() {
             let (node, forwarder) = (Arc::clone(&service.node), Arc::clone(&service.forwarder));
@@ -162,7 +163,7 @@ pub(super) async fn enqueue<N: Node>(
     let permit = call.permit.clone();
     let were_off = foreign_keys::are_off(&call.headers);
     let mut sql_request = match read_statements(service, call).await {
-        // With nothing to write, it is waited for what was sent before.
+        // An empty request with `wait` waits for the earlier requests.
         Err(refusal) if wait && refusal.message == request::NO_STATEMENTS => Submission::default(),
         sql_request => sql_request?,
     };
@@ -209,7 +210,7 @@ pub(super) fn is_forwarded_batch(call: &Call) -> bool {
     call.headers.contains_key(FORWARDED) && !call.rights.read
 }
 
-/// Writes what comes, until nothing can come any more.
+/// Writes batches until the queue is closed.
 async fn write_all<N: Node>(mut start: Start, node: Arc<N>, forwarder: Arc<Forwarder>) {
     let mut ahead = None;
     while let Some(first) = next(&mut ahead, &mut start.items).await {
@@ -256,7 +257,7 @@ async fn next(ahead: &mut Option<Item>, items: &mut mpsc::Receiver<Item>) -> Opt
     }
 }
 
-/// Writes a batch, unless its sender has lost the right to since it was queued.
+/// Writes a batch, unless its sender has lost write access since it was queued.
 async fn write_permitted<N: Node>(
     node: &N,
     forwarder: &Forwarder,
@@ -268,7 +269,7 @@ async fn write_permitted<N: Node>(
     origin.permit.during(Rights::WRITE, writing).await
 }
 
-/// Writes a batch, wherever the leader is. What is wrong with single statements nobody is told.
+/// Writes a batch on the leader. Errors of individual statements are not reported.
 async fn write<N: Node>(
     node: &N,
     forwarder: &Forwarder,
@@ -322,7 +323,7 @@ async fn write_here<N: Node>(
     Ok(())
 }
 
-/// A name as it stands in a path.
+/// Percent-encodes a database name for a path.
 fn encoded(name: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
     utf8_percent_encode(name, ESCAPED).to_string()

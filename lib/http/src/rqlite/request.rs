@@ -1,4 +1,4 @@
-//! What stands in the body of a request: statements, with their parameters.
+//! Parses and encodes request bodies: statements and their parameters.
 
 use std::fmt;
 
@@ -10,14 +10,14 @@ use crate::json;
 use crate::named_parameters::Arguments;
 use crate::refusal::Refusal;
 
-/// A text of SQL, and what its parameters are.
+/// An SQL string and its arguments.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SqlRequest {
     pub(crate) sql: String,
     pub(crate) arguments: Arguments,
 }
 
-/// Reads `["SQL", ["SQL", value…], ["SQL", {"name": value}]]`.
+/// Parses `["SQL", ["SQL", value…], ["SQL", {"name": value}]]`.
 pub(crate) fn parse(body: &[u8]) -> Result<Vec<SqlRequest>, Refusal> {
     let sql_request: Vec<SqlRequest> = serde_json::from_slice(body).map_err(|error| {
         if !error.is_data() {
@@ -40,7 +40,7 @@ pub(crate) fn parse(body: &[u8]) -> Result<Vec<SqlRequest>, Refusal> {
 pub(super) const NO_STATEMENTS: &str = "no statements";
 const UNSUPPORTED: &str = "unsupported type";
 
-/// Writes what [`parse`] reads.
+/// The inverse of [`parse`].
 pub(crate) fn write(statements: &[SqlRequest]) -> String {
     let mut out = String::from("[");
     json::list(&mut out, statements, |out, sql_request| {
@@ -68,7 +68,7 @@ fn write_value(out: &mut String, value: &Value) {
         Value::Null => out.push_str("null"),
         Value::Integer(integer) | Value::UnixTime(integer) => json::number(out, integer),
         Value::Boolean(truth) => json::number(out, u8::from(*truth)),
-        // With a point or an exponent, so that it is read as a float.
+        // Includes a decimal point or an exponent, so that it is parsed as a float.
         Value::Float(float) => json::number(out, format_args!("{float:?}")),
         Value::Text(text) | Value::Iso8601(text) => json::text(out, text),
         Value::Blob(bytes) => {
@@ -113,7 +113,7 @@ impl<'de> Deserialize<'de> for SqlRequest {
     }
 }
 
-/// What stands behind the SQL.
+/// An array element after the SQL.
 enum Item {
     Value(Value),
     Named(Vec<(String, Value)>),
@@ -187,7 +187,7 @@ impl<'de> Deserialize<'de> for Item {
     }
 }
 
-/// A text such as `x'6869'` stands for bytes.
+/// Parses a string such as `x'6869'` as a blob.
 fn blob(text: &str) -> Option<Value> {
     let digits = text.trim().strip_prefix(['x', 'X'])?.strip_prefix('\'')?;
     let digits = digits.strip_suffix('\'')?.as_bytes();
@@ -195,7 +195,7 @@ fn blob(text: &str) -> Option<Value> {
     Some(Value::Blob(Bytes::from(bytes?)))
 }
 
-/// The byte that two hexadecimal digits are.
+/// Decodes two hexadecimal digits.
 fn hex(digits: &[u8]) -> Option<u8> {
     let digit = |byte: &u8| char::from(*byte).to_digit(16);
     let [high, low] = digits else {
@@ -243,7 +243,7 @@ mod tests {
         assert_eq!(sql_request[2].arguments.named, named);
     }
 
-    /// What is wrong is said in rqlite's words; no depth of nesting ends the node.
+    /// Errors use rqlite's messages, and deep nesting does not overflow the stack.
     #[test]
     fn broken_requests() {
         for body in ["", "[", "[\"a\"]x", "\u{0}", "[\"\u{1}\"]"] {
@@ -273,7 +273,7 @@ mod tests {
         refusal(&format!("[[\"a\",{}", "{\"a\":".repeat(100_000)));
     }
 
-    /// What is written for another node is read there as it was here.
+    /// Statements that are encoded for another node parse to the same values.
     #[test]
     fn written_and_read() {
         let sql_request =

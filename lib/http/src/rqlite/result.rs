@@ -1,4 +1,4 @@
-//! What a statement is answered with: rows, or what it has changed.
+//! Encodes the result of a statement in rqlite's JSON format: rows, or change counts.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use crate::body::Output;
 use crate::json::{self, field};
 use crate::node::{ExecSummary, Failure, ResultHeader, Rows};
 
-/// Which statements may come, and which show rows.
+/// The endpoint, which determines the statements that are allowed and those that return rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Writes. They show what they have changed, unless they return rows.
+    /// Writes. They report change counts unless they return rows.
     Execute,
     /// Reads.
     Query,
@@ -20,7 +20,7 @@ pub(crate) enum Kind {
     Request,
 }
 
-/// How answers are to look.
+/// Output format options.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Form {
     pub(super) kind: Kind,
@@ -29,22 +29,22 @@ pub(super) struct Form {
     pub(super) qualify_columns: bool,
 }
 
-/// The answer of one statement, as it is written.
+/// Writes the result of one statement.
 pub(super) struct ResultWriter<'o> {
     out: &'o mut Output,
     form: Form,
     columns: Vec<ColumnFormat>,
-    /// In which order the columns stand in an object.
+    /// The order of the columns in an associative row.
     order: Vec<usize>,
     shows_rows: bool,
     has_rows: bool,
-    /// A text of several statements shows the rows of the first that has any.
+    /// An earlier statement of the script has returned rows. Only the first such result is reported.
     is_settled: bool,
 }
 
 struct ColumnFormat {
     name: String,
-    /// In lower case. Nothing: not declared.
+    /// The declared type in lowercase, or empty.
     declared: String,
     format: ValueFormat,
 }
@@ -62,7 +62,7 @@ impl<'o> ResultWriter<'o> {
         }
     }
 
-    /// Writes what comes before the rows, when the first is known or that there is none.
+    /// Writes the fields before the rows. `first` is the first row, or empty if there are no rows.
     fn open(&mut self, first: &[Value]) {
         let out = self.out.text();
         out.push('{');
@@ -128,7 +128,7 @@ impl<'o> ResultWriter<'o> {
         }
     }
 
-    /// Writes what comes behind the rows, or instead of them.
+    /// Writes the remaining fields and closes the result.
     pub(super) fn finish(mut self, outcome: Result<ExecSummary, &str>, took: Option<Duration>) {
         let shows_rows = self.shows_rows && (self.has_rows || outcome.is_ok());
         if shows_rows {
@@ -207,7 +207,7 @@ impl Rows for ResultWriter<'_> {
         self.columns = columns.collect();
         if self.form.associative {
             let name = |at: &usize| self.columns.get(*at).map(|column| &column.name);
-            // As Go writes a map: sorted, and of columns with one name the last.
+            // As Go encodes a map: sorted by name, and the last of duplicate names wins.
             let mut order: Vec<usize> = (0..self.columns.len()).rev().collect();
             order.sort_by_key(name);
             order.dedup_by_key(|at| name(at));

@@ -1,8 +1,9 @@
-//! Runs the statements of a request, one after the other, and writes their answers.
+//! Executes the statements of a request in order and writes their results.
 //!
-//! Each is a transaction of its own, unless the client wants one around all. Writes that come together are tried in one all the same:
-//! then they wait for the quorum once. If that cannot be told from single transactions by its outcome it stays so; else all is taken
-//! back, and each is run by itself.
+//! Each statement is its own transaction unless the client requests one for all. A request that has only writes is
+//! first tried in a single transaction anyway, so that it waits for the quorum once. That attempt is kept if its
+//! outcome is the same as that of separate transactions. Otherwise it is rolled back and each statement runs
+//! separately.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -24,25 +25,25 @@ use crate::read_only::Effect;
 use crate::refusal::Refusal;
 use crate::retry_guard::RetryGuard;
 
-/// What a request wants beyond its statements.
+/// The options of a request.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RequestOptions {
     pub(super) form: Form,
-    /// All statements or none.
+    /// Run all statements in one transaction.
     pub(super) transaction: bool,
     /// The statements come from a queue. They have been acknowledged, so they can no longer be refused as a whole.
     pub(super) is_queued: bool,
     /// An earlier request of the connection has turned foreign keys off.
     pub(super) foreign_keys_off: bool,
     pub(super) timings: bool,
-    /// How long a statement may take.
+    /// The timeout for each statement.
     pub(super) statement_timeout: Option<Duration>,
-    /// How far statements may go.
+    /// The access level of the statements.
     pub(super) extent: AccessLevel,
 }
 
 impl RequestOptions {
-    /// Queued writes.
+    /// The options for queued writes.
     pub(super) const QUEUED: Self = Self {
         form: Form {
             kind: Kind::Execute,
@@ -67,7 +68,7 @@ impl RequestOptions {
     }
 }
 
-/// Runs all, and writes the answer but for its closing brace.
+/// Runs the statements and writes the response, except for its closing brace.
 pub(super) async fn answer(
     session: &mut RetryGuard<impl Session>,
     statements: &[SqlRequest],
@@ -132,14 +133,14 @@ pub(super) fn may_write(statements: &[SqlRequest]) -> bool {
         .any(|sql_request| Effect::of_all(&sql_request.sql) == Effect::Writes)
 }
 
-/// Empty texts have no result.
+/// Skips empty SQL strings, which have no result.
 fn nonempty(statements: &[SqlRequest]) -> impl Iterator<Item = &SqlRequest> {
     statements
         .iter()
         .filter(|sql_request| !sql_request.sql.trim().is_empty())
 }
 
-/// Runs all. A failure is one of the request as a whole.
+/// Runs the statements. An error fails the whole request.
 pub(super) async fn perform(
     session: &mut impl Session,
     statements: &[SqlRequest],
@@ -173,7 +174,7 @@ pub(super) async fn perform(
     if let Some(limit) = options.statement_timeout
         && options.form.kind != Kind::Query
     {
-        // What a statement takes includes its wait for the writer's turn, which no interrupt ends.
+        // The timeout includes the wait for the write lock, which an interrupt does not end.
         let milliseconds = limit.as_millis().clamp(1, i32::MAX.unsigned_abs().into());
         let timeout = format!("PRAGMA busy_timeout = {milliseconds}");
         control(session, &timeout).await?;
@@ -187,7 +188,7 @@ pub(super) async fn perform(
             .all(|sql_request| sql::is_write(&sql_request.sql))
     {
         match run_in_transaction(session, statements, options, out).await {
-            // Who has not got the writer's turn in time would wait as long for each statement.
+            // After a timeout on the write lock, running them separately would wait that long for each statement.
             Err(failure) if !is_fatal(&failure) && !failure.code.is_busy() && out.rewind(start) => {
                 if session.in_transaction() {
                     control(session, "ROLLBACK").await?;
@@ -202,7 +203,7 @@ pub(super) async fn perform(
     run_each(session, statements, options, out).await.map(drop)
 }
 
-/// Runs all in one transaction.
+/// Runs the statements in one transaction.
 async fn run_in_transaction(
     session: &mut impl Session,
     statements: &[SqlRequest],
@@ -224,7 +225,7 @@ async fn run_in_transaction(
     control(session, end).await
 }
 
-/// Runs one after the other. Says whether all were run: where they are wanted all or not at all, the first that fails is the last.
+/// Runs the statements in order, and returns whether all ran. With `transaction`, it stops at the first failure.
 async fn run_each(
     session: &mut impl Session,
     statements: &[SqlRequest],
@@ -236,7 +237,7 @@ async fn run_each(
             out.push(",");
         }
         let has_succeeded = run_one(session, sql_request, options, out).await;
-        // Those before it may have taken effect, so the request cannot count as undone.
+        // Earlier statements may have taken effect, so the request cannot count as undone.
         let has_succeeded = has_succeeded.map_err(|failure| {
             if nth > 0 && !options.transaction && options.extent > AccessLevel::Reads {
                 after_others(failure)
@@ -247,7 +248,7 @@ async fn run_each(
         if !has_succeeded && options.transaction {
             return Ok(false);
         }
-        // What is not committed yet should not be told.
+        // Uncommitted results are held back.
         if !session.in_transaction() {
             out.flush_if_full().await?;
         }
@@ -255,7 +256,7 @@ async fn run_each(
     Ok(true)
 }
 
-/// Runs a text, and writes what comes of it. Says whether it has succeeded.
+/// Runs one SQL string and writes its result. Returns whether it succeeded.
 async fn run_one(
     session: &mut impl Session,
     sql_request: &SqlRequest,
@@ -277,7 +278,7 @@ async fn run_one(
     }
 }
 
-/// Runs every statement of a text. Each takes as many of the parameters as it has, and leaves the others to the next.
+/// Runs every statement in an SQL string. Each consumes as many parameters as it has and leaves the rest to the next.
 async fn run_sql(
     session: &mut impl Session,
     sql_request: &SqlRequest,
@@ -320,7 +321,7 @@ async fn run_sql(
     }
 }
 
-/// Runs a statement for no longer than it may take.
+/// Runs a statement and interrupts it at the statement timeout.
 async fn run_with_timeout(
     session: &mut impl Session,
     statement: Statement,
@@ -345,7 +346,7 @@ async fn run_with_timeout(
         })
 }
 
-/// Runs a statement that has no rows.
+/// Runs a statement that returns no rows.
 pub(crate) async fn control(session: &mut impl Session, sql: &str) -> Result<(), Failure> {
     let statement = Statement {
         sql: Arc::from(sql),
@@ -357,7 +358,7 @@ pub(crate) async fn control(session: &mut impl Session, sql: &str) -> Result<(),
     session.run(statement, &mut DiscardRows).await.map(drop)
 }
 
-/// The failure of a statement before which others have succeeded.
+/// Adjusts an error for the fact that earlier statements have succeeded.
 fn after_others(failure: Failure) -> Failure {
     if failure.code == ErrorCode::IOERR_NOT_LEADER {
         Failure::new(ErrorCode::IOERR_LEADERSHIP_LOST, failure.message)
@@ -366,12 +367,12 @@ fn after_others(failure: Failure) -> Failure {
     }
 }
 
-/// Whether nothing of the request can go on after this.
+/// Whether an error ends the whole request.
 fn is_fatal(failure: &Failure) -> bool {
     failure.is_leadership_error() || failure.code == ErrorCode::BUSY_TOO_STALE
 }
 
-/// A failure in rqlite's words, where clients look for them.
+/// The error message, in rqlite's wording where clients match on it.
 fn rqlite_message(failure: &Failure, kind: Kind) -> &str {
     match failure.code {
         ErrorCode::IOERR_LEADERSHIP_LOST => "leadership lost while committing log",

@@ -1,6 +1,6 @@
-//! SQL that is run while it comes: a dump may be larger than memory.
+//! Streaming execution of an SQL script, such as a dump that is larger than memory.
 //!
-//! It is one transaction. Most dumps bring theirs; one that does not is given one.
+//! The script runs in one transaction. Most dumps contain their own; otherwise an implicit one is opened.
 
 use std::sync::Arc;
 
@@ -18,10 +18,10 @@ use crate::node::{ExecSummary, Failure, Session, Statement};
 use crate::refusal::Refusal;
 use crate::upload::Upload;
 
-/// Whose the transaction is.
+/// Which side opened the transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Transaction {
-    /// Nothing has come but pragmas.
+    /// Only PRAGMAs have run so far.
     Undecided,
     FromScript,
     Implicit,
@@ -33,12 +33,12 @@ pub(super) struct Script<S> {
     extent: AccessLevel,
     transaction: Transaction,
     state: State,
-    /// What the last statement has done.
+    /// The outcome of the last statement.
     last: Option<ExecSummary>,
 }
 
 impl<S: Session> Script<S> {
-    /// Its statements may go so far.
+    /// Creates a script whose statements run at the access level `extent`.
     pub(super) fn new(session: S, extent: AccessLevel) -> Self {
         Self {
             session,
@@ -49,14 +49,14 @@ impl<S: Session> Script<S> {
         }
     }
 
-    /// Runs all that comes, and returns what the last statement has done. After a failure nothing of it stays.
+    /// Runs the uploaded script and returns the outcome of its last statement. A failure rolls back the transaction.
     pub(super) async fn run(
         mut self,
         upload: &mut Upload,
         mut held: Reservation,
     ) -> Result<Result<ExecSummary, Failure>, Refusal> {
         let mut splitter = Splitter::new();
-        // The splitter wants whole lines.
+        // The splitter requires whole lines.
         let mut line = Vec::new();
         loop {
             let chunk = upload.next().await?;
@@ -81,7 +81,8 @@ impl<S: Session> Script<S> {
             line = rest;
             let ran = self.run_whole(&mut splitter, is_last).await;
             if let Err(failure) = ran {
-                // The writer's turn is given back before the rest has come. A client looks for an answer when it has sent all.
+                // Release the write lock, then drain the upload: clients read the response only after they have sent
+                // everything.
                 drop(self);
                 while upload.next().await?.is_some() {}
                 return Ok(Err(failure));
@@ -96,7 +97,8 @@ impl<S: Session> Script<S> {
         Ok(self.finish().await.map(|()| last))
     }
 
-    /// Commits the given transaction. A script that ends inside its own, such as a truncated dump, fails.
+    /// Commits the implicit transaction. A script that ends inside its own transaction, such as a truncated dump,
+    /// fails.
     async fn finish(&mut self) -> Result<(), Failure> {
         if self.transaction == Transaction::FromScript && self.session.in_transaction() {
             return Err(state::left_open());
@@ -108,7 +110,7 @@ impl<S: Session> Script<S> {
         Ok(())
     }
 
-    /// Runs the statements that are there as a whole.
+    /// Runs the statements that have arrived completely.
     async fn run_whole(&mut self, splitter: &mut Splitter, is_last: bool) -> Result<(), Failure> {
         while let Some(statement) = splitter.next_statement() {
             self.step(&statement.text).await?;
@@ -142,7 +144,7 @@ impl<S: Session> Script<S> {
         };
         let mut done = self.session.run(statement, &mut DiscardRows).await?;
         if !classify(text).counts_changes {
-            // As SQLite counts: until there is another change, the last one is told.
+            // As in SQLite, the count of the last INSERT, UPDATE or DELETE is reported.
             done.changes = self.last.map_or(0, |last| last.changes);
         }
         self.last = Some(done);

@@ -1,9 +1,9 @@
-//! What can be told from the words of a statement.
+//! Lexical checks on statements.
 
 use ferrolite_sql_text::classify;
 use ferrolite_sql_text::lexer::{TokenKind, tokens};
 
-/// Pragmas that would disturb how a node keeps its databases, and whether they do so only with a value.
+/// PRAGMAs that would interfere with the node's storage, and whether each is disallowed only with a value.
 const DISALLOWED: [(&str, bool); 5] = [
     ("journal_mode", true),
     ("wal_checkpoint", false),
@@ -43,7 +43,7 @@ pub(super) fn unquoted(token: &str) -> String {
     name.to_ascii_lowercase()
 }
 
-/// Whether it is one of the pragmas that no client may use.
+/// Whether the statement is a disallowed PRAGMA.
 pub(super) fn is_disallowed(sql: &str) -> bool {
     pragma(sql).is_some_and(|(name, value)| {
         let mut disallowed = DISALLOWED.iter();
@@ -51,7 +51,7 @@ pub(super) fn is_disallowed(sql: &str) -> bool {
     })
 }
 
-/// Whether it is a write that can stand in a transaction with others.
+/// Whether the statement is a write that can share a transaction with others.
 pub(super) fn is_write(sql: &str) -> bool {
     let kind = classify(sql);
     kind.counts_changes || kind.changes_schema
@@ -61,7 +61,7 @@ pub(super) fn is_write(sql: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// The five pragmas of the list are found however they are written, and no others.
+    /// The five disallowed PRAGMAs are recognized in any spelling, and no others are.
     #[test]
     fn pragmas() {
         for sql in [

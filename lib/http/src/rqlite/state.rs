@@ -123,7 +123,7 @@ impl State {
         self.is_wrapped && self.foreign_keys_off
     }
 
-    /// Whether the client's last word on foreign keys is to turn them off.
+    /// Whether the client's last request for the setting was to turn foreign keys off.
     pub(super) fn leaves_foreign_keys_off(&self) -> bool {
         self.foreign_keys_off && !self.has_ignored_on
     }

@@ -1,24 +1,24 @@
-//! Times as SQLite's driver for Go reads them, and as Go writes them: RFC 3339.
+//! Timestamps: parsed like the Go SQLite driver does, and formatted like Go does, as RFC 3339.
 
 use std::fmt::Write;
 
 use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime};
 
-/// A larger number of seconds is taken for milliseconds.
+/// Numbers of greater magnitude are interpreted as milliseconds.
 const MAX_SECONDS: i64 = 1_000_000_000_000;
 /// The Gregorian calendar repeats every 400 years, which are 146,097 days.
 const SECONDS_IN_400_YEARS: i64 = 146_097 * 86_400;
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
-/// What stands for a text that is no time.
+/// Go's zero time, which is returned for a string that is not a timestamp.
 pub(crate) const ZERO: &str = "0001-01-01T00:00:00Z";
 
-/// The time that a text in a column of times is; [`ZERO`] if it is none.
+/// Converts a string in a timestamp column. Returns [`ZERO`] if it cannot be parsed.
 pub(crate) fn of_text(text: &str) -> String {
     read(text).unwrap_or_else(|| ZERO.to_owned())
 }
 
-/// Reads `YYYY-MM-DD[( |T)HH:MM[:SS[.FRACTION]][±HH:MM]][Z]`.
+/// Parses `YYYY-MM-DD[( |T)HH:MM[:SS[.FRACTION]][±HH:MM]][Z]`.
 fn read(text: &str) -> Option<String> {
     let text = text.strip_suffix('Z').unwrap_or(text);
     let (date, time) = text.split_at_checked(10)?;
@@ -36,7 +36,7 @@ fn read(text: &str) -> Option<String> {
     let is_clock =
         field(minutes, 0, 2)? < 24 && minutes.get(2..3) == Some(":") && field(minutes, 3, 2)? < 60;
     let (seconds, fraction) = match seconds.strip_prefix(':') {
-        // An offset comes only behind seconds.
+        // An offset is allowed only after seconds.
         None if seconds.is_empty() && offset.is_empty() => ("00", ""),
         None => return None,
         Some(seconds) => seconds.split_at_checked(2)?,
@@ -59,14 +59,14 @@ fn read(text: &str) -> Option<String> {
     Some(format!("{date}T{minutes}:{seconds}{point}{digits}{offset}"))
 }
 
-/// The number that stands at a place of a text.
+/// Parses the `length` digits at offset `at`.
 fn field(text: &str, at: usize, length: usize) -> Option<i16> {
     let digits = text.get(at..at + length)?;
     let is_number = digits.bytes().all(|digit| digit.is_ascii_digit());
     is_number.then(|| digits.parse().ok())?
 }
 
-/// The time that a number in a column of times is: seconds since 1970, or milliseconds if they are too many.
+/// Converts a number in a timestamp column: Unix time in seconds, or in milliseconds beyond [`MAX_SECONDS`].
 pub(crate) fn of_number(number: i64) -> String {
     let is_milliseconds = !(-MAX_SECONDS..=MAX_SECONDS).contains(&number);
     if is_milliseconds {
@@ -76,7 +76,7 @@ pub(crate) fn of_number(number: i64) -> String {
     }
 }
 
-/// The time of so many seconds and nanoseconds after 1970.
+/// Formats a Unix time.
 pub(crate) fn write(seconds: i64, nanoseconds: i64) -> String {
     // jiff ends at the year 9999, but a column can hold any number. Whole cycles are therefore added afterwards.
     let cycles = seconds.div_euclid(SECONDS_IN_400_YEARS);
@@ -91,7 +91,7 @@ pub(crate) fn write(seconds: i64, nanoseconds: i64) -> String {
     let mut text = format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
     if nanoseconds > 0 {
         let digits = format!("{nanoseconds:09}");
-        // A String takes everything.
+        // Writing to a `String` cannot fail.
         let _ = write!(text, ".{}", digits.trim_end_matches('0'));
     }
     text.push('Z');
@@ -102,7 +102,7 @@ pub(crate) fn write(seconds: i64, nanoseconds: i64) -> String {
 mod tests {
     use super::*;
 
-    /// All forms in which SQLite and its drivers store times; a fraction loses its zeros, an offset stays.
+    /// All formats that SQLite and its drivers store. Trailing zeros of a fraction are removed, and an offset is kept.
     #[test]
     fn texts() {
         for (text, expected) in [
@@ -122,7 +122,7 @@ mod tests {
         }
     }
 
-    /// What is no time is Go's zero time, whatever it is made of.
+    /// Any invalid string becomes Go's zero time.
     #[test]
     fn texts_that_are_no_times() {
         for text in [
@@ -146,7 +146,7 @@ mod tests {
         }
     }
 
-    /// Numbers are seconds, and those that would be far away are milliseconds.
+    /// Numbers are seconds, and very large ones are milliseconds.
     #[test]
     fn numbers() {
         for (number, expected) in [

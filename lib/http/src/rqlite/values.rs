@@ -1,4 +1,4 @@
-//! Values as rqlite's clients get them: by the type that their column is declared with, as SQLite's driver for Go has it.
+//! Encodes values by the declared type of their column, as rqlite and the Go SQLite driver do.
 
 use base64::engine::general_purpose::STANDARD;
 use ferrolite_wire::{Value, ValueRef};
@@ -6,18 +6,18 @@ use ferrolite_wire::{Value, ValueRef};
 use super::timestamps;
 use crate::json;
 
-/// How the values of a column are shown.
+/// How the values of a column are encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ValueFormat {
     Boolean,
     Time,
-    /// Bytes are shown as text.
+    /// Blobs are encoded as strings.
     Text,
     Plain,
 }
 
 impl ValueFormat {
-    /// As a column is shown that is declared with this type, in lower case.
+    /// The format for a declared type, given in lowercase.
     pub(super) fn of(declared: &str) -> Self {
         const TEXTS: [&str; 6] = [
             "varchar",
@@ -61,7 +61,7 @@ impl ValueFormat {
     }
 }
 
-/// The type of a value, for a column that is declared with none.
+/// The type name of a value, for a column without a declared type.
 pub(super) fn type_of(value: &Value) -> &'static str {
     match value {
         Value::Null => "",
@@ -82,7 +82,7 @@ mod tests {
         out
     }
 
-    /// The table of the types: truth values, times, and bytes that are text.
+    /// Booleans, timestamps, and blobs in text columns follow the declared type.
     #[test]
     fn by_declared_type() {
         let blob = || Value::Blob("hi".into());

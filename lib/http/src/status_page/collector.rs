@@ -1,7 +1,7 @@
-//! Asks the other nodes how they are.
+//! Collects status reports from the other nodes.
 //!
-//! However many browsers a user has open, the nodes are asked once a second at most for that user, all at once, and none is waited for longer than
-//! [`REQUEST_TIMEOUT`]. The connections are kept from one time to the next.
+//! The nodes are queried concurrently, each with [`REQUEST_TIMEOUT`], and at most once a second for each user,
+//! regardless of the number of open browsers. Connections are reused.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -26,22 +26,23 @@ use crate::members;
 use crate::node::Node;
 use crate::reply::JSON;
 
-/// How long a node may take. The page says which did not answer, and a browser asks again soon.
+/// Timeout for one node. The page shows which nodes did not respond, and the browser polls again soon.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long an overview is good enough for the next who asks.
+/// How long collected reports are reused.
 const CACHE_TTL: Duration = Duration::from_secs(1);
-/// The most that an answer may take, in bytes. Reports are bounded by those who make them.
+/// Maximum size of a response, in bytes. Nodes bound the size of their own reports.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 type Connection = SendRequest<Body>;
 /// This node's report, and the other members' reports or the reasons why they are missing.
 type Reports = (Report, BTreeMap<u64, Result<Report, String>>);
-/// One round of questions to the other nodes, and when it ended.
+/// One round of requests to the other nodes, and when it ended.
 type Round = OnceCell<(Instant, Reports)>;
 /// Identifies a [`Sender`] without keeping its password: a keyed hash of its `Authorization` header, and its rights.
 type SenderKey = (u64, Rights);
 
-/// On whose behalf nodes are asked: they look themselves what that one may, and allow no more than the node that asks.
+/// The client on whose behalf nodes are queried. Each node checks the credentials itself and allows no more than
+/// `rights`.
 #[derive(Clone, Copy)]
 pub(super) struct Sender<'r> {
     pub(super) authorization: Option<&'r HeaderValue>,
@@ -61,7 +62,7 @@ struct State {
 }
 
 impl Collector {
-    /// The cluster as it is now.
+    /// Returns the current reports of all nodes.
     pub(super) async fn reports<N: Node>(&self, node: &Arc<N>, sender: Sender<'_>) -> Reports {
         let round = self.round_of(sender);
         let gather = async || {
@@ -102,7 +103,7 @@ impl Collector {
         }
         let mut answers = BTreeMap::new();
         while let Some(asked) = asked.join_next().await {
-            // One that has panicked has said so, and is missing.
+            // A task that panicked has already reported that. Its node is omitted.
             let Ok((id, answer)) = asked else { continue };
             let report = answer.and_then(|(connection, status, body)| {
                 self.0.lock().connections.insert(id, connection);
@@ -114,7 +115,7 @@ impl Collector {
     }
 }
 
-/// Has another node do something, and returns its answer.
+/// Sends a POST request to another node and returns the response.
 pub(super) async fn post<N: Node>(
     node: &N,
     member: u64,

@@ -10,7 +10,7 @@ use crate::access::{Credentials, Rights};
 use crate::metrics::{Family, Sample};
 use crate::node::Node;
 
-/// The most databases that a report lists. The largest ones are kept.
+/// Maximum number of databases in a report. The largest ones are kept.
 const MAX_DATABASES: usize = 1000;
 
 /// The sender of a request for status information.

@@ -1,4 +1,4 @@
-//! Whether the cluster is all right, in sentences, with what to do.
+//! Cluster diagnostics: health findings with advice for the operator.
 
 use std::time::Duration;
 
@@ -8,42 +8,42 @@ use super::overview::NodeView;
 use super::report::Report;
 use crate::node::Role;
 
-/// How good or bad something is.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Level {
-    /// All is as it should be.
+    /// Healthy.
     Good,
-    /// Somebody should look at it, and nothing has stopped.
+    /// Needs attention, but clients are still served.
     Warning,
-    /// Clients are refused something.
+    /// Client requests are failing.
     Bad,
 }
 
-/// Something to say.
+/// A diagnostic message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Finding {
     pub(super) level: Level,
     pub(super) text: String,
-    /// What to do about it.
+    /// The recommended action.
     pub(super) advice: String,
 }
 
-/// How far behind a node may be before that is worth a word.
+/// Replication lag above which a node is reported.
 const MAX_LAG_SECONDS: u64 = 10;
-/// The same in entries, of one that cannot tell it in seconds.
+/// The same threshold in log entries, used when the lag in seconds is unknown.
 const MAX_LAG_ENTRIES: u64 = 10_000;
 const DAY: i64 = 24 * 3600;
-/// A certificate should have been renewed when it has less than this left.
+/// A certificate that expires within this many seconds is due for renewal.
 const RENEWAL: i64 = 14 * DAY;
 /// How many seconds a transaction may hold the write lock without a warning, if no writer is waiting at the moment.
 const LONG_WRITE_SECONDS: u64 = 10;
-/// So slow a disk costs elections.
+/// A sync latency above this causes elections.
 const SLOW_SYNC: Duration = Duration::from_millis(250);
-/// Another leader as often as this within an hour.
+/// This many leader changes within an hour are reported.
 const FREQUENT_ELECTIONS: u64 = 4;
 
-/// What there is to say of a cluster, the worst first. `nodes` are all of its members.
+/// Returns the findings for a cluster, most severe first. `nodes` lists all members.
 pub(super) fn of(leader: Option<u64>, nodes: &[NodeView]) -> Vec<Finding> {
     let mut findings = vec![quorum(leader, nodes)];
     for node in nodes {
@@ -62,7 +62,7 @@ pub(super) fn of(leader: Option<u64>, nodes: &[NodeView]) -> Vec<Finding> {
         }
     }
     findings.extend(versions(nodes));
-    // The order among equals stays.
+    // The sort is stable.
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.level));
     findings
 }
@@ -82,7 +82,7 @@ fn bad(text: impl Into<String>, advice: impl Into<String>) -> Finding {
     }
 }
 
-/// Whether there is a leader, and how much may fail before there is none.
+/// Reports whether there is a leader, and how many more failures the quorum tolerates.
 fn quorum(leader: Option<u64>, nodes: &[NodeView]) -> Finding {
     let answers = |node: &&NodeView| node.report.is_some();
     let voters = || nodes.iter().filter(|node| node.role == Role::Voter);
@@ -213,7 +213,7 @@ fn of_node(leader: Option<u64>, node: &NodeView, report: &Report, findings: &mut
     }
 }
 
-/// Whether a node is so far behind that somebody should know.
+/// Whether a node's replication lag should be reported.
 pub(super) fn is_late(role: Role, lacks: Option<u64>, behind_seconds: Option<u64>) -> bool {
     let is_far = behind_seconds.map_or_else(
         || lacks.is_some_and(|lacks| lacks > MAX_LAG_ENTRIES),
@@ -222,7 +222,7 @@ pub(super) fn is_late(role: Role, lacks: Option<u64>, behind_seconds: Option<u64
     is_far && role != Role::Spare
 }
 
-/// Whether an upgrade is under way, or was forgotten.
+/// Reports mixed versions, which indicate a running or unfinished upgrade.
 fn versions(nodes: &[NodeView]) -> Option<Finding> {
     let known = || {
         nodes
@@ -240,7 +240,7 @@ fn versions(nodes: &[NodeView]) -> Option<Finding> {
     ))
 }
 
-/// A size for people.
+/// Formats a size in human-readable units.
 fn bytes(bytes: u64) -> String {
     let units = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
     let unit = units.into_iter().find(|(_, size)| bytes >= *size);
@@ -285,7 +285,7 @@ mod tests {
         (finding.level, finding.text)
     }
 
-    /// The first sentence says how many are here, who leads, and how many more may fail: what an operator decides by.
+    /// The first finding gives the reachable nodes, the leader and the remaining fault tolerance.
     #[test]
     fn the_first_sentence() {
         for (leader, here, level, text) in [
@@ -326,7 +326,7 @@ mod tests {
                 Level::Bad,
                 "No quorum: 1 of 3 voters answer, 2 are needed",
             ),
-            // It led when it was asked, and has lost the others since.
+            // The node was the leader when it was queried, and has since lost contact with the others.
             (
                 Some(1),
                 &[true, false, false],
@@ -338,7 +338,7 @@ mod tests {
         }
     }
 
-    /// A node that lags by its clock or, where it cannot tell, by entries is late; one that holds nothing is not.
+    /// Lag is judged in seconds, or else in entries. A spare never lags.
     #[test]
     fn late_nodes() {
         for (role, lacks, behind, late) in [
@@ -355,7 +355,7 @@ mod tests {
         assert_eq!(of(Some(2), &nodes)[0].text, "Node 1 is behind the others");
     }
 
-    /// Each thing that goes wrong on a node is said, and what refuses clients something comes first.
+    /// Each problem on a node is reported, and those that affect clients come first.
     #[test]
     fn what_is_wrong_on_a_node() {
         type Change = fn(&mut Report);

@@ -1,11 +1,12 @@
-//! The status page: one file for browsers, and what it asks.
+//! The status page: a single HTML file and the endpoints that it polls.
 //!
-//! Every node serves it, and every node can tell how the cluster is, with a leader or without: it asks the others
-//! ([`collector`]), puts together what they say ([`overview`]), and says in sentences what is wrong ([`findings`]). Each user
-//! sees only a part of that ([`disclosure`]).
+//! Every node serves the page and can report on the cluster, even without a leader. It queries the other nodes
+//! ([`collector`]), merges their reports ([`overview`]) and diagnoses problems ([`findings`]). Each user sees only the
+//! permitted part ([`disclosure`]).
 //!
-//! What the page shows comes from clients as well: names, SQL, messages. It is handed out as JSON alone, and the page puts it into
-//! texts, never into HTML. Should that fail, the [policy](head) forbids browsers to run anything but the page's own script.
+//! The page shows client-controlled data such as names, SQL and messages. That data is served only as JSON, and the
+//! page inserts it as text, never as HTML. As a second defence, the [content security policy](head) allows only the
+//! page's own script to run.
 
 mod collector;
 mod disclosure;
@@ -37,7 +38,7 @@ use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::service::{Call, Service};
 
-/// What the page is made of. `NONCE` stands where each answer has a number of its own.
+/// The page template. `NONCE` is replaced with a random value in each response.
 const PAGE: &str = concat!(
     include_str!("head.html"),
     "<style nonce=\"NONCE\">\n",
@@ -49,11 +50,11 @@ const PAGE: &str = concat!(
     "</script>\n",
 );
 
-/// What the page needs between two requests.
+/// State that is kept between requests.
 #[derive(Default)]
 pub(crate) struct Page(Collector);
 
-/// Whether a path is the page's.
+/// Whether a route belongs to the status page.
 pub(crate) fn handles(route: &str) -> bool {
     matches!(
         route,
@@ -115,12 +116,12 @@ fn sender(headers: &HeaderMap, rights: Rights) -> Sender<'_> {
     }
 }
 
-/// The overview for somebody.
+/// The overview as served to one viewer.
 #[derive(Serialize)]
 struct ViewerOverview<'o> {
     #[serde(flatten)]
     overview: &'o Overview,
-    /// Whether that one may end transactions.
+    /// Whether the viewer may end transactions.
     may_end: bool,
 }
 
@@ -149,7 +150,8 @@ fn page() -> Result<Response<Body>, Refusal> {
     Ok(response)
 }
 
-/// Nothing from elsewhere, nothing sent elsewhere, in no other page, and no script or style but those with this number.
+/// Sets the security headers: no external resources or requests, no framing, and only scripts and styles with this
+/// nonce.
 fn head(headers: &mut HeaderMap, nonce: &str) -> Result<(), Refusal> {
     let policy = format!(
         "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; img-src data:; connect-src 'self'; \
@@ -163,7 +165,7 @@ fn head(headers: &mut HeaderMap, nonce: &str) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// A transaction that is to end.
+/// Identifies the transaction to end.
 #[derive(Deserialize)]
 struct EndRequest {
     node: u64,

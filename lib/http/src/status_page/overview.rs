@@ -1,4 +1,4 @@
-//! What the page is told: the reports of all nodes, put together.
+//! The cluster overview, merged from the reports of all nodes.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +11,17 @@ use crate::node::Role;
 /// The cluster, as one node sees it.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Overview {
-    /// The node that tells.
+    /// The ID of the reporting node.
     pub(super) id: u64,
-    /// Who leads.
+    /// The ID of the leader.
     pub(super) leader: Option<u64>,
-    /// What there is to say, the worst first. There is always something.
+    /// The findings, most severe first. Never empty.
     pub(super) findings: Vec<Finding>,
-    /// Every member: who leads first, then by number.
+    /// All members: the leader first, then by ID.
     pub(super) nodes: Vec<NodeView>,
     pub(super) databases: Vec<Database>,
     pub(super) database_count: u64,
-    /// That of all nodes together.
+    /// The combined load of all nodes.
     pub(super) load: Vec<Load>,
     pub(super) load_seconds: u64,
 }
@@ -32,29 +32,29 @@ pub(super) struct NodeView {
     pub(super) id: u64,
     pub(super) address: String,
     pub(super) role: Role,
-    /// How many entries it lacks.
+    /// Replication lag in log entries.
     pub(super) lacks: Option<u64>,
-    /// How long ago the leader had no more than that. Nothing, if the leader has not led for so long.
+    /// Replication lag in seconds. `None` if the leader's history does not reach back far enough.
     pub(super) behind_seconds: Option<u64>,
-    /// Whether somebody should know that.
+    /// Whether the lag exceeds the warning threshold.
     pub(super) is_late: bool,
-    /// What it tells of itself.
+    /// The member's report.
     pub(super) report: Option<Report>,
-    /// Why it tells nothing.
+    /// Why the report is missing.
     pub(super) problem: Option<String>,
 }
 
 impl Overview {
-    /// Puts together what a node tells of itself, and what the others have answered to it.
+    /// Merges this node's report with the responses of the others.
     pub(super) fn new(own: Report, mut answers: BTreeMap<u64, Result<Report, String>>) -> Self {
         let (id, members, heard_of) = (own.id, own.members.clone(), own.leader);
         answers.insert(id, Ok(own));
         let reports = || answers.values().filter_map(|answer| answer.as_ref().ok());
-        // One that was deposed and has not heard of it has an older term.
+        // A deposed leader that has not noticed yet has an older term.
         let leading = reports().filter(|report| report.leader == Some(report.id));
         let leading = leading.max_by_key(|report| report.term);
         let leader = leading.map(|report| report.id).or(heard_of);
-        // Without a leader the foremost is the measure.
+        // Without a leader, lag is measured against the most advanced node.
         let most_advanced = || reports().map(|report| report.applied).max();
         let committed = leading
             .map(|report| report.committed)
@@ -74,7 +74,7 @@ impl Overview {
                     None => (None, Some("it was not asked".to_owned())),
                 };
                 let lacks = report.as_mut().and_then(|report| {
-                    // They are told once, for all.
+                    // These are reported once for the whole cluster.
                     report.databases.clear();
                     report.load.clear();
                     Some(committed?.saturating_sub(report.applied))
@@ -107,14 +107,15 @@ impl Overview {
     }
 }
 
-/// How long ago a leader that has had this load had committed no more than `applied`.
+/// The seconds since the leader's commit index was at most `applied`, according to its `load` history.
 fn behind(load: &[Load], applied: u64) -> Option<u64> {
     let has_had = |span: &Load| span.committed.is_some_and(|committed| committed <= applied);
     let since = load.iter().rev().position(has_had)?;
     Some(since as u64 * Load::SECONDS)
 }
 
-/// Adds up what all nodes had to do. Their last spans end together, up to one span. Times are those of the slowest node.
+/// Sums the load of all nodes, aligned at the newest span, which is accurate to one span. Latencies are those of the
+/// slowest node.
 fn added<'r>(loads: impl Iterator<Item = &'r [Load]> + Clone) -> Vec<Load> {
     let spans = loads.clone().map(<[Load]>::len).max().unwrap_or_default();
     let mut sums = vec![Load::default(); spans.min(Load::SPANS)];
@@ -162,7 +163,7 @@ mod tests {
         }
     }
 
-    /// A leader that was deposed and has not heard of it is none, whoever is asked; the others are measured by the new one.
+    /// A deposed leader that has not noticed yet is ignored, and lag is measured against the new leader.
     #[test]
     fn the_newest_leader_counts() {
         let answers = [
@@ -179,7 +180,7 @@ mod tests {
         assert_eq!(order, [(3, Some(0)), (1, Some(20)), (2, Some(10))]);
     }
 
-    /// How far behind a node is in time is read off what the leader had committed; beyond what it remembers that is not known.
+    /// Lag in seconds comes from the leader's commit history, and is unknown beyond that history.
     #[test]
     fn behind_in_time() {
         let load = [None, Some(10), Some(20), Some(30)].map(|committed| Load {
@@ -190,7 +191,7 @@ mod tests {
         assert_eq!(behind, [Some(0), Some(0), Some(5), Some(10), None]);
     }
 
-    /// Nodes that have run for different times are added up from the newest span.
+    /// Load histories of different lengths are aligned at the newest span.
     #[test]
     fn loads_end_together() {
         let span = |writes, median_micros| Load {

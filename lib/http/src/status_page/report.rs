@@ -1,88 +1,88 @@
-//! What a node tells of itself, for the status page.
+//! The report that each node provides for the status page.
 //!
-//! Nodes gather this from each other, and not all have one version: what one does not tell is as if it were nothing, and what it
-//! tells beyond this is passed over. Times are spans, since the clocks of nodes and browsers need not agree.
+//! Nodes of different versions exchange reports, so missing fields get their defaults and unknown fields are ignored.
+//! Times are durations, because the clocks of nodes and browsers need not agree.
 
 use serde::{Deserialize, Serialize};
 
 use crate::node::{Role, Status};
 
-/// What a node tells of itself.
+/// A node's status report.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
-    /// Its number.
+    /// The node ID.
     pub id: u64,
-    /// Where other nodes reach it.
+    /// The address for other nodes.
     pub address: String,
     /// Ferrolite's version.
     pub version: String,
-    /// How long it has run.
+    /// Uptime in seconds.
     pub up_seconds: u64,
-    /// The members of its cluster.
+    /// The members of the cluster.
     pub members: Vec<MemberInfo>,
-    /// Who leads, if it hears of somebody.
+    /// The ID of the leader, if known.
     pub leader: Option<u64>,
-    /// How long that one has led, as far as it has seen.
+    /// Seconds since this node first saw the current leader.
     pub leader_seconds: u64,
-    /// How often another one began to lead in the last hour.
+    /// Number of leader changes in the last hour.
     pub leader_changes: u64,
-    /// Raft's term.
+    /// The Raft term.
     pub term: u64,
-    /// Up to where a quorum has the log, as far as it knows.
+    /// The commit index known to this node.
     pub committed: u64,
-    /// Up to where it has it.
+    /// The applied index.
     pub applied: u64,
-    /// Its disk, if it can tell.
+    /// Disk usage, if available.
     pub disk: Option<Disk>,
-    /// Its databases, the largest first. A response lists only the first thousand that its reader may read.
+    /// The databases, largest first. A response lists only the first thousand that its reader may read.
     pub databases: Vec<Database>,
-    /// How many there are.
+    /// The number of databases.
     pub database_count: u64,
-    /// What it had to do in the last minutes, the oldest first.
+    /// The load in recent spans, oldest first.
     pub load: Vec<Load>,
-    /// How long its log takes to be durable.
+    /// Latency of log syncs.
     pub syncs: Option<Times>,
-    /// How long other nodes take to answer.
+    /// Round-trip times to other nodes.
     pub round_trips: Vec<RoundTrip>,
-    /// Transactions that have been open for long: the writers first, then the longest.
+    /// Long-running transactions: writers first, then the oldest.
     pub transactions: Vec<Transaction>,
-    /// How long its certificate is valid, if it has one. Below zero: it has expired.
+    /// Seconds until the node's certificate expires, if it has one. Negative if it has expired.
     pub certificate_seconds: Option<i64>,
-    /// How long ago somebody last took a whole copy of a database from it, if anybody has.
+    /// Seconds since the last complete export of a database from this node, if there was one.
     pub backup_seconds: Option<u64>,
-    /// Pages that were found damaged since it began.
+    /// Number of corrupt pages found since the node started.
     pub damaged_pages: u64,
-    /// How many of them were mended.
+    /// Number of corrupt pages that were repaired.
     pub repaired_pages: u64,
-    /// The last warnings of its log, the newest first.
+    /// Recent log warnings, newest first.
     pub warnings: Vec<Warning>,
 }
 
 /// A member of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberInfo {
-    /// Its number.
+    /// The node ID.
     pub id: u64,
-    /// Where other nodes reach it.
+    /// The address for other nodes.
     pub address: String,
-    /// What it does.
+    /// The member's role.
     pub role: Role,
 }
 
-/// A node's disk.
+/// A node's disk usage.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Disk {
-    /// How much it holds.
+    /// Capacity in bytes.
     pub total_bytes: u64,
-    /// How much of that is free.
+    /// Free space in bytes.
     pub free_bytes: u64,
-    /// With less than this free, writes are refused.
+    /// Writes are refused when fewer bytes than this are free.
     pub reserve_bytes: u64,
-    /// What the log takes.
+    /// Size of the log in bytes.
     pub log_bytes: u64,
-    /// What all databases take.
+    /// Total size of the databases in bytes.
     pub database_bytes: u64,
 }
 
@@ -90,89 +90,89 @@ pub struct Disk {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Database {
-    /// Its name, as a client chose it.
+    /// The name, as chosen by a client.
     pub name: String,
-    /// What its file takes.
+    /// The file size in bytes.
     pub bytes: u64,
 }
 
-/// What a node had to do in a span of [`Load::SECONDS`].
+/// A node's load in one span of [`Load::SECONDS`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Load {
-    /// Statements that read.
+    /// Number of reads.
     pub reads: u64,
-    /// Statements that wrote.
+    /// Number of writes.
     pub writes: u64,
-    /// Statements that failed, of either kind.
+    /// Number of failed reads and writes.
     pub errors: u64,
-    /// How long writes took.
+    /// Write latency.
     pub write_times: Option<Times>,
-    /// Up to where a quorum had the log at its end, if the node has led then.
+    /// The commit index at the end of the span, if the node was the leader then.
     pub committed: Option<u64>,
 }
 
 impl Load {
-    /// How long each span is.
+    /// The length of a span.
     pub const SECONDS: u64 = 5;
-    /// How many a node remembers: ten minutes.
+    /// The number of spans that a node keeps: ten minutes.
     pub const SPANS: usize = 120;
 }
 
-/// How long something takes.
+/// Latency percentiles.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Times {
-    /// Half of them took no longer.
+    /// p50, in microseconds.
     pub median_micros: u64,
-    /// 99 of 100 took no longer.
+    /// p99, in microseconds.
     pub p99_micros: u64,
 }
 
-/// The way to another node and back.
+/// The round-trip time to another node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RoundTrip {
-    /// The other node.
+    /// The ID of the other node.
     pub to: u64,
-    /// How long it took lately.
+    /// The recent round-trip time, in microseconds.
     pub micros: u64,
 }
 
-/// A transaction that has been open for long.
+/// A long-running transaction.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Transaction {
-    /// By this it can be [ended](crate::Node::end_transaction).
+    /// The ID by which the transaction can be [ended](crate::Node::end_transaction).
     pub id: u64,
-    /// Its database.
+    /// The name of the database.
     pub database: String,
-    /// The beginning of its last statement.
+    /// The beginning of the last statement.
     pub sql: String,
-    /// Who has begun it.
+    /// A description of the client.
     pub client: String,
-    /// How long it has been open.
+    /// The age of the transaction, in seconds.
     pub seconds: u64,
-    /// Whether it has the writer's turn.
+    /// Whether the transaction holds the write lock.
     pub writes: bool,
-    /// How many wait for that turn.
+    /// The number of clients waiting for that lock.
     pub waiting: u64,
 }
 
-/// A warning of the log.
+/// A warning from the node's log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Warning {
-    /// How long ago it was said.
+    /// Seconds since the warning was logged.
     pub seconds_ago: u64,
-    /// What it says.
+    /// The message.
     pub text: String,
-    /// What to do, where that is known.
+    /// The recommended action, or empty if none is known.
     pub advice: String,
 }
 
 impl From<Status> for Report {
-    /// What a node's status has of it.
+    /// Builds a report with only the fields that a status provides.
     fn from(status: Status) -> Self {
         let members = status.members.into_iter();
         Self {

@@ -1,4 +1,4 @@
-//! Who may do what.
+//! Authorization.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use ferrolite_http::{Leader, Rights};
 use crate::client::{Client, leading, server};
 use crate::mock::{Mock, Outcome};
 
-/// `bob`, with his password, for a header.
+/// The header with the credentials of `bob`.
 const BOB: &str = "Authorization: Basic Ym9iOnNlY3JldA==";
 
 fn allow(node: &Arc<Mock>, who: &str, rights: Rights) {
@@ -22,7 +22,7 @@ fn insert() -> Outcome {
     }
 }
 
-/// Each path wants its right, of the database that it names; health wants none.
+/// Each route requires its right on the addressed database. Health checks require none.
 #[tokio::test]
 async fn rights_by_path() {
     let (node, mut client) = leading().await;
@@ -64,7 +64,7 @@ async fn rights_by_path() {
     }
 }
 
-/// With libSQL's clients, who may only read is refused the statements that write, in a stream as well.
+/// Writes by a read-only Hrana client are rejected, also within a stream.
 #[tokio::test]
 async fn streams_of_readers() {
     let (node, mut client) = leading().await;
@@ -103,7 +103,7 @@ async fn streams_of_readers() {
     assert!(refused.text().contains(r#""error":"not authorized""#));
 }
 
-/// The leader asks again who it is, of what was passed on and of what was queued.
+/// The leader authenticates forwarded and queued requests again.
 #[tokio::test]
 async fn leaders_ask_again() {
     let (leader, follower) = (Mock::new(1, Leader::Here), Mock::new(2, Leader::At(1)));
@@ -121,7 +121,7 @@ async fn leaders_ask_again() {
     assert_eq!(leader.ran(), ["INSERT", "INSERT"]);
 }
 
-/// Who may only read may do no more by way of another node, though that may do everything.
+/// A read-only client gains no rights by going through a node that has all rights.
 #[tokio::test]
 async fn rights_go_along() {
     let (leader, follower) = (Mock::new(1, Leader::Here), Mock::new(2, Leader::At(1)));
@@ -143,7 +143,7 @@ async fn rights_go_along() {
     );
 }
 
-/// Tools of rqlite learn whether they need a password.
+/// rqlite's tools can detect whether authentication is enabled.
 #[tokio::test]
 async fn whether_there_are_users() {
     let (node, mut client) = leading().await;
@@ -154,7 +154,7 @@ async fn whether_there_are_users() {
     }
 }
 
-/// Who may change a database may load statements, and no file in its place.
+/// Write access allows loading SQL, but not replacing the database with a file.
 #[tokio::test]
 async fn files_replace_databases() {
     let (node, mut client) = leading().await;

@@ -1,4 +1,4 @@
-//! A client, and the server that it talks with.
+//! A test client and its server.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl Answer {
     }
 }
 
-/// A server over a node that leads, and a client of it.
+/// Returns a mock leader and a client connected to it.
 pub async fn leading() -> (Arc<Mock>, Client) {
     let node = Mock::new(1, Leader::Here);
     let client = Client::of(&server(&node)).await;
@@ -64,7 +64,7 @@ impl Client {
         }
     }
 
-    /// Sends `METHOD PATH`, with headers as `NAME: VALUE` behind it, each in a line.
+    /// Sends `METHOD PATH`, followed by one `NAME: VALUE` header per line.
     pub async fn ask(&mut self, head: &str, body: impl Into<Bytes>) -> Answer {
         let mut lines = head.lines();
         let (method, path) = lines.next().unwrap().split_once(' ').unwrap();
@@ -86,7 +86,7 @@ impl Client {
         answer.text().to_owned()
     }
 
-    /// Whether an answer ends before its end.
+    /// Whether the response is aborted before its end.
     pub async fn is_broken_off(&mut self, path: &str, body: String) -> bool {
         self.sender.ready().await.unwrap();
         let request = Request::post(path).header(HOST, "h1:4001");

@@ -1,4 +1,4 @@
-//! Whole databases, out and in.
+//! Backup and restore.
 
 use std::io::Read;
 
@@ -7,14 +7,14 @@ use ferrolite_wire::Value;
 use crate::client::leading;
 use crate::mock::Outcome;
 
-/// A file of some pages, whose header says that it has a log.
+/// A file of a few pages whose header selects WAL mode.
 fn file() -> Vec<u8> {
     let mut file = b"SQLite format 3\0\x10\0\x02\x02".to_vec();
     file.resize(300_000, 7);
     file
 }
 
-/// A backup is the file; in other forms where they are asked for.
+/// A backup returns the database file, or another format on request.
 #[tokio::test]
 async fn backup() {
     let (node, mut client) = leading().await;
@@ -38,7 +38,7 @@ async fn backup() {
     );
 }
 
-/// A file replaces the database, whatever type its sender gives it; other files are refused by `/boot`.
+/// A file replaces the database regardless of its content type. `/boot` rejects other data.
 #[tokio::test]
 async fn load_a_file() {
     let (node, mut client) = leading().await;
@@ -54,7 +54,7 @@ async fn load_a_file() {
     );
 }
 
-/// A dump is run as a whole; one without a transaction gets one.
+/// A dump runs atomically, in an implicit transaction if it has none.
 #[tokio::test]
 async fn load_a_dump() {
     let (node, mut client) = leading().await;
@@ -94,7 +94,7 @@ async fn load_a_dump() {
     assert_eq!(node.ran().last().unwrap(), "rolled back");
 }
 
-/// A dump has the beginning and the end that rqlite's users look for, and what is in between makes the same database.
+/// A dump begins and ends like rqlite's, and recreates the same database.
 #[tokio::test]
 async fn dump() {
     let (node, mut client) = leading().await;

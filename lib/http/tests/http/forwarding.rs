@@ -1,4 +1,4 @@
-//! What a follower does with requests for the leader.
+//! Request forwarding from a follower to the leader.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use ferrolite_wire::{ErrorCode, Value};
 use crate::client::{Client, server};
 use crate::mock::{Mock, Outcome};
 
-/// A follower, 2, of a leader, 1.
+/// Returns leader 1, follower 2 and a client.
 async fn pair() -> (Arc<Mock>, Arc<Mock>, Client) {
     let (leader, follower) = (Mock::new(1, Leader::Here), Mock::new(2, Leader::At(1)));
     follower.peers.lock().insert(1, server(&leader));
@@ -16,7 +16,7 @@ async fn pair() -> (Arc<Mock>, Arc<Mock>, Client) {
     (leader, follower, client)
 }
 
-/// The answer is the leader's, and says so; a large one and many in a row pass as well.
+/// The response comes from the leader and identifies it. Large and repeated requests work too.
 #[tokio::test]
 async fn followers_pass_requests_on() {
     let (leader, follower, mut client) = pair().await;
@@ -38,7 +38,7 @@ async fn followers_pass_requests_on() {
     assert!(follower.ran().is_empty());
 }
 
-/// The leader learns for which user it runs what a follower passes on.
+/// The leader receives the user of a forwarded request.
 #[tokio::test]
 async fn in_whose_name() {
     let (leader, follower, mut client) = pair().await;
@@ -70,7 +70,7 @@ async fn in_whose_name() {
     }
 }
 
-/// Who does not mind old data is answered by the follower itself.
+/// The follower serves stale reads itself.
 #[tokio::test]
 async fn old_reads_stay() {
     let (_leader, follower, mut client) = pair().await;
@@ -79,7 +79,7 @@ async fn old_reads_stay() {
     assert_eq!(follower.ran(), ["open default Any", "SELECT"]);
 }
 
-/// `redirect` names the leader, with the path and all that was asked.
+/// `redirect` returns the leader's URL with the original path and query.
 #[tokio::test]
 async fn redirects() {
     let (_leader, _follower, mut client) = pair().await;
@@ -93,7 +93,7 @@ async fn redirects() {
     );
 }
 
-/// Two nodes that take each other for the leader do not send a request round and round.
+/// Two nodes that each consider the other the leader do not forward in a loop.
 #[tokio::test]
 async fn no_circles() {
     let (leader, _follower, mut client) = pair().await;
@@ -106,8 +106,8 @@ async fn no_circles() {
     assert_eq!(answer.header("x-ferrolite-undone"), "1");
 }
 
-/// Clients notice nothing of a change of leadership but its time, as long as nothing of what they ask was done: a leader that cannot be
-/// reached, one that leads no more, and one that finds out while it works.
+/// A leader change only delays a request that had no effect, whether the old leader is unreachable, already deposed, or
+/// deposed during the request.
 #[tokio::test]
 async fn leaders_change() {
     let insert = || Outcome {
@@ -133,7 +133,7 @@ async fn leaders_change() {
             let head = format!("POST {path}");
             let asked = client.ask(&head, body);
             let elected = async {
-                // It has been asked in vain by then, or is about to be.
+                // By then the first attempt has failed, or is about to.
                 while lost == 1 && first.ran().is_empty() {
                     tokio::task::yield_now().await;
                 }
@@ -146,7 +146,7 @@ async fn leaders_change() {
     }
 }
 
-/// A request of which a part was done is not sent again.
+/// A partially executed request is not retried.
 #[tokio::test]
 async fn half_done_requests() {
     let (leader, _follower, mut client) = pair().await;
@@ -163,7 +163,7 @@ async fn half_done_requests() {
     }
 }
 
-/// When the leader goes while it works, the client is told what is known, and does not wait for ever.
+/// If the leader is lost during a request, the client gets an error instead of waiting forever.
 #[tokio::test]
 async fn a_leader_that_is_lost() {
     let (leader, follower, mut client) = pair().await;
@@ -185,7 +185,7 @@ async fn a_leader_that_is_lost() {
     leader.idle().await;
 }
 
-/// Queued writes of a follower reach the leader with their values as they were.
+/// A follower's queued writes reach the leader with their values unchanged.
 #[tokio::test]
 async fn queued_writes() {
     let (leader, _follower, mut client) = pair().await;

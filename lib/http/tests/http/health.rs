@@ -1,10 +1,10 @@
-//! What orchestrators, balancers and Prometheus ask.
+//! Health checks and metrics.
 
 use ferrolite_http::Check;
 
 use crate::client::leading;
 
-/// Readiness names what is wrong; liveness never fails for it.
+/// Readiness lists the failing checks. Liveness is not affected by them.
 #[tokio::test]
 async fn readiness_and_liveness() {
     let (node, mut client) = leading().await;
@@ -43,7 +43,7 @@ async fn readiness_and_liveness() {
     );
 }
 
-/// Counters have the type that Prometheus takes; a path that somebody makes up is no label.
+/// Metrics have a content type that Prometheus accepts, and unknown paths do not become labels.
 #[tokio::test]
 async fn metrics() {
     let (_node, mut client) = leading().await;

@@ -1,4 +1,4 @@
-//! libSQL's protocol, in the words of its clients.
+//! The Hrana protocol, with requests as libSQL clients send them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +44,7 @@ fn close() -> Json {
     json!({ "type": "close" })
 }
 
-/// A statement and its end in one request, as most clients send them: values with their types, integers as texts.
+/// An execute and a close in one request, as most clients send them. Values are typed, and integers are strings.
 #[tokio::test]
 async fn one_request() {
     let (node, mut client) = leading().await;
@@ -72,7 +72,7 @@ async fn one_request() {
     node.idle().await;
 }
 
-/// Arguments by place and by name, with every kind of value; bytes with padding and without.
+/// Positional and named arguments of every type, and blobs with and without padding.
 #[tokio::test]
 async fn arguments() {
     let (node, mut client) = leading().await;
@@ -111,7 +111,7 @@ async fn arguments() {
     );
 }
 
-/// What fails says so in its place, and what comes after it runs all the same.
+/// A failed request gets an error result, and the following requests still run.
 #[tokio::test]
 async fn errors_stand_in_their_place() {
     let (node, mut client) = leading().await;
@@ -152,7 +152,7 @@ async fn errors_stand_in_their_place() {
     assert_eq!(answer["results"][4]["type"], "ok");
 }
 
-/// A transaction over several requests; each baton is good once, and leads to no other database.
+/// A transaction spans requests. Each baton is valid once, and only for its database.
 #[tokio::test]
 async fn transactions_over_several_requests() {
     let (node, mut client) = leading().await;
@@ -194,7 +194,7 @@ async fn transactions_over_several_requests() {
     assert_eq!(node.ran(), ["BEGIN", "rolled back"]);
 }
 
-/// A stream that is left is closed, what it had begun is rolled back, and its client is told why. There are not too many.
+/// An abandoned stream is closed and rolled back, and its client gets the reason. The number of streams is limited.
 #[tokio::test]
 async fn streams_that_are_left() {
     let node = Mock::new(1, Leader::Here);
@@ -218,7 +218,7 @@ async fn streams_that_are_left() {
     assert_eq!(late["code"], "STREAM_EXPIRED");
 }
 
-/// Clients that keep a stream for as long as they run need not notice that it has ended, if nothing is lost with it.
+/// An expired stream is replaced transparently if no state was lost.
 #[tokio::test]
 async fn another_stream_takes_the_place_of_one_that_has_ended() {
     let (node, mut client) = leading().await;
@@ -226,7 +226,7 @@ async fn another_stream_takes_the_place_of_one_that_has_ended() {
     node.on("SELECT changes()", select());
     node.on("INSERT", insert());
     let read = pipeline(&mut client, None, json!([execute("SELECT")])).await;
-    // It does not even wait.
+    // A stateless stream is not stored at all.
     node.idle().await;
     let body =
         json!({ "baton": read["baton"], "batch": { "steps": [{ "stmt": { "sql": "SELECT" } }] } });
@@ -241,7 +241,7 @@ async fn another_stream_takes_the_place_of_one_that_has_ended() {
     .await;
     let written = written["baton"].as_str().unwrap();
 
-    // The next leader knows no stream of the last.
+    // The next leader has none of the previous leader's streams.
     let (node, mut client) = leading().await;
     node.on("SELECT", select());
     node.on("SELECT changes()", select());
@@ -256,7 +256,7 @@ async fn another_stream_takes_the_place_of_one_that_has_ended() {
     assert_eq!(answer["results"][1]["error"]["code"], "STREAM_EXPIRED");
 }
 
-/// Who has set something in a stream that is gone is told so once.
+/// Lost settings are reported once.
 #[tokio::test]
 async fn settings_that_are_gone() {
     let (node, mut client) = leading().await;
@@ -272,7 +272,7 @@ async fn settings_that_are_gone() {
     }
 }
 
-/// What was meant for a transaction that is gone is never run outside of one; its client can roll it back, and go on.
+/// Statements for a lost transaction never run outside one. The client can roll back and continue.
 #[tokio::test]
 async fn transactions_that_are_gone() {
     let (node, mut client) = leading().await;
@@ -294,7 +294,7 @@ async fn transactions_that_are_gone() {
     drop(node);
 }
 
-/// Transactions that libSQL's clients begin to read write nothing; those after them do.
+/// A `BEGIN READONLY` transaction cannot write. Later transactions can.
 #[tokio::test]
 async fn transactions_that_only_read() {
     let (node, mut client) = leading().await;
@@ -310,7 +310,7 @@ async fn transactions_that_only_read() {
     assert_eq!(answer["results"][2]["error"]["code"], "SQLITE_READONLY");
 }
 
-/// More streams than there may be are refused, not the requests of those that are open; an end of the server closes all.
+/// New streams beyond the limit are rejected, while open ones keep working. Shutdown closes all streams.
 #[tokio::test]
 async fn too_many_streams() {
     let node = Mock::new(1, Leader::Here);
@@ -355,7 +355,7 @@ fn transaction() -> Json {
     ] })
 }
 
-/// The batches by which clients make transactions: a step that was not run is neither right nor wrong.
+/// In a batch, a skipped step counts as neither a success nor an error.
 #[tokio::test]
 async fn batches() {
     let (node, mut client) = leading().await;
@@ -379,7 +379,7 @@ async fn batches() {
     assert!(node.ran().is_empty());
 }
 
-/// A cursor gives a line for everything that happens, and its stream goes on afterwards.
+/// A cursor returns one line per event, and its stream remains usable.
 #[tokio::test]
 async fn cursors() {
     let (node, mut client) = leading().await;
@@ -429,7 +429,7 @@ async fn cursors() {
     assert_eq!(rows.count(), 3);
 }
 
-/// A large result leaves while it is read, whole; one that fails in the middle has no end, so that nobody takes it for whole.
+/// A large result is streamed completely. One that fails midway is aborted, so that it cannot be mistaken for complete.
 #[tokio::test]
 async fn large_results() {
     let (node, mut client) = leading().await;
@@ -464,7 +464,7 @@ async fn large_results() {
     assert!(client.is_broken_off("/v2/pipeline", body).await);
 }
 
-/// Texts of several statements, stored ones, and what a statement is without running it.
+/// Scripts, stored SQL and describe.
 #[tokio::test]
 async fn other_requests() {
     let (node, mut client) = leading().await;
@@ -497,7 +497,7 @@ async fn other_requests() {
     node.idle().await;
 }
 
-/// The first version has no streams, and tells errors by the status.
+/// Version 1 has no streams and reports errors through the status.
 #[tokio::test]
 async fn first_version() {
     let (node, mut client) = leading().await;
@@ -523,7 +523,7 @@ async fn first_version() {
     assert!(answer.text().contains(r#""code":"SQLITE_UNKNOWN""#));
 }
 
-/// Which versions are spoken, which database is meant, and what makes no sense.
+/// Version probes, database selection and malformed requests.
 #[tokio::test]
 async fn versions_databases_and_mistakes() {
     let (node, mut client) = leading().await;

@@ -1,4 +1,4 @@
-//! What clients may take, and what the node does when they take it.
+//! Resource limits and their enforcement.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ fn small() -> (Arc<Mock>, Arc<Server<Mock>>) {
     (node, server)
 }
 
-/// A body that is too large is refused before it is read if its length is told, and when it has become too long if not.
+/// An oversized body is rejected before it is read if it has a content length, and otherwise when it exceeds the limit.
 #[tokio::test]
 async fn endless_bodies() {
     let (_node, server) = small();
@@ -54,7 +54,7 @@ async fn endless_bodies() {
         }
     });
     let mut text = Vec::new();
-    // The connection may be cut behind the answer, since the rest is not read.
+    // The connection may be reset after the response, because the rest of the body is not read.
     let _ = answer.read_to_end(&mut text).await;
     assert!(
         text.starts_with(b"HTTP/1.1 413 "),
@@ -64,7 +64,7 @@ async fn endless_bodies() {
     flood.await.unwrap();
 }
 
-/// Who sends too slowly is told, be it the head or the body.
+/// A slow sender times out, in the head or in the body.
 #[tokio::test]
 async fn slow_senders() {
     let (_node, server) = small();
@@ -82,7 +82,7 @@ async fn slow_senders() {
     stream.read_to_end(&mut end).await.unwrap();
 }
 
-/// A client that does not read loses its connection, and the session behind it.
+/// A client that does not read loses its connection and its session.
 #[tokio::test]
 async fn slow_readers() {
     let (node, server) = small();
@@ -105,7 +105,7 @@ async fn slow_readers() {
     node.idle().await;
 }
 
-/// What a client leaves behind is ended with it.
+/// A disconnected client's work is cancelled.
 #[tokio::test]
 async fn clients_that_vanish() {
     let (node, _client) = leading().await;
@@ -128,7 +128,7 @@ async fn clients_that_vanish() {
     node.idle().await;
 }
 
-/// What is no HTTP gets an answer or an end, and others are served.
+/// Input that is not HTTP gets an error or a closed connection, and other clients are still served.
 #[tokio::test]
 async fn no_http() {
     let (_node, server) = small();
@@ -140,7 +140,7 @@ async fn no_http() {
         let stream = connect(&server);
         let (mut answer, mut writer) = tokio::io::split(stream);
         let write = tokio::spawn(async move {
-            // It may be cut off in the middle.
+            // The server may close the connection during the write.
             let _ = writer.write_all(bytes).await;
         });
         let mut text = Vec::new();
@@ -158,7 +158,7 @@ async fn no_http() {
     );
 }
 
-/// A page of another site may not use the node through its reader's browser; its own pages, and programs, may.
+/// Cross-origin pages are rejected. The node's own pages and non-browser clients are accepted.
 #[tokio::test]
 async fn other_origins() {
     let (node, mut client) = leading().await;
@@ -188,7 +188,7 @@ async fn other_origins() {
     );
 }
 
-/// A server that ends finishes what is under way, and takes nothing more.
+/// Shutdown finishes running requests and accepts no new ones.
 #[tokio::test]
 async fn graceful_end() {
     let node = Mock::new(1, Leader::Unknown);
@@ -210,7 +210,7 @@ async fn graceful_end() {
     ending.await.unwrap();
 }
 
-/// `curl` sends a large body only when it is told to go on.
+/// `curl` sends a large body only after `100 Continue`.
 #[tokio::test]
 async fn bodies_that_wait_to_be_asked_for() {
     let (node, _client) = leading().await;
@@ -230,7 +230,7 @@ async fn bodies_that_wait_to_be_asked_for() {
     );
 }
 
-/// All bodies together have a bound as well: who comes when it is reached is told, and others finish.
+/// When the total body budget is exhausted, new requests are rejected and the others finish.
 #[tokio::test]
 async fn many_large_bodies() {
     let node = Mock::new(1, Leader::Here);
@@ -254,7 +254,7 @@ async fn many_large_bodies() {
         slow.push(stream);
     }
     let mut client = Client::of(&server).await;
-    // What was sent is read soon.
+    // Wait until the server has read what was sent.
     while client.ask("POST /db/query", "[\"SELECT\"]").await.status != 503 {}
     for mut stream in slow {
         stream.write_all(b"[\"SELECT\"]").await.unwrap();
@@ -268,7 +268,7 @@ async fn many_large_bodies() {
     );
 }
 
-/// A dump may be larger than what is kept of a body: it is run while it comes. A single statement may not.
+/// A dump is streamed, so it may exceed the body limit. A single statement may not.
 #[tokio::test]
 async fn dumps_of_any_size() {
     let (node, server) = small();
@@ -295,7 +295,7 @@ async fn dumps_of_any_size() {
     assert_eq!(node.ran().last().unwrap(), "rolled back");
 }
 
-/// A connection that was looked at to tell what it speaks loses nothing by that.
+/// Bytes that were read for protocol detection are not lost.
 #[tokio::test]
 async fn connections_that_were_looked_at() {
     let (node, _client) = leading().await;
@@ -313,6 +313,6 @@ async fn connections_that_were_looked_at() {
         here.read_to_string(&mut answer).await.unwrap();
         assert!(answer.ends_with("\r\n\r\nok\n"), "{answer}");
     }
-    // dqlite's two versions, and a handshake of TLS.
+    // dqlite's two protocol versions, and a TLS handshake.
     assert!(![1, 0xe5, 0x16].into_iter().any(is_http));
 }

@@ -1,4 +1,4 @@
-//! The HTTP side as its clients see it, over a scripted node and connections in memory.
+//! Integration tests of the HTTP server, with a mock node and in-memory connections.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -1,4 +1,4 @@
-//! A node that answers by a script.
+//! A mock node with scripted results.
 
 use std::collections::HashMap;
 use std::io;
@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::io::{DuplexStream, copy, copy_bidirectional, sink};
 use tokio::sync::{Notify, watch};
 
-/// What a statement does.
+/// The scripted outcome of a statement.
 #[derive(Clone, Default)]
 pub struct Outcome {
     pub columns: Vec<(&'static str, Option<&'static str>)>,
@@ -26,14 +26,14 @@ pub struct Outcome {
     pub last_rowid: i64,
     pub writes: bool,
     pub failure: Option<(ErrorCode, &'static str)>,
-    /// It runs until it is interrupted, or its session dropped.
+    /// The statement runs until it is interrupted or its session is dropped.
     pub endless: bool,
 }
 
 pub struct Mock {
     pub id: u64,
     script: Mutex<HashMap<String, Outcome>>,
-    /// All that was run, with its parameters, and the ends of sessions.
+    /// A log of all statements with their parameters, and of session ends.
     pub log: Arc<Mutex<Vec<String>>>,
     pub sessions: Arc<AtomicU64>,
     pub changed: Arc<Notify>,
@@ -42,20 +42,20 @@ pub struct Mock {
     /// Silences the connections to its peers. Each open one has a receiver.
     silence: watch::Sender<()>,
     is_next_silent: AtomicBool,
-    /// The voters beside the voter 1 and the standby 2.
+    /// Additional voters, besides voter 1 and standby 2.
     pub members: Mutex<Vec<u64>>,
     pub checks: Mutex<Vec<Check>>,
-    /// What `USER@DATABASE` may do. Without any, everybody may do everything.
+    /// The rights of each `USER@DATABASE`. If empty, every client has all rights.
     pub users: Mutex<HashMap<String, Rights>>,
-    /// The user whom its connections show, if it is one.
+    /// The user that the node's connections identify, if any.
     pub shown: Mutex<Option<&'static str>>,
-    /// The file that an export gives, and an import has brought.
+    /// The file that an export returns and an import replaces.
     pub file: Mutex<Vec<u8>>,
-    /// What it tells of itself, if that is more than its status.
+    /// Overrides the default report.
     pub report: Mutex<Option<Tell>>,
 }
 
-/// Makes a report.
+/// Builds a report.
 pub type Tell = Box<dyn Fn() -> Report + Send>;
 
 impl Mock {
@@ -87,7 +87,7 @@ impl Mock {
         self.leader.send_replace(leader);
     }
 
-    /// The open connections to its peers swallow all bytes from now on.
+    /// Makes the open connections to peers discard all bytes from now on.
     pub fn silence_connections(&self) {
         self.silence.send_replace(());
     }
@@ -101,7 +101,7 @@ impl Mock {
         self.silence.receiver_count()
     }
 
-    /// What was run since it was asked last.
+    /// Returns and clears the log.
     pub fn ran(&self) -> Vec<String> {
         std::mem::take(&mut self.log.lock())
     }
@@ -118,7 +118,7 @@ impl Mock {
     }
 }
 
-/// A connection with a server.
+/// Opens a connection to a server.
 pub fn connect(server: &Arc<Server<Mock>>) -> DuplexStream {
     let (here, there) = tokio::io::duplex(4096);
     let server = Arc::clone(server);
@@ -146,7 +146,7 @@ impl Drop for MockSession {
     }
 }
 
-/// The first statement of a text, and where the next begins.
+/// Returns the statement at offset `at`, and the offset of the next one.
 fn split(sql: &str, at: usize) -> (&str, Option<usize>) {
     let rest = &sql[at..];
     let end = rest.find(';').unwrap_or(rest.len());

@@ -1,4 +1,4 @@
-//! The status page: what browsers are given, and how nodes gather what it shows.
+//! The status page and the collection of reports.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::client::{Client, leading, server};
 use crate::mock::Mock;
 
-/// A cluster of three: 1 leads, 2 follows, and nobody can connect to 3.
+/// A cluster of three: leader 1, follower 2 and unreachable node 3.
 async fn cluster() -> (Arc<Mock>, Arc<Mock>, Client) {
     let (leader, follower) = (Mock::new(1, Leader::Here), Mock::new(2, Leader::At(1)));
     for (node, applied) in [(&leader, 90), (&follower, 70)] {
@@ -41,7 +41,7 @@ fn seat(id: u64) -> MemberInfo {
     }
 }
 
-/// A browser runs the page's own script and style, each with this answer's number, and nothing else.
+/// The policy allows only the page's own script and style, with this response's nonce.
 #[tokio::test]
 async fn one_file_with_a_strict_policy() {
     let (_node, mut client) = leading().await;
@@ -72,7 +72,7 @@ async fn one_file_with_a_strict_policy() {
     assert_eq!(client.ask("POST /ui", "").await.status, 405);
 }
 
-/// Any node tells of the whole cluster, and says which one does not answer.
+/// Any node reports on the whole cluster, including unreachable nodes.
 #[tokio::test]
 async fn nodes_gather() {
     let (leader, _follower, mut client) = cluster().await;
@@ -91,14 +91,14 @@ async fn nodes_gather() {
     let lacks: Vec<_> = nodes.iter().map(|node| node["lacks"].as_u64()).collect();
     assert_eq!(lacks, [Some(0), Some(20), None]);
     assert_eq!(nodes[2]["problem"], "connection refused");
-    // What a node tells another is its own part alone: else they would ask each other for ever.
+    // A node gives another node only its own report. Otherwise they would query each other forever.
     let mut other = Client::of(&server(&leader)).await;
     let own: Report =
         serde_json::from_slice(&other.ask("GET /overview?own", "").await.body).unwrap();
     assert_eq!(own.id, 1);
 }
 
-/// A transaction is ended where it is, by who may change the cluster, and by no page of another site.
+/// A transaction is ended on its own node, only by a cluster administrator, and never by a cross-origin page.
 #[tokio::test]
 async fn transactions_are_ended_where_they_are() {
     let (leader, follower, mut client) = cluster().await;

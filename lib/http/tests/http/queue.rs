@@ -1,4 +1,4 @@
-//! Writes that nobody waits for.
+//! Queued writes.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn number(answer: &str) -> u64 {
     number.strip_suffix('}').unwrap().parse().unwrap()
 }
 
-/// Numbers rise; an empty request with `wait` returns when all before it are written, in their order.
+/// Sequence numbers increase. An empty request with `wait` returns once all earlier ones are written, in order.
 #[tokio::test]
 async fn in_order() {
     let (node, mut client) = leading().await;
@@ -50,7 +50,7 @@ async fn in_order() {
     assert_eq!(status.text(), last.to_string());
 }
 
-/// Who waits for longer than allowed is told, and the write stays queued; a node that ends writes it first.
+/// A `wait` that times out leaves the write queued, and shutdown drains the queue.
 #[tokio::test]
 async fn waiting_for_a_leader() {
     let node = Mock::new(1, Leader::Unknown);
@@ -89,7 +89,7 @@ async fn waiting_for_a_leader() {
     assert_eq!(node.ran(), ["INSERT"]);
 }
 
-/// A batch that can never be written does not keep those behind it from being.
+/// A batch that fails permanently does not block later ones.
 #[tokio::test]
 async fn a_batch_that_cannot_be_written() {
     let (node, mut client) = leading().await;

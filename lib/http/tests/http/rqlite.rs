@@ -1,4 +1,4 @@
-//! rqlite's API, in the words of its clients.
+//! rqlite's API, with requests as its clients send them.
 
 use ferrolite_http::Leader;
 use ferrolite_wire::{ErrorCode, Value};
@@ -35,7 +35,7 @@ fn select() -> Outcome {
     }
 }
 
-/// What changes something says what; zeros are left out, as rqlite's clients expect.
+/// Writes report their counts. Zeros are omitted, as rqlite clients expect.
 #[tokio::test]
 async fn execute() {
     let (node, mut client) = leading().await;
@@ -71,7 +71,7 @@ async fn execute() {
     assert_eq!(answer.header("x-rqlite-served-by"), "http://h1:4001");
 }
 
-/// Rows come with names and types; where none is declared, the first row's.
+/// Results have column names and types. An undeclared type is taken from the first row.
 #[tokio::test]
 async fn query() {
     let (node, mut client) = leading().await;
@@ -103,7 +103,7 @@ async fn query() {
     assert!(answer.ends_with(r#""rows":[]}]}"#), "{answer}");
 }
 
-/// A statement that fails says so in its place, and the others go on.
+/// A failed statement gets an error result, and the others still run.
 #[tokio::test]
 async fn errors_stand_in_their_place() {
     let (node, mut client) = leading().await;
@@ -134,7 +134,7 @@ async fn errors_stand_in_their_place() {
     );
 }
 
-/// `transaction` is all or nothing, and its results end with the error.
+/// `transaction` is atomic, and its results end at the first error.
 #[tokio::test]
 async fn transactions() {
     let (node, mut client) = leading().await;
@@ -153,7 +153,7 @@ async fn transactions() {
     assert_eq!(node.ran(), ["BEGIN IMMEDIATE", "INSERT 1", "x", "ROLLBACK"]);
 }
 
-/// Writes that come together wait for the quorum once; what cannot be done together is done one by one.
+/// The writes of one request wait for the quorum once. If they cannot share a transaction, they run separately.
 #[tokio::test]
 async fn writes_that_come_together() {
     let (node, mut client) = leading().await;
@@ -193,7 +193,7 @@ async fn writes_that_come_together() {
     assert_eq!(node.ran(), ["BEGIN IMMEDIATE"]);
 }
 
-/// Parameters by place and by name, and of a text with several statements each takes its own.
+/// Positional and named parameters. In a script, each statement consumes its own.
 #[tokio::test]
 async fn parameters() {
     let (node, mut client) = leading().await;
@@ -209,7 +209,7 @@ async fn parameters() {
     assert_eq!(node.ran(), ["INSERT :a $b Null Integer(1)"]);
 }
 
-/// A statement that takes longer than its client allows is ended, and only that.
+/// A timeout interrupts only the statement that exceeds it.
 #[tokio::test]
 async fn statements_that_take_too_long() {
     let (node, mut client) = leading().await;
@@ -233,14 +233,14 @@ async fn statements_that_take_too_long() {
     client
         .post("/db/execute?db_timeout=2s&transaction", r#"["SELECT"]"#)
         .await;
-    // The wait for others who write counts too.
+    // The wait for the write lock counts too.
     assert_eq!(
         node.ran()[..2],
         ["PRAGMA busy_timeout = 2000", "BEGIN IMMEDIATE"]
     );
 }
 
-/// What the top of an answer may carry besides, in rqlite's order.
+/// Optional top-level fields appear in rqlite's order.
 #[tokio::test]
 async fn times_indexes_and_indentation() {
     let (node, mut client) = leading().await;
@@ -265,7 +265,7 @@ async fn times_indexes_and_indentation() {
     );
 }
 
-/// Which database, and how new.
+/// Database selection and consistency levels.
 #[tokio::test]
 async fn databases_and_levels() {
     let (node, mut client) = leading().await;
@@ -287,7 +287,7 @@ async fn databases_and_levels() {
     assert_eq!(answer.status, StatusCode::BAD_REQUEST);
 }
 
-/// What makes no sense gets a short and true answer, and the connection goes on.
+/// A malformed request gets a short, accurate error, and the connection stays open.
 #[tokio::test]
 async fn bad_requests() {
     let (_node, mut client) = leading().await;
@@ -316,7 +316,7 @@ async fn bad_requests() {
     }
 }
 
-/// Members, status, and what changes them, as rqlite's tools ask.
+/// Membership and status endpoints, as rqlite's tools use them.
 #[tokio::test]
 async fn the_cluster() {
     let (node, mut client) = leading().await;

@@ -232,7 +232,7 @@ async fn redirects_wait_for_the_next_leader() {
     }
 }
 
-/// A leader that is deposed in the middle of a request passes it on unless a part of it may have been committed.
+/// A request whose leader is deposed midway is retried on the next leader, unless a part of it may have been committed.
 #[tokio::test(start_paused = true)]
 async fn a_leader_deposed_between_statements() {
     let deposed = Outcome {
