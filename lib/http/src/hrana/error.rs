@@ -4,8 +4,8 @@ use ferrolite_wire::ErrorCode;
 use hyper::{Response, StatusCode};
 
 use crate::body::Body;
+use crate::execution::named_parameters::Mismatch;
 use crate::json;
-use crate::named_parameters::Mismatch;
 use crate::node::Failure;
 use crate::refusal::Refusal;
 use crate::reply::reply;

@@ -29,13 +29,13 @@ use self::stream::Stream;
 use self::stream_table::Found;
 use crate::body::{self, Body, Output};
 use crate::body_budget::Reservation;
+use crate::execution::control;
+use crate::execution::retry_guard::{Resent, RetryGuard};
 use crate::json;
 use crate::node::{Node, ReadConsistency, Session};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply::reply;
-use crate::retry_guard::{Resent, RetryGuard};
-use crate::rqlite::control;
 use crate::service::{Call, Service};
 
 /// Whether a route belongs to this protocol.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::baton::{self, Loss};
 use super::model::{Batch, Cursor, Pipeline, Request, Single, Stmt};
-use crate::read_only::Effect;
+use crate::execution::read_only::Effect;
 
 /// Whether a request cannot have changed a database.
 pub(crate) fn only_reads(route: &str, body: &[u8]) -> bool {

@@ -13,13 +13,13 @@ use super::model::{Batch, Request, Stmt, Text};
 use super::result::{self, Layout, ResultWriter};
 use crate::access::AccessLevel;
 use crate::body::Output;
-use crate::discard_rows::DiscardRows;
+use crate::execution::discard_rows::DiscardRows;
+use crate::execution::named_parameters::Arguments;
+use crate::execution::read_only::Effect;
+use crate::execution::retry_guard::RetryGuard;
 use crate::json;
-use crate::named_parameters::Arguments;
 use crate::node::{ExecSummary, Failure, Rows, Session, Statement};
-use crate::read_only::Effect;
 use crate::refusal::Refusal;
-use crate::retry_guard::RetryGuard;
 
 /// Maximum number of SQL strings that a stream may store, and the maximum size of each.
 const MAX_STORED_SQL: usize = 50;

@@ -6,9 +6,9 @@ use ferrolite_sql_text::dump::{self, Cell, Entry, Inserts, Step};
 use ferrolite_sql_text::literal;
 use ferrolite_wire::{ErrorCode, Value};
 
-use super::run::control;
 use crate::access::AccessLevel;
 use crate::body::Output;
+use crate::execution::control;
 use crate::node::{Failure, ResultHeader, Rows, Session, Statement};
 
 /// Dumps the whole database, or only `tables` and the objects that belong to them.

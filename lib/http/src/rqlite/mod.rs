@@ -25,7 +25,6 @@ use hyper::header::{CONTENT_TYPE, HeaderName};
 use hyper::{Method, Response, StatusCode};
 
 pub(crate) use self::queue::Queue;
-pub(crate) use self::run::control;
 
 use self::request::SqlRequest;
 use self::result::{Form, Kind};
@@ -33,13 +32,13 @@ use self::run::RequestOptions;
 use crate::access::{AccessLevel, Rights};
 use crate::body::{self, Body};
 use crate::body_budget::Reservation;
+use crate::execution::named_parameters::Arguments;
+use crate::execution::retry_guard::{Resent, RetryGuard};
 use crate::json;
-use crate::named_parameters::Arguments;
 use crate::node::{Node, ReadConsistency};
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
-use crate::retry_guard::{Resent, RetryGuard};
 use crate::service::{Call, Service};
 
 /// The rqlite version whose API is implemented.

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use ferrolite_wire::Value;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
+use crate::execution::named_parameters::Arguments;
 use crate::json;
-use crate::named_parameters::Arguments;
 use crate::refusal::Refusal;
 
 /// An SQL string and its arguments.

@@ -18,12 +18,12 @@ use super::sql;
 use super::state::{self, State, Wrapping};
 use crate::access::AccessLevel;
 use crate::body::Output;
-use crate::discard_rows::DiscardRows;
+use crate::execution::control;
+use crate::execution::read_only::Effect;
+use crate::execution::retry_guard::RetryGuard;
 use crate::json;
 use crate::node::{ExecSummary, Failure, Rows, Session, Statement};
-use crate::read_only::Effect;
 use crate::refusal::Refusal;
-use crate::retry_guard::RetryGuard;
 
 /// The options of a request.
 #[derive(Debug, Clone, Copy)]
@@ -344,18 +344,6 @@ async fn run_with_timeout(
             (ErrorCode::INTERRUPT, _) => Failure::new(failure.code, "execute timeout"),
             _ => failure,
         })
-}
-
-/// Runs a statement that returns no rows.
-pub(crate) async fn control(session: &mut impl Session, sql: &str) -> Result<(), Failure> {
-    let statement = Statement {
-        sql: Arc::from(sql),
-        at: 0,
-        parameters: Vec::new(),
-        extent: AccessLevel::Writes,
-        alone: true,
-    };
-    session.run(statement, &mut DiscardRows).await.map(drop)
 }
 
 /// Adjusts an error for the fact that earlier statements have succeeded.

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use ferrolite_sql_text::{Splitter, TransactionEffect, classify};
 use ferrolite_wire::ErrorCode;
 
-use super::run::control;
 use super::sql;
 use super::state::{self, State};
 use crate::access::AccessLevel;
 use crate::body_budget::Reservation;
-use crate::discard_rows::DiscardRows;
-use crate::named_parameters::Arguments;
+use crate::execution::control;
+use crate::execution::discard_rows::DiscardRows;
+use crate::execution::named_parameters::Arguments;
 use crate::node::{ExecSummary, Failure, Session, Statement};
 use crate::refusal::Refusal;
 use crate::upload::Upload;

@@ -344,7 +344,7 @@ fn is_on(value: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::named_parameters::Arguments;
+    use crate::execution::named_parameters::Arguments;
 
     fn refusal(sql: &str, wrapping: Wrapping) -> String {
         let request = [SqlRequest {

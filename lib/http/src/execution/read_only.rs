@@ -1,7 +1,7 @@
 //! Lexical classification of read-only SQL, which is safe to retry on the next leader.
 //!
 //! This is an allow-list: anything that is not recognized counts as a write. Queries that write are caught
-//! [when they run](crate::retry_guard).
+//! [when they run](crate::execution::retry_guard).
 
 use ferrolite_sql_text::classify;
 use ferrolite_sql_text::lexer::{TokenKind, tokens};

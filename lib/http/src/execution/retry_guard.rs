@@ -1,6 +1,6 @@
 //! A session wrapper that keeps retries safe when a query writes.
 //!
-//! Whether a request [only reads](crate::read_only) is decided from its SQL. But `SELECT nextval('s')` advances a
+//! Whether a request [only reads](crate::execution::read_only) is decided from its SQL. But `SELECT nextval('s')` advances a
 //! sequence, and a view can hide that call. The wrapper therefore records when a query turns out to write, and forbids
 //! all writes in a request that is resent after its response was lost.
 
@@ -9,11 +9,11 @@ use hyper::HeaderMap;
 use hyper::header::HeaderName;
 
 use crate::access::AccessLevel;
+use crate::execution::read_only::is_query;
 use crate::node::{
     Description, ExecSummary, Failure, Interrupter, ResultHeader, Rows, Session, Statement,
 };
 use crate::permit::Permit;
-use crate::read_only::is_query;
 
 /// Marks a request that is sent again although an earlier attempt may have been executed.
 pub(crate) const RESENT: HeaderName = HeaderName::from_static("x-ferrolite-resent");
