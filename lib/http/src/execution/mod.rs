@@ -1,5 +1,6 @@
 //! Statement execution on a [`Session`], shared by rqlite's API and Hrana.
 
+pub(crate) mod cursor;
 pub(crate) mod discard_rows;
 pub(crate) mod named_parameters;
 pub(crate) mod read_only;

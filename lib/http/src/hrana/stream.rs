@@ -13,6 +13,7 @@ use super::model::{Batch, Request, Stmt, Text};
 use super::result::{self, Layout, ResultWriter};
 use crate::access::AccessLevel;
 use crate::body::Output;
+use crate::execution::cursor::StatementCursor;
 use crate::execution::discard_rows::DiscardRows;
 use crate::execution::named_parameters::Arguments;
 use crate::execution::read_only::Effect;
@@ -188,19 +189,14 @@ impl<S: Session> Stream<S> {
     /// Runs all statements of a script, stopping at the first failure.
     async fn sequence(&mut self, text: &Text) -> Result<(), RequestError> {
         let sql = self.sql(text.sql.as_deref(), text.sql_id)?;
-        let mut next = Some(0);
-        while let Some(at) = next {
-            let rest = sql.get(at..).unwrap_or_default();
-            let statement = Statement {
-                sql: Arc::clone(&sql),
-                at,
-                parameters: Arguments::default().exactly(rest)?,
-                extent: self.extent,
-                alone: false,
-            };
-            next = self.run_any(statement, &mut DiscardRows).await?.next;
+        let arguments = Arguments::default();
+        let mut cursor = StatementCursor::new(sql, &arguments, self.extent);
+        loop {
+            let done = self.run_any(cursor.bind()?, &mut DiscardRows).await?;
+            if !cursor.advance(&done) {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     async fn describe(&mut self, text: &Text, out: &mut String) -> Result<(), RequestError> {

@@ -19,6 +19,7 @@ use super::state::{self, State, Wrapping};
 use crate::access::AccessLevel;
 use crate::body::Output;
 use crate::execution::control;
+use crate::execution::cursor::StatementCursor;
 use crate::execution::read_only::Effect;
 use crate::execution::retry_guard::RetryGuard;
 use crate::json;
@@ -291,33 +292,17 @@ async fn run_sql(
     if !is_single {
         sql_request.arguments.check(&sql)?;
     }
-    let mut binder = sql_request.arguments.binder();
-    let mut at = 0;
+    let mut cursor = StatementCursor::new(sql, &sql_request.arguments, options.extent);
     loop {
-        let rest = sql.get(at..).unwrap_or_default();
-        let parameters = binder.bind(rest)?;
+        let statement = cursor.bind()?;
         if is_single {
-            binder.check_positional()?;
+            cursor.check_positional()?;
         }
-        let statement = Statement {
-            parameters,
-            sql: Arc::clone(&sql),
-            at,
-            extent: options.extent,
-            alone: false,
-        };
-        let done = run_with_timeout(session, statement, rows, options).await;
-        let done = done.map_err(|failure| {
-            if at > 0 {
-                after_others(failure)
-            } else {
-                failure
-            }
-        })?;
-        let Some(next) = done.next else {
-            return Ok(done);
-        };
-        at = next;
+        match run_with_timeout(session, statement, rows, options).await {
+            Ok(done) if cursor.advance(&done) => {}
+            Err(failure) if !cursor.is_first() => return Err(after_others(failure)),
+            last => return last,
+        }
     }
 }
 
