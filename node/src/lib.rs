@@ -84,7 +84,7 @@ mod scheduling;
 
 mod environment;
 
-mod counters;
+mod metrics;
 
 mod certificates;
 
@@ -115,15 +115,19 @@ mod node;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 
-pub use changes::posts::Posts;
-pub use counters::warnings::RemembersWarnings;
+pub use changes::webhook::WebhookConfig;
 pub use environment::descriptors::raise_descriptor_limit;
 pub use environment::machine::memory_limit;
 pub use error::Error;
 pub use ferrolite_tls::Files as Certificates;
+pub use metrics::warnings::WarningRecorder;
 pub use node::{Listener, Node, NodeBuilder};
 pub use options::Options;
 pub use storage::{inspection, recovery};
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use {WarningRecorder as RemembersWarnings, WebhookConfig as Posts};
 
 /// The README's program has to compile.
 #[cfg(doctest)]

@@ -33,10 +33,10 @@ pub(crate) mod progress;
 mod rebuild;
 mod restore;
 mod resume;
+mod retention;
 pub(crate) mod shipper;
 mod summary;
 mod tail;
-mod tidy;
 mod upload_record;
 
 pub use ferrolite_backup::{

@@ -1,7 +1,7 @@
 //! Puts away what the leader has: see the [room](super).
 //!
 //! While a node leads, three loops run side by side. One ships [entries](super::entries), one the [databases](super::databases),
-//! and one keeps the bucket [in order](super::tidy). Each waits for the bucket by itself, and nobody waits for them.
+//! and one keeps the bucket [in order](super::retention). Each waits for the bucket by itself, and nobody waits for them.
 
 use std::fmt::Display;
 use std::future::Future;

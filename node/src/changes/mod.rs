@@ -6,11 +6,11 @@
 //! Whose changes are kept stands in a [replicated database](SWITCH): whoever asks for the changes of another one writes it down there.
 //! Positions are log indexes with a [history](crate::journal::history). A reader can [resume] on any node that has all changes since.
 
-mod currency;
 mod filter;
-pub(crate) mod posts;
+mod lag_check;
 pub(crate) mod remote;
 pub(crate) mod resume;
+pub(crate) mod webhook;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,12 +23,12 @@ use ferrolite_wire::{ChangesFrom, ErrorCode, Value};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use self::currency::Currency;
 pub(crate) use self::filter::Filter;
+use self::lag_check::Currency;
 use crate::journal::{Cursor, FOLLOWED, SWITCH, Stored, Unread};
 use crate::replica::handle::Handle;
 use crate::sessions::client_database::ClientDatabase;
-use crate::sessions::copies::off;
+use crate::sessions::export::off;
 use crate::sessions::failure::Failure;
 
 /// How often a reader hears from a feed that has nothing to tell.
@@ -38,7 +38,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What somebody wants to be told.
 #[derive(Debug, Clone)]
-pub(crate) struct Wish {
+pub(crate) struct Subscription {
     /// The database.
     pub(crate) name: String,
     pub(crate) from: ChangesFrom,
@@ -82,15 +82,15 @@ pub(crate) struct Batch {
 
 /// The next that there is to tell.
 #[derive(Debug)]
-pub(crate) struct Told {
+pub(crate) struct FeedItem {
     pub(crate) changes: Vec<Batch>,
     /// There will be no more.
     pub(crate) is_last: bool,
 }
 
 impl Feed {
-    pub(crate) async fn begin(handle: &Handle, wish: Wish) -> Result<Self, Failure> {
-        let Wish { name, from, .. } = wish;
+    pub(crate) async fn begin(handle: &Handle, wish: Subscription) -> Result<Self, Failure> {
+        let Subscription { name, from, .. } = wish;
         let progress = handle.journal.progress();
         // Whoever has told it knew that changes are kept. A node that has come as far knows, too.
         if let ChangesFrom::After(position) = from {
@@ -132,7 +132,7 @@ impl Feed {
     }
 
     /// Waits for what there is to tell. That may be nothing but how far the feed is.
-    pub(crate) async fn next(&mut self) -> Result<Told, Failure> {
+    pub(crate) async fn next(&mut self) -> Result<FeedItem, Failure> {
         loop {
             if self.handle.journal.is_ending() {
                 let message = "this node stops: go on with another";
@@ -161,7 +161,7 @@ impl Feed {
             if !changes.is_empty() {
                 self.is_new = false;
                 self.told = Instant::now();
-                return Ok(Told { changes, is_last });
+                return Ok(FeedItem { changes, is_last });
             }
             if !has_read {
                 // Either way it is looked what there is.

@@ -19,9 +19,9 @@ use ferrolite_wire::{
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use super::{Batch, Feed, Filter, Wish};
+use super::{Batch, Feed, Filter, Subscription};
 use crate::messages::KNOWS_HISTORY;
-use crate::peers::{Addresses, Calls, Visitor, Watched};
+use crate::peers::{Addresses, Connector, Inbound, Watched};
 use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
 
@@ -35,7 +35,7 @@ const MAX_RESPONSE_BYTES: u64 = 4 << 30;
 /// Connects to the other members.
 #[derive(Debug, Clone)]
 pub(crate) struct Members {
-    pub(crate) calls: Arc<Calls>,
+    pub(crate) calls: Arc<Connector>,
     pub(crate) addresses: Arc<Addresses>,
 }
 
@@ -78,7 +78,7 @@ impl Remote {
         handle: &Handle,
         members: &Members,
         member: NodeId,
-        wish: Wish,
+        wish: Subscription,
     ) -> Result<Self, Failure> {
         let status = handle.status();
         let known = status
@@ -133,12 +133,12 @@ impl Remote {
 }
 
 /// Whether a peer has connected to read a feed.
-pub(crate) fn is_reader(visitor: &Visitor) -> bool {
+pub(crate) fn is_reader(visitor: &Inbound) -> bool {
     visitor.announced.1.starts_with(MARKER)
 }
 
 /// Sends a feed to a peer until it disconnects.
-pub(crate) async fn serve(handle: Handle, mut visitor: Visitor) {
+pub(crate) async fn serve(handle: Handle, mut visitor: Inbound) {
     let Err(failure) = send_feed(&handle, &mut visitor).await;
     log::debug!(peer = visitor.announced.0, reason = failure.message; "the change feed for a peer ended");
     if send(&visitor.socket, &failure.response()).await.is_ok() {
@@ -148,7 +148,7 @@ pub(crate) async fn serve(handle: Handle, mut visitor: Visitor) {
 
 async fn send_feed(
     handle: &Handle,
-    visitor: &mut Visitor,
+    visitor: &mut Inbound,
 ) -> Result<std::convert::Infallible, Failure> {
     if let Some(reason) = visitor.refusal.take() {
         return Err(Failure::new(ErrorCode::AUTH, reason));
@@ -199,8 +199,8 @@ async fn send(socket: &Socket, response: &Response) -> Result<(), Failure> {
 }
 
 /// The request for all changes of a database that are kept already.
-pub(super) fn wish(name: &str, from: ChangesFrom, history: Option<History>) -> Wish {
-    Wish {
+pub(super) fn wish(name: &str, from: ChangesFrom, history: Option<History>) -> Subscription {
+    Subscription {
         name: name.to_owned(),
         from,
         history,

@@ -7,7 +7,7 @@ use ferrolite_wire::changes::{FullPosition, Position};
 use super::{PATIENCE, leaderless};
 use crate::journal::history::UNKNOWN;
 use crate::replica::handle::Handle;
-use crate::sessions::copies::off;
+use crate::sessions::export::off;
 use crate::sessions::failure::Failure;
 
 /// Waits until this node has reached the position, and refuses one of another cluster, another history or the future.

@@ -5,7 +5,7 @@
 //!
 //! - [`observable`](LiveDatabase::observable): how many transactions the engine has committed, so that
 //!   others can read them;
-//! - [`CommitLine`]: how many of those a quorum holds.
+//! - [`CommitWatermark`]: how many of those a quorum holds.
 //!
 //! The engine runs ahead: a transaction that is submitted is visible to the next statement at once. But no
 //! answer leaves the node before everything that it *produced or could have observed* is committed. So every
@@ -13,10 +13,10 @@
 //! the first had when the statement was done. When the node no longer leads, the [`Registry`] closes every
 //! database, and all who wait learn that the outcome is unknown.
 
-mod commit_line;
-mod habits;
+mod commit_watermark;
 mod registry;
 mod usage;
+mod write_predictor;
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -28,10 +28,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use ferrolite_sql::{Database, Waiter, WriteLock};
 use tokio::sync::Notify;
 
-pub(crate) use self::commit_line::{CommitLine, Lost};
-pub(crate) use self::habits::{Habits, Opening};
+pub(crate) use self::commit_watermark::{CommitWatermark, Lost};
 pub(crate) use self::registry::{Admission, DeletionWatch, OpenRefusal, Registry};
 pub(crate) use self::usage::Usage;
+pub(crate) use self::write_predictor::{Opening, WritePredictor};
 
 /// A committed transaction whose pages are not all in the database file.
 #[derive(Debug, Clone, Copy)]
@@ -59,9 +59,9 @@ struct Unwritten {
 
 /// A value of a room above this one, which exists for as long as the database is open.
 #[derive(Default)]
-struct Companion(OnceLock<Arc<dyn Any + Send + Sync>>);
+struct Extension(OnceLock<Arc<dyn Any + Send + Sync>>);
 
-impl fmt::Debug for Companion {
+impl fmt::Debug for Extension {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Companion")
     }
@@ -72,7 +72,7 @@ impl fmt::Debug for Companion {
 pub(crate) struct LiveDatabase {
     pub(crate) name: String,
     pub(crate) sql: Arc<Database>,
-    pub(crate) commits: CommitLine,
+    pub(crate) commits: CommitWatermark,
     pages: AtomicU64,
     /// Runs of entries that are committed, and whose pages the log view is yet to be told the places of.
     unbound: AtomicU64,
@@ -88,9 +88,9 @@ pub(crate) struct LiveDatabase {
     /// It was closed because it is deleted.
     is_deleted: AtomicBool,
     /// See [`companion`](Self::companion).
-    companion: Companion,
+    companion: Extension,
     /// Which transactions write after they have read.
-    pub(crate) habits: Habits,
+    pub(crate) habits: WritePredictor,
     pub(crate) usage: Usage,
 }
 
@@ -99,7 +99,7 @@ impl LiveDatabase {
         Self {
             name,
             sql,
-            commits: CommitLine::default(),
+            commits: CommitWatermark::default(),
             pages: AtomicU64::new(0),
             unbound: AtomicU64::new(0),
             unwritten: Mutex::default(),
@@ -108,8 +108,8 @@ impl LiveDatabase {
             closing: Notify::new(),
             joining: Notify::new(),
             is_deleted: AtomicBool::new(false),
-            companion: Companion::default(),
-            habits: Habits::default(),
+            companion: Extension::default(),
+            habits: WritePredictor::default(),
             usage: Usage::default(),
         }
     }

@@ -11,7 +11,7 @@ use ferrolite_users::password::HashError;
 use ferrolite_users::{Claim, Level, password, schema};
 use ferrolite_wire::{ErrorCode, NodeInfo, NodesFormat, Request, Response, Secret, Value, Version};
 
-use super::pages::off;
+use super::export::off;
 use super::{Connection, find};
 use crate::replica::event::Event;
 use crate::sessions::failure::Failure;
@@ -195,7 +195,7 @@ impl Connection {
             "disk": disk,
             "backup": self.context.backup.as_ref().map(|it| it.to_json(&self.context.handle)),
             "webhook": self.context.handle.journal.webhook.snapshot().map(|it| it.to_json()),
-            "raft": super::raft::status(&status),
+            "raft": super::raft_metrics::status(&status),
         });
         for pointer in ERROR_TEXTS.into_iter().filter(|_| !rights.cluster) {
             if let Some(text) = state.pointer_mut(pointer).filter(|text| text.is_string()) {
@@ -224,7 +224,7 @@ impl Connection {
                 }
                 if database.name == schema::DATABASE && self.access.is_own_password(request) {
                     // Until that is done.
-                    self.database(db)?.restrict(Level::Write);
+                    self.database(db)?.set_access(Level::Write);
                     return Ok(());
                 }
                 let database = self.database(db)?;
@@ -329,7 +329,7 @@ impl Connection {
             self.access.renew().await;
         }
         // Who may not do more has changed a password.
-        database.restrict(self.access.rights(schema::DATABASE).await.database);
+        database.set_access(self.access.rights(schema::DATABASE).await.database);
     }
 
     /// The databases that the client may read.

@@ -7,7 +7,7 @@ use ferrolite_wire::{Request, Response};
 use super::Connection;
 use super::admin::left;
 use super::output::gone;
-use crate::changes::{self, Feed, Filter, Wish};
+use crate::changes::{self, Feed, Filter, Subscription};
 use crate::sessions::failure::Failure;
 
 /// What a connection remembers of positions between requests.
@@ -45,7 +45,7 @@ impl Connection {
         };
         let filter = Filter::new(tables, columns);
         let with_history = std::mem::take(&mut self.positions.with_history);
-        let wish = Wish {
+        let wish = Subscription {
             history: self.positions.from.take(),
             may_switch: self.access.rights(&name).await.database >= Level::Write,
             name: name.clone(),

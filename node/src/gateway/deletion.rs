@@ -17,7 +17,7 @@ use ferrolite_users::Level;
 use ferrolite_wire::{ErrorCode, Request, Response};
 
 use super::Connection;
-use super::pages::off;
+use super::export::off;
 use crate::sessions::client_database::{ClientDatabase, SessionState};
 use crate::sessions::failure::Failure;
 use crate::sessions::import::check_droppable;

@@ -63,8 +63,8 @@ impl Connection {
             if level < database.level && database.in_transaction() {
                 lost = Some((database.name.clone(), database.level));
             }
-            database.restrict(level);
-            database.is_of(self.access.name().await);
+            database.set_access(level);
+            database.set_user(self.access.name().await);
         }
         lost.map_or(Ok(()), |(name, level)| Err(Self::revocation(&name, level)))
     }

@@ -9,19 +9,19 @@
 //!
 //! What the client may do is asked of its [`Access`] before a request is carried out, and [enforced](enforcement) from then on.
 //!
-//! SQL is run by [`sessions`](crate::sessions); [`admin`] answers for the cluster, and [`pages`] moves whole databases.
+//! SQL is run by [`sessions`](crate::sessions); [`admin`] answers for the cluster, and [`export`] moves whole databases.
 
 mod admin;
 mod changes;
 mod deletion;
 mod enforcement;
+mod export;
 mod heartbeats;
+mod idle_timeouts;
 mod import;
 mod inbox;
 mod output;
-mod pages;
-mod raft;
-mod silence;
+mod raft_metrics;
 mod watch;
 
 use std::sync::Arc;
@@ -40,7 +40,7 @@ use self::watch::Watch;
 use crate::backup::progress::Progress;
 use crate::certificates::Certificates;
 use crate::replica::handle::Handle;
-use crate::scheduling::places::Purpose;
+use crate::scheduling::permits::Purpose;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::client_session::{ClientSession, Effect};
 use crate::sessions::failure::Failure;
@@ -355,7 +355,7 @@ impl Connection {
         } else {
             database = database.with(self.open_database(name.to_owned()).await?);
         }
-        database.is_of(self.access.name().await);
+        database.set_user(self.access.name().await);
         database.client.is(self.access.description());
         let id = u32::try_from(self.databases.len()).unwrap_or(u32::MAX);
         self.databases.push(database);

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! - **The invariant.** A database file holds no page of an entry that the journal has not seen. Whoever is about to write pages
-//!   of entries up to `to` says so first ([`Witness::see`]), and goes on once the journal has taken all of them, durably. So the
+//!   of entries up to `to` says so first ([`CheckpointObserver::see`]), and goes on once the journal has taken all of them, durably. So the
 //!   file, and the log after it, always have each page as it was.
 //! - **Which databases** is told by rows of a replicated one, [`SWITCH`]. The journal reads them off the same log: on every node the
 //!   changes of a database are kept from the same entry on. Where there is no such database nothing of this is done.
@@ -19,12 +19,12 @@
 //!   told that there is a gap; another node may have what this one lacks. It begins anew as well where its files say less than
 //!   the checkpoint mark: after a snapshot, or another release that did not know of it.
 
+mod decoder;
 pub(crate) mod history;
 mod pages;
 mod segment;
-mod shelf;
+mod segment_set;
 pub(crate) mod webhook;
-mod work;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -34,14 +34,14 @@ use ferrolite_consensus::{ClusterId, Index};
 use ferrolite_wal::frames::TransactionId;
 use tokio::sync::watch;
 
-use self::shelf::Shelf;
-pub(crate) use self::shelf::{Cursor, Limits, Stored, Unread};
+use self::decoder::Decoder;
+use self::segment_set::SegmentSet;
+pub(crate) use self::segment_set::{Cursor, Limits, Stored, Unread};
 use self::webhook::Webhook;
-use self::work::Work;
 use crate::error::Error;
+use crate::storage::commit_times::CommitTimes;
 use crate::storage::pages::TransactionIds;
-use crate::storage::store::{Store, Witness};
-use crate::storage::times::CommitTimes;
+use crate::storage::store::{CheckpointObserver, Store};
 
 /// The database that says whose changes are kept.
 pub(crate) const SWITCH: &str = ferrolite_users::schema::CHANGES_DATABASE;
@@ -54,7 +54,7 @@ const DIRECTORY: &str = "changes";
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Journal {
-    shelf: Shelf,
+    shelf: SegmentSet,
     /// The last entry that may have changed whose changes are kept; 0 if nobody ever asked for any.
     switched: AtomicU64,
     applied: watch::Sender<Index>,
@@ -72,7 +72,7 @@ pub(crate) struct Journal {
 /// Who writes the journal: one thread at a time.
 #[derive(Debug, Default)]
 struct Writer {
-    work: Option<Work>,
+    work: Option<Decoder>,
     /// No changes are kept, and no entry up to this one says otherwise.
     idle_through: Index,
     /// It was said why there is no journal.
@@ -84,7 +84,7 @@ struct Writer {
 impl Journal {
     /// The journal of a node whose files are ready.
     pub(crate) fn open(store: &Store, limits: Limits) -> Result<Arc<Self>, Error> {
-        let shelf = Shelf::new(store.space.part(DIRECTORY)?, limits, now);
+        let shelf = SegmentSet::new(store.space.part(DIRECTORY)?, limits, now);
         if let Err(error) = shelf.open() {
             log::warn!(error:%; "the journal of changes cannot be used, and begins anew");
             shelf.forget();
@@ -197,7 +197,7 @@ impl Journal {
     }
 }
 
-impl Witness for Journal {
+impl CheckpointObserver for Journal {
     fn see(&self, store: &Store, to: Index) -> bool {
         self.take(store, to, true)
     }
@@ -228,7 +228,7 @@ impl Writer {
     ) -> Result<(), Error> {
         let mut work = match self.work.take() {
             Some(work) => work,
-            None => Work::begin(journal, store)?,
+            None => Decoder::begin(journal, store)?,
         };
         work.take(journal, store, to)?;
         let is_idle = work.is_idle();

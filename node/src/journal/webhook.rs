@@ -1,4 +1,4 @@
-//! The state of webhook delivery on this node, for `status` and the metrics. The [sender](crate::changes::posts) updates it.
+//! The state of webhook delivery on this node, for `status` and the metrics. The [sender](crate::changes::webhook) updates it.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

@@ -175,7 +175,7 @@ impl Listener {
     }
 
     /// Begins to wait for connections. To be called inside the runtime that does.
-    pub(super) fn open(self) -> io::Result<Entrance> {
+    pub(super) fn open(self) -> io::Result<Acceptor> {
         let socket = self.bound.socket.try_clone()?;
         let is_file = self.bound.is_unix && self.address().starts_with(FILE);
         let is_local = is_file || self.own_process_only;
@@ -187,7 +187,7 @@ impl Listener {
         } else {
             Accepting::Tcp(TcpListener::from_std(socket.into())?)
         };
-        Ok(Entrance {
+        Ok(Acceptor {
             _bound: self.bound,
             accepting,
             is_local,
@@ -196,7 +196,7 @@ impl Listener {
 }
 
 /// A [`Listener`] whose connections are waited for.
-pub(super) struct Entrance {
+pub(super) struct Acceptor {
     _bound: Arc<Bound>,
     accepting: Accepting,
     is_local: bool,
@@ -210,7 +210,7 @@ enum Accepting {
     },
 }
 
-impl Entrance {
+impl Acceptor {
     /// Whether the system says who may connect: by the mode of a file, or because it is this process alone.
     pub(super) fn is_local(&self) -> bool {
         self.is_local

@@ -9,14 +9,14 @@ use ferrolite_tls::Files;
 use ferrolite_wire::Secret;
 
 use super::binding::Listener;
-use super::joining::Joining;
-use super::{Node, alone};
-use crate::changes::posts::{self, Posts};
+use super::join::Joining;
+use super::{Node, single_voter};
+use crate::changes::webhook::{self, WebhookConfig};
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::options::Options;
 use crate::peers::Dial;
-use crate::storage::takeover::TakeOver;
+use crate::storage::dqlite_migration::DqliteMigration;
 
 /// How a node is to start; see [`Node::builder`].
 #[derive(Debug, Clone)]
@@ -29,14 +29,14 @@ pub struct NodeBuilder {
     pub(super) join: Vec<String>,
     /// A user and the password, or no name and a token.
     pub(super) login: Option<(String, Secret)>,
-    pub(super) take_over: TakeOver,
+    pub(super) take_over: DqliteMigration,
     pub(super) options: Options,
     pub(super) listeners: Vec<Listener>,
     pub(super) dial: Option<Dial>,
     pub(super) certificates: Option<Files>,
     pub(super) tls_optional: bool,
     pub(super) web: Vec<Listener>,
-    pub(super) posts: Option<Posts>,
+    pub(super) posts: Option<WebhookConfig>,
 }
 
 impl NodeBuilder {
@@ -48,7 +48,7 @@ impl NodeBuilder {
             bootstrap: false,
             join: Vec::new(),
             login: None,
-            take_over: TakeOver::default(),
+            take_over: DqliteMigration::default(),
             options: Options::default(),
             listeners: Vec::new(),
             dial: None,
@@ -170,7 +170,7 @@ impl NodeBuilder {
     }
 
     /// Posts what changes in a database to a URL, as rqlite's CDC does, whenever this node leads. All nodes should have the same.
-    pub fn post_changes(mut self, posts: Posts) -> Self {
+    pub fn post_changes(mut self, posts: WebhookConfig) -> Self {
         self.posts = Some(posts);
         self
     }
@@ -213,8 +213,8 @@ impl NodeBuilder {
         let (told, decided) = std::sync::mpsc::channel();
         let (handle, posting) = (node.handle.clone(), node.posting.clone());
         node.in_background(async move {
-            alone::until_it_leads(&handle, alone::AT_THE_START).await;
-            posts::until_begun(&handle, posting).await;
+            single_voter::until_it_leads(&handle, single_voter::AT_THE_START).await;
+            webhook::until_begun(&handle, posting).await;
             let _ = told.send(());
         });
         // If it says nothing, the node has stopped.

@@ -1,7 +1,7 @@
 //! The port: who is at the door.
 //!
 //! Clients and peers come to one port, or to any other [socket](super::binding) that the node listens on, in clear text or with
-//! [TLS](super::admission). Who begins with a letter speaks HTTP. Others begin with a protocol version and a message: if that is
+//! [TLS](super::handshake). Who begins with a letter speaks HTTP. Others begin with a protocol version and a message: if that is
 //! CONNECT, a peer speaks; anything else is a client's first request. What begins in no such way is told so in a form that a
 //! person who mistook the port can read, and is shown out.
 //!
@@ -30,12 +30,12 @@ use ferrolite_wire::{
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
-use super::admission::{Guest, Task, admit};
-use super::alone;
-use super::binding::Entrance;
+use super::binding::Acceptor;
+use super::handshake::{Accepted, Task, admit};
+use super::single_voter;
 use crate::environment::descriptors::{self, limit_reached_by};
 use crate::gateway::{self, Context};
-use crate::peers::{Addresses, Calls, Identity, Visitor};
+use crate::peers::{Addresses, Connector, Identity, Inbound};
 use crate::users::Subject;
 use crate::web::{Gate, PROBE_BYTES, Web};
 
@@ -58,18 +58,18 @@ const QUIET: Duration = Duration::from_secs(60);
 
 /// What a connection may turn out to need.
 #[derive(Debug, Clone)]
-pub(super) struct Door {
+pub(super) struct Services {
     pub(super) context: Arc<Context>,
     pub(super) identity: Arc<Identity>,
     pub(super) addresses: Arc<Addresses>,
-    pub(super) calls: Arc<Calls>,
-    pub(super) room: Room,
+    pub(super) calls: Arc<Connector>,
+    pub(super) room: ConnectionLimits,
     pub(super) web: Arc<Web>,
 }
 
 /// What is spoken at an entrance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Speaks {
+pub(super) enum Protocols {
     /// All that a node understands.
     All,
     /// HTTP alone.
@@ -78,12 +78,12 @@ pub(super) enum Speaks {
 
 /// For how many there is room, wherever they come in.
 #[derive(Debug, Clone)]
-pub(super) struct Room {
+pub(super) struct ConnectionLimits {
     places: Arc<Semaphore>,
     at_the_door: Arc<Semaphore>,
 }
 
-impl Default for Room {
+impl Default for ConnectionLimits {
     fn default() -> Self {
         Self {
             places: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
@@ -93,9 +93,9 @@ impl Default for Room {
 }
 
 /// Accepts connections until the task is dropped.
-pub(super) async fn listen(entrance: Entrance, speaks: Speaks, door: Door) {
-    alone::until_it_leads(&door.context.handle, alone::AT_THE_DOOR).await;
-    let (mut failures, mut crowds) = (Seldom::default(), Seldom::default());
+pub(super) async fn listen(entrance: Acceptor, speaks: Protocols, door: Services) {
+    single_voter::until_it_leads(&door.context.handle, single_voter::AT_THE_DOOR).await;
+    let (mut failures, mut crowds) = (LogThrottle::default(), LogThrottle::default());
     // Something to close when there is no descriptor at all, so that one more can be told so.
     let mut spare = descriptors::spare();
     loop {
@@ -118,7 +118,7 @@ pub(super) async fn listen(entrance: Entrance, speaks: Speaks, door: Door) {
             limit_reached_by(&stream),
             Arc::clone(&door.room.places).try_acquire_owned(),
         ) {
-            (None, Ok(place)) => Place::Free(place),
+            (None, Ok(place)) => Slot::Free(place),
             (limit, _) => {
                 let reason = limit.map_or_else(too_many_clients, too_few_descriptors);
                 if crowds.is_due() {
@@ -127,7 +127,7 @@ pub(super) async fn listen(entrance: Entrance, speaks: Speaks, door: Door) {
                 let Ok(standing) = Arc::clone(&door.room.at_the_door).acquire_owned().await else {
                     return;
                 };
-                Place::None { reason, standing }
+                Slot::None { reason, standing }
             }
         };
         let door = door.clone();
@@ -151,7 +151,7 @@ pub(super) async fn listen(entrance: Entrance, speaks: Speaks, door: Door) {
 }
 
 /// Whether there is a place for who has come.
-enum Place {
+enum Slot {
     Free(OwnedSemaphorePermit),
     None {
         reason: String,
@@ -159,7 +159,7 @@ enum Place {
     },
 }
 
-impl Place {
+impl Slot {
     /// How long somebody may take to say what they speak.
     fn patience(&self) -> Duration {
         match self {
@@ -184,9 +184,9 @@ fn too_many_clients() -> String {
 
 /// Says when it is time to say something again.
 #[derive(Default)]
-struct Seldom(Option<Instant>);
+struct LogThrottle(Option<Instant>);
 
-impl Seldom {
+impl LogThrottle {
     fn is_due(&mut self) -> bool {
         let is_due = self.0.is_none_or(|said| said.elapsed() >= QUIET);
         if is_due {
@@ -196,11 +196,11 @@ impl Seldom {
     }
 }
 
-impl Door {
-    async fn welcome(self, guest: Guest, speaks: Speaks, place: Place) -> io::Result<()> {
+impl Services {
+    async fn welcome(self, guest: Accepted, speaks: Protocols, place: Slot) -> io::Result<()> {
         let certificates = self.context.certificates.as_ref();
         let no_peer = guest.refused_as_peer(certificates).map(str::to_owned);
-        let Guest {
+        let Accepted {
             socket,
             caller,
             refusal,
@@ -214,7 +214,7 @@ impl Door {
             return Ok(());
         }
         let begins = received.first().copied().map(Opening::of);
-        if speaks == Speaks::Http || begins == Some(Opening::Http) {
+        if speaks == Protocols::Http || begins == Some(Opening::Http) {
             match refusal {
                 Some(reason) => {
                     while !received.contains(&b'\n') && received.len() < PROBE_BYTES {
@@ -247,7 +247,7 @@ impl Door {
             Err(error) => return show_out(&socket, &error.to_string()).await,
         };
         // A pool of connections may be opened long before it is used.
-        let is_awaited = matches!(place, Place::Free(_)) && refusal.is_none();
+        let is_awaited = matches!(place, Slot::Free(_)) && refusal.is_none();
         let patience = patience.filter(|_| !is_awaited);
         if !fill(
             &socket,
@@ -269,10 +269,10 @@ impl Door {
                 return show_out(&socket, reason).await;
             }
             match place {
-                Place::Free(_place) => {
+                Slot::Free(_place) => {
                     gateway::serve(self.context, version, received, socket, caller).await;
                 }
-                Place::None { reason, standing } => {
+                Slot::None { reason, standing } => {
                     gateway::turn_away(self.context, version, received, socket, reason).await;
                     drop(standing);
                 }
@@ -281,12 +281,12 @@ impl Door {
         }
         // There is always a place for a peer.
         let _place = match place {
-            Place::Free(place) => Some(place),
-            Place::None { .. } => None,
+            Slot::Free(place) => Some(place),
+            Slot::None { .. } => None,
         };
         match timeout(HANDSHAKE_TIMEOUT, read_connect(&socket, &mut received)).await {
             Ok(announced) => {
-                let visitor = Visitor {
+                let visitor = Inbound {
                     announced: announced?,
                     refusal: no_peer,
                     received,

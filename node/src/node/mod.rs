@@ -10,18 +10,18 @@
 //! never be held up; everything that talks to sockets runs in a runtime of the node's own, so that an application may
 //! embed nodes in whatever runtime it has.
 
-mod admission;
-mod alone;
-pub(crate) mod assembly;
 mod binding;
 mod builder;
+pub(crate) mod core;
 mod discovery;
-mod joining;
-mod launching;
+mod handshake;
+mod join;
 mod listener;
-mod lookout;
 mod peer;
-mod promises;
+mod pending_promotions;
+mod rediscovery;
+mod single_voter;
+mod start;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -34,11 +34,11 @@ use tokio::sync::{oneshot, watch};
 
 pub use self::binding::Listener;
 pub use self::builder::NodeBuilder;
-use self::joining::Joining;
+use self::join::Joining;
 use crate::backup::progress::Progress;
-use crate::changes::posts;
+use crate::changes::webhook;
 use crate::error::Error;
-use crate::peers::{Addresses, Calls};
+use crate::peers::{Addresses, Connector};
 use crate::replica::event::{Event, Status};
 use crate::replica::handle::Handle;
 use crate::web::Web;
@@ -73,7 +73,7 @@ pub struct Node {
     address: String,
     handle: Handle,
     addresses: Arc<Addresses>,
-    calls: Arc<Calls>,
+    calls: Arc<Connector>,
     threads: Vec<JoinHandle<()>>,
     network: Network,
     web: Option<Arc<Web>>,
@@ -202,7 +202,7 @@ impl Node {
     }
 
     async fn settle_in(&self, builder: &NodeBuilder) -> Result<(), Error> {
-        alone::until_it_leads(&self.handle, alone::AT_THE_START).await;
+        single_voter::until_it_leads(&self.handle, single_voter::AT_THE_START).await;
         let mut joining =
             (!builder.join.is_empty() && !self.is_member()).then(|| Joining::of(self, builder));
         let mut has_bootstrapped = builder.bootstrap && builder.join.is_empty();
@@ -215,7 +215,7 @@ impl Node {
             self.until(|status| status.serves || status.leader.is_some())
                 .await?;
         }
-        posts::until_begun(&self.handle, self.posting.clone()).await;
+        webhook::until_begun(&self.handle, self.posting.clone()).await;
         match joining {
             Some(joining) => joining.join_once_founded().await,
             None => Ok(()),

@@ -1,12 +1,12 @@
 //! A connection that has announced itself as a peer: served for as long as its certificate identifies a node.
 
-use super::listener::Door;
+use super::listener::Services;
 use crate::changes::remote;
-use crate::peers::{self, Visitor};
+use crate::peers::{self, Inbound};
 use crate::users::Caller;
 
 /// Serves or refuses the peer.
-pub(super) async fn serve(door: Door, caller: &Caller, mut visitor: Visitor) {
+pub(super) async fn serve(door: Services, caller: &Caller, mut visitor: Inbound) {
     let (users, id) = (&door.context.users, visitor.announced.0);
     if visitor.refusal.is_none() {
         visitor.refusal = users.peer_refusal(caller, id).await;

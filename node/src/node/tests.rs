@@ -7,7 +7,7 @@ use ferrolite_wire::{ErrorCode, Value};
 
 use super::Node;
 use crate::sessions::client_database::ClientDatabase;
-use crate::sessions::queries::query;
+use crate::sessions::internal_queries::query;
 
 async fn session(node: &Node, name: &str, sql: &str) -> ClientDatabase {
     let (handle, patience) = (node.handle.clone(), Duration::from_secs(60));

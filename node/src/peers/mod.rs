@@ -1,9 +1,9 @@
 //! Connections between nodes: one from each node to every other, for what it has to say.
 //!
-//! A node [dials](crate::peers::dialling) each member that it has messages for, by TCP or [through its
-//! host](crate::peers::calls), with TLS if it has certificates, [greets](crate::peers::greeting) it and writes
-//! them ([`outgoing`](crate::peers::outgoing)); answers come on the connection that the other side has dialled and this one has
-//! [accepted](crate::peers::accepting). Consensus copes with lost messages, so nothing here waits or retries. A full queue
+//! A node [dials](crate::peers::outbound) each member that it has messages for, by TCP or [through its
+//! host](crate::peers::connector), with TLS if it has certificates, [greets](crate::peers::handshake) it and writes
+//! them ([`outgoing`](crate::peers::send_queue)); answers come on the connection that the other side has dialled and this one has
+//! [accepted](crate::peers::inbound). Consensus copes with lost messages, so nothing here waits or retries. A full queue
 //! drops new messages. A broken connection drops what was in it and reports that, so that the leader finds out again where its
 //! follower is. A connection that goes [silent](crate::liveness) is replaced.
 //!
@@ -13,15 +13,15 @@
 //! What came last counts ([`Addresses`]), so that nodes which have all moved at once need only find each other, and a leader
 //! puts the new address into the configuration.
 
-mod accepting;
-mod calls;
-mod claims;
-mod dialling;
+mod connector;
+mod foreign_cluster;
 pub(crate) mod framing;
-mod greeting;
-mod outgoing;
+mod handshake;
+mod inbound;
+mod outbound;
+mod send_queue;
 mod streams;
-mod watched;
+mod trust_watch;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,17 +31,17 @@ use bytes::Bytes;
 use ferrolite_consensus::NodeId;
 use tokio::sync::oneshot;
 
-pub(crate) use self::accepting::{Visitor, accept};
-pub(crate) use self::calls::{Calls, Dial};
-use self::dialling::Line;
-pub(crate) use self::greeting::Identity;
-use self::outgoing::Outgoing;
+pub(crate) use self::connector::{Connector, Dial};
+pub(crate) use self::handshake::Identity;
+pub(crate) use self::inbound::{Inbound, accept};
+use self::outbound::Outbound;
+use self::send_queue::Outgoing;
 pub(crate) use self::streams::{enroll, hurry};
-pub(crate) use self::watched::Watched;
+pub(crate) use self::trust_watch::Watched;
 use crate::liveness::Redial;
 use crate::messages::PeerMessage;
 use crate::replica::handle::Handle;
-use crate::replica::outlet::Outlet;
+use crate::replica::transport::Transport;
 
 /// How long a peer may take to accept a connection and to answer the greeting.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -101,7 +101,7 @@ pub(crate) struct Peers {
     runtime: tokio::runtime::Handle,
     links: HashMap<NodeId, Link>,
     addresses: Arc<Addresses>,
-    calls: Arc<Calls>,
+    calls: Arc<Connector>,
 }
 
 #[derive(Debug)]
@@ -125,7 +125,7 @@ impl Peers {
         handle: Handle,
         runtime: tokio::runtime::Handle,
         addresses: Arc<Addresses>,
-        calls: Arc<Calls>,
+        calls: Arc<Connector>,
     ) -> Self {
         Self {
             identity,
@@ -148,7 +148,7 @@ impl Peers {
             .is_some_and(|link| link.address == address && !link.task.is_finished());
         if !known {
             let outgoing = Arc::<Outgoing>::default();
-            let line = Line {
+            let line = Outbound {
                 identity: Arc::clone(&self.identity),
                 handle: self.handle.clone(),
                 to,
@@ -184,7 +184,7 @@ impl Peers {
     }
 }
 
-impl Outlet for Peers {
+impl Transport for Peers {
     fn send(&mut self, to: NodeId, message: &PeerMessage) {
         let (head, data) = message.encode();
         self.post(to, head, data);

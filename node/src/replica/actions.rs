@@ -3,16 +3,16 @@
 use ferrolite_consensus::{Action, Body, Event as Input, HardState, Index, TransferOutcome};
 
 use super::Replica;
-use super::fence::Fence;
+use super::divergence::fence::Fence;
 use crate::databases::checkpoint::Job;
 use crate::messages::PeerMessage;
-use crate::replica::outlet::Outlet;
+use crate::replica::transport::Transport;
 use crate::storage::log_writer::Work;
 use crate::storage::{snapshot, store};
 
 impl Replica {
     /// Does what the core wants, until it wants nothing more, and publishes what has become of the node.
-    pub(super) fn act(&mut self, now: u64, peers: &mut dyn Outlet) {
+    pub(super) fn act(&mut self, now: u64, peers: &mut dyn Transport) {
         self.redial(now, peers);
         self.pursue_changes(now);
         self.pursue_transfers(now);
@@ -47,7 +47,7 @@ impl Replica {
         self.answer_transfers();
     }
 
-    fn perform(&mut self, now: u64, action: Action, peers: &mut dyn Outlet) {
+    fn perform(&mut self, now: u64, action: Action, peers: &mut dyn Transport) {
         match action {
             Action::Send(message) => {
                 if let Body::Heartbeat { round, .. } = message.body {

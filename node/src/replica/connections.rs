@@ -8,7 +8,7 @@ use super::Replica;
 use crate::liveness::{Liveness, Redial};
 use crate::messages::{FreshnessMessage, PageMessage, PeerMessage};
 use crate::replica::event::Connection;
-use crate::replica::outlet::Outlet;
+use crate::replica::transport::Transport;
 
 /// A question that nodes answer in any state. Released versions answer it too, which they would not do for a new message.
 const PROBE: PeerMessage = PeerMessage::Freshness(FreshnessMessage::WhichDomain);
@@ -39,7 +39,7 @@ impl Connections {
         now: u64,
         to: NodeId,
         message: &PeerMessage,
-        peers: &mut dyn Outlet,
+        peers: &mut dyn Transport,
     ) {
         peers.send(to, message);
         let is_heartbeat = matches!(
@@ -89,7 +89,7 @@ impl Replica {
     }
 
     /// Replaces the connections that are silent or superseded. Runs before messages are sent, so that these use the new ones.
-    pub(super) fn redial(&mut self, now: u64, peers: &mut dyn Outlet) {
+    pub(super) fn redial(&mut self, now: u64, peers: &mut dyn Transport) {
         let greeted = std::mem::take(&mut self.connections.greeted);
         let open = self.connections.open.iter();
         let silent = open.filter(|(_, liveness)| liveness.is_silent(now));

@@ -8,8 +8,12 @@
 //! together, as one batch.
 //!
 //! No thread is kept for long: after a few rounds the rest is left to the replica's own thread, which is otherwise there for
-//! the passing of time. It sleeps until the next thing is [due](super::due), and is woken if an event brings something that is due
+//! the passing of time. It sleeps until the next thing is [due](super::driver::deadline), and is woken if an event brings something that is due
 //! earlier.
+
+mod deadline;
+mod dispatch;
+mod idle;
 
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
@@ -22,10 +26,10 @@ use ferrolite_consensus::Event as Input;
 
 use super::Replica;
 use crate::databases::checkpoint::Outcome;
+use crate::replica::driver::idle::IdleTracker;
 use crate::replica::event::Event;
 use crate::replica::lease::Lease;
-use crate::replica::outlet::Outlet;
-use crate::replica::rest::Rest;
+use crate::replica::transport::Transport;
 use crate::storage::Completions;
 use crate::storage::log_writer::Stored;
 
@@ -55,7 +59,7 @@ pub(crate) struct Driver {
     own: OnceLock<Own>,
     /// When the own thread wakes by itself; 0 while it is up.
     wakes_at: AtomicU64,
-    rest: Rest,
+    rest: IdleTracker,
     rest_after_ms: AtomicU64,
     /// When the data directory is to be looked at again.
     looks_at: AtomicU64,
@@ -81,7 +85,7 @@ enum State {
 
 struct Running {
     replica: Replica,
-    peers: Box<dyn Outlet>,
+    peers: Box<dyn Transport>,
 }
 
 impl std::fmt::Debug for State {
@@ -103,7 +107,7 @@ impl Driver {
             clock,
             own: OnceLock::new(),
             wakes_at: AtomicU64::new(0),
-            rest: Rest::default(),
+            rest: IdleTracker::default(),
             rest_after_ms: AtomicU64::new(REST_AFTER_MS),
             looks_at: AtomicU64::new(0),
             has_stopped: AtomicBool::new(false),
@@ -111,7 +115,7 @@ impl Driver {
     }
 
     /// The replica to drive from now on.
-    pub(crate) fn start(&self, replica: Replica, peers: Box<dyn Outlet>) {
+    pub(crate) fn start(&self, replica: Replica, peers: Box<dyn Transport>) {
         let running = Box::new(Running { replica, peers });
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = State::Running(running);
     }
@@ -181,8 +185,8 @@ impl Driver {
     }
 
     /// A statement runs.
-    pub(crate) fn stir(&self) {
-        if self.rest.stir() {
+    pub(crate) fn note_activity(&self) {
+        if self.rest.note_activity() {
             self.wake();
         }
     }
@@ -229,7 +233,7 @@ impl Driver {
         let due = replica
             .due_at(now)
             .min(self.looks_at.load(Ordering::Relaxed));
-        let is_light = self.rest.quiet_ms(now) < LIGHT_FOR_MS || !self.rest.lie_down();
+        let is_light = self.rest.quiet_ms(now) < LIGHT_FOR_MS || !self.rest.try_park();
         let due = if is_light {
             due.min(now.saturating_add(LIGHT_SLEEP_MS))
         } else {

@@ -22,8 +22,8 @@ use crate::messages::{KNOWS_NAMES, KNOWS_USERS};
 use crate::replica::Driver;
 use crate::replica::event::{Content, Event, Status, Submission, Then};
 use crate::replica::node_state::NodeState;
-use crate::scheduling::attention::{Attention, Occupied};
-use crate::scheduling::places::Places;
+use crate::scheduling::io_watchdog::{InlineGuard, IoWatchdog};
+use crate::scheduling::permits::WorkerPermits;
 use crate::storage::pages::{Encoder, SmallTransaction};
 
 /// Parts of a large transaction, of about a MiB each, that go into the log together, and how many such batches may wait for a
@@ -56,8 +56,8 @@ pub(crate) struct Handle {
     pub(crate) driver: Arc<Driver>,
     pub(crate) status: watch::Receiver<Status>,
     pub(crate) workers: Workers,
-    pub(crate) places: Arc<Places>,
-    pub(crate) attention: Attention,
+    pub(crate) places: Arc<WorkerPermits>,
+    pub(crate) attention: IoWatchdog,
 }
 
 impl Deref for Handle {
@@ -90,8 +90,8 @@ impl Handle {
     }
 
     /// A statement runs on a network thread until what this returns is dropped.
-    pub(crate) fn occupy(&self) -> Occupied {
-        self.driver.stir();
+    pub(crate) fn occupy(&self) -> InlineGuard {
+        self.driver.note_activity();
         self.attention.occupy()
     }
 

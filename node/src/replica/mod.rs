@@ -29,35 +29,27 @@
 
 mod actions;
 mod apply;
-mod bootstrap;
-mod changes;
 mod connections;
 mod deletion;
 mod disk;
+mod divergence;
 pub(crate) mod drain;
 mod driver;
-mod due;
-mod erasure;
 pub(crate) mod event;
-mod events;
-mod fence;
 mod files;
 pub(crate) mod handle;
-mod history;
 mod leadership;
 pub(crate) mod lease;
+mod membership;
 pub(crate) mod node_state;
-pub(crate) mod outlet;
 mod propose;
+mod purge_deleted;
 mod reopening;
 mod requests;
-mod rest;
 mod retention;
-mod roles;
 mod stale_reads;
 mod status;
-mod terms;
-mod transfers;
+pub(crate) mod transport;
 pub(crate) mod work_queue;
 
 use std::sync::Arc;
@@ -67,14 +59,14 @@ use tokio::sync::{oneshot, watch};
 
 use self::connections::Connections;
 use self::disk::Health;
-use self::erasure::Erasure;
-use self::fence::Fence;
+use self::divergence::fence::Fence;
+use self::divergence::history::History;
+use self::divergence::terms::Terms;
 use self::files::Files;
-use self::history::History;
 use self::leadership::{Leadership, Phase};
+use self::membership::roles::Roles;
+use self::purge_deleted::Purge;
 use self::requests::Requests;
-use self::roles::Roles;
-use self::terms::Terms;
 use crate::databases::checkpoint::Job;
 use crate::error::Error;
 use crate::messages::PeerMessage;
@@ -82,13 +74,13 @@ use crate::options::Options;
 use crate::replica::event::Status;
 use crate::replica::node_state::NodeState;
 use crate::replica::work_queue::WorkQueue;
+use crate::storage::initial_state::InitialState;
 use crate::storage::log_writer::Work;
-use crate::storage::past::Past;
 use crate::storage::store::Store;
 
-pub(crate) use bootstrap::Bootstrap;
 pub(crate) use driver::Driver;
-pub(crate) use roles::Targets;
+pub(crate) use membership::bootstrap::Bootstrap;
+pub(crate) use membership::roles::Targets;
 
 /// Entries kept after all members in touch have them, as far as [`log_bytes`](Options::log_bytes) allows: for a node that was away
 /// for some seconds. Most entries are small.
@@ -104,7 +96,7 @@ pub(crate) struct Parts<'a> {
     pub(crate) node: Arc<NodeState>,
     pub(crate) address: String,
     pub(crate) options: &'a Options,
-    pub(crate) past: Past,
+    pub(crate) past: InitialState,
     pub(crate) bootstrap: Bootstrap,
     pub(crate) published: watch::Sender<Status>,
     pub(crate) cluster: watch::Sender<ClusterId>,
@@ -137,7 +129,7 @@ pub(crate) struct Replica {
     history: History,
     bootstrap: Bootstrap,
     health: Health,
-    erasure: Erasure,
+    erasure: Purge,
 
     /// Messages to peers besides those of the consensus.
     messages: Vec<(NodeId, PeerMessage)>,
@@ -200,7 +192,7 @@ impl Replica {
             history: History::new(terms),
             bootstrap,
             health: Health::new(options.weight),
-            erasure: Erasure::new(past.deletion),
+            erasure: Purge::new(past.deletion),
             messages: Vec::new(),
             read_through: 0,
             confirmed_at: None,

@@ -13,7 +13,7 @@ use super::{Replica, reply};
 use crate::databases::live::{Committed, LiveDatabase};
 use crate::error::Error;
 use crate::replica::event::{Content, ImportPart, Submission, Then};
-use crate::storage::images::Images;
+use crate::storage::page_image_cache::PageImageCache;
 use crate::storage::pages::{Encoded, EncodedSmall, Placed, SmallTransaction};
 
 impl Replica {
@@ -232,7 +232,7 @@ impl Leadership {
         &mut self,
         now: u64,
         raft: &mut Raft,
-        known: &Images,
+        known: &PageImageCache,
         database: &LiveDatabase,
         small: SmallTransaction,
         db_size: u32,

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use ferrolite_consensus::{Error as Refusal, Event as Input, Index, NodeId};
 
-use super::changes::PendingChange;
-use super::transfers::WantedTransfer;
+use super::membership::changes::PendingChange;
+use super::membership::leader_transfer::WantedTransfer;
 use super::{Answer, Replica, reply};
 use crate::error::Error;
 

@@ -13,7 +13,7 @@
 //! The one for snapshots is so that a snapshot of any size can be sent while others write, and a receiver that stands still keeps
 //! nothing for long. One that takes pages more slowly than new ones are written would not catch up with the log either.
 //!
-//! Before a [deleted database](super::erasure) nothing is kept for a member that is not in touch, and every node keeps what the
+//! Before a [deleted database](super::purge_deleted) nothing is kept for a member that is not in touch, and every node keeps what the
 //! backup lacks.
 //!
 //! On a disk that is [nearly full](crate::storage::disk_space) the log is dropped as far as no member in touch needs it, however

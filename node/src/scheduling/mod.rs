@@ -1,4 +1,4 @@
-//! Who works when statements take long: only a few at once ([`places`]), and never so that peers are not heard ([`attention`]).
+//! Who works when statements take long: only a few at once ([`permits`]), and never so that peers are not heard ([`io_watchdog`]).
 
-pub(crate) mod attention;
-pub(crate) mod places;
+pub(crate) mod io_watchdog;
+pub(crate) mod permits;

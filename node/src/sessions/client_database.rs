@@ -16,13 +16,13 @@
 //! with it everything that was said. So a transaction of many statements takes one way to the quorum, its COMMIT's, and while it
 //! is on that way the next transaction is at work already.
 
-mod answering;
-mod attempt;
-mod counting;
 mod eviction;
 mod execution;
 mod handover;
+mod metrics;
 mod placeholder;
+mod result_set;
+mod retry;
 mod reuse;
 
 use std::panic::AssertUnwindSafe;
@@ -35,24 +35,24 @@ use ferrolite_users::Level;
 use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Value};
 use tokio::task::coop::consume_budget;
 
-pub(super) use self::attempt::{Attempt, REOPEN_PAUSE, Source};
 use self::execution::Noting;
 pub(super) use self::placeholder::UNUSED_LOG_BYTES;
+pub(super) use self::retry::{Attempt, REOPEN_PAUSE, Source};
+use super::change_counters::SessionCounters;
 use super::client_session::{ClientSession, Effect};
-use super::counters::SessionCounters;
 use super::failure::Failure;
+use super::group_commit::queue::{self, Answer, Asked};
 use super::interrupts::Interrupts;
 use super::messages::Messages;
 use super::params::Params;
-use super::shared::{self, Answer, Asked};
 use super::staleness::{self, Setting, Staleness};
 use super::statements::Statements;
 use super::text::{Text, has_statement, has_tail, may_have_tail};
-use crate::counters::Client;
 use crate::databases::live::{DeletionWatch, LiveDatabase};
+use crate::metrics::Client;
 use crate::replica::drain::Ticket;
 use crate::replica::handle::Handle;
-use crate::scheduling::places::Purpose;
+use crate::scheduling::permits::Purpose;
 
 /// See the [module](self).
 pub(crate) struct ClientDatabase {
@@ -146,12 +146,12 @@ impl ClientDatabase {
     /// The database with a session.
     pub(crate) fn with(mut self, session: ClientSession) -> Self {
         self.state = SessionState::Open(Box::new(session));
-        self.restrict(self.level);
+        self.set_access(self.level);
         self
     }
 
     /// Says what the client may do with the database from now on.
-    pub(crate) fn restrict(&mut self, level: Level) {
+    pub(crate) fn set_access(&mut self, level: Level) {
         self.level = level;
         if let SessionState::Open(session) = &mut self.state {
             session.refuses_writes = level < Level::Write || self.is_placeholder;
@@ -159,7 +159,7 @@ impl ClientDatabase {
     }
 
     /// Says who the client is from now on, for those who follow the database.
-    pub(crate) fn is_of(&mut self, user: Option<Arc<str>>) {
+    pub(crate) fn set_user(&mut self, user: Option<Arc<str>>) {
         if let SessionState::Open(session) = &mut self.state {
             session.user.clone_from(&user);
         }
@@ -418,7 +418,7 @@ impl ClientDatabase {
             params: params.into_small(),
             user: self.user.clone(),
         };
-        match shared::run(&self.handle, &database, asked, busy_timeout).await {
+        match queue::run(&self.handle, &database, asked, busy_timeout).await {
             Answer::Done(result) => {
                 let counters = &mut self.session()?.counters;
                 let effect = result.map(|changed| counters.shared(changed))?;

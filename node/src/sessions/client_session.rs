@@ -1,12 +1,12 @@
 //! A client's database: what its statements do, and what must be true before their outcome may leave the node.
 //!
 //! Most statements are small: a row by its key, a row more. Sending those to another thread and back would cost several
-//! times what they do, so they run where their request was read, [inline](Pace::Inline) on a network thread. What may take long
+//! times what they do, so they run where their request was read, [inline](ExecutionMode::Inline) on a network thread. What may take long
 //! must not: it would keep other clients and other nodes waiting. So a statement is given an allowance of instructions there.
 //! When that is used up, the statement is interrupted, which undoes what it did, and run once more from its beginning on a
-//! [thread that may block](Pace::Blocking). The session remembers which of its statements are heavy.
+//! [thread that may block](ExecutionMode::Blocking). The session remembers which of its statements are heavy.
 //!
-//! Only a few of those on blocking threads work at once ([`places`](crate::scheduling::places)).
+//! Only a few of those on blocking threads work at once ([`places`](crate::scheduling::permits)).
 //!
 //! Inside a transaction only statements run inline whose last run was light. A write there gets a statement journal, so that it
 //! can be undone alone.
@@ -26,21 +26,21 @@ use ferrolite_sql::{Error, Session, WriteLock};
 use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
-pub(super) use self::admission::{Claim, Obstacle};
+pub(super) use self::admission::{Blocked, Claim};
 pub(super) use self::ending::Ending;
 use self::transaction::Transaction;
-use super::counters::SessionCounters;
+use super::change_counters::SessionCounters;
 use super::failure::Failure;
+use super::group_commit::queue::GroupCommit;
 use super::params::{self, Params};
-use super::shared::Shared;
+use super::result_set::Head;
 use super::snapshots::{Held, WRITES, is_too_old};
 use super::statements::{CachedStatement, Cost, Statements};
-use super::table::Head;
 use super::text::{Text, has_tail};
 use crate::databases::follower_reads::Attached;
 use crate::databases::live::{LiveDatabase, Opening};
 use crate::replica::handle::Handle;
-use crate::scheduling::places::{Place, Working};
+use crate::scheduling::permits::{Permit, Working};
 use crate::thresholds::Thresholds;
 
 /// A statement that takes more time on a network thread is heavy.
@@ -53,7 +53,7 @@ pub(super) const MAX_BEHIND_BYTES: u64 = 64 << 20;
 pub(crate) struct ClientSession {
     pub(crate) database: Arc<LiveDatabase>,
     /// Writes that may share transactions.
-    shared: Arc<Shared>,
+    shared: Arc<GroupCommit>,
     /// The engine's session.
     pub(crate) sql: Session,
     pub(super) statements: Statements,
@@ -93,7 +93,7 @@ pub(crate) struct Effect {
 
 /// On which thread a statement runs; see the [module](self).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Pace {
+pub(crate) enum ExecutionMode {
     /// On one that others need, so not for long.
     Inline,
     /// On one that may block.
@@ -104,13 +104,13 @@ pub(crate) enum Pace {
 #[derive(Debug, Default)]
 pub(crate) struct Grants {
     pub(super) lock: Option<WriteLock>,
-    pub(super) place: Option<Place>,
+    pub(super) place: Option<Permit>,
     /// Is notified when a statement that may take long is admitted.
-    pub(super) observer: Option<Arc<crate::counters::Client>>,
+    pub(super) observer: Option<Arc<crate::metrics::Client>>,
 }
 
 /// How an attempt to run a statement came out.
-pub(crate) type Ran<T> = Result<Ended<T>, Obstacle>;
+pub(crate) type Ran<T> = Result<Ended<T>, Blocked>;
 
 /// A statement that has ended, well or with an error.
 #[derive(Debug)]
@@ -152,7 +152,7 @@ impl ClientSession {
                 || live.sql.is_closed()
         });
         Ok(Self {
-            shared: Shared::of(&database)?,
+            shared: GroupCommit::of(&database)?,
             database,
             sql,
             statements: Statements::default(),
@@ -179,9 +179,9 @@ impl ClientSession {
     }
 
     /// At which pace a statement is to be tried first.
-    pub(super) fn pace(&self, text: &Text, params: &Params) -> Pace {
+    pub(super) fn pace(&self, text: &Text, params: &Params) -> ExecutionMode {
         if params.is_large() {
-            return Pace::Blocking;
+            return ExecutionMode::Blocking;
         }
         let known = self.statements.get(text);
         let cost = known.map_or(Cost::Unknown, |cached| cached.cost);
@@ -193,7 +193,11 @@ impl ClientSession {
         } else {
             cost == Cost::Light || cost == Cost::Unknown && self.handle.places.may_try()
         };
-        if inline { Pace::Inline } else { Pace::Blocking }
+        if inline {
+            ExecutionMode::Inline
+        } else {
+            ExecutionMode::Blocking
+        }
     }
 
     /// The text of a statement that another session may run for this one, and where the text goes on after it.
@@ -215,15 +219,15 @@ impl ClientSession {
     }
 
     /// The instructions that a statement may execute at this pace.
-    fn allowance(&self, pace: Pace) -> Option<u64> {
-        (pace == Pace::Inline).then_some(self.thresholds.inline_instructions)
+    fn allowance(&self, pace: ExecutionMode) -> Option<u64> {
+        (pace == ExecutionMode::Inline).then_some(self.thresholds.inline_instructions)
     }
 
     /// Takes the statement out, and prepares it if it is not known.
     fn statement(
         &mut self,
         text: &Text,
-        pace: Pace,
+        pace: ExecutionMode,
     ) -> Result<Result<Box<CachedStatement>, Error>, Failure> {
         if let Some(cached) = self.statements.take(text)? {
             return Ok(Ok(cached));
@@ -241,7 +245,7 @@ impl ClientSession {
 
     /// Prepares a text that is to be one statement, and keeps it.
     pub(super) fn prepare_alone(&mut self, text: &Text) -> Result<(), Failure> {
-        let cached = self.statement(text, Pace::Blocking)??;
+        let cached = self.statement(text, ExecutionMode::Blocking)??;
         if let Text::Sql { sql, .. } = text
             && has_tail(sql, text.after(&cached.statement))
         {
@@ -253,7 +257,7 @@ impl ClientSession {
 
     /// What a statement is, without running it, and where the text goes on after it.
     pub(super) fn describe(&mut self, text: &Text) -> Result<(Head, usize), Failure> {
-        let mut cached = self.statement(text, Pace::Blocking)??;
+        let mut cached = self.statement(text, ExecutionMode::Blocking)??;
         let described = (
             Head::of(&mut cached.statement),
             text.after(&cached.statement),
@@ -268,13 +272,13 @@ impl ClientSession {
         text: &Text,
         params: &Params,
         grants: Grants,
-        pace: Pace,
+        pace: ExecutionMode,
         work: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
     ) -> Ran<T> {
         self.begin();
         let mut cached = match self.statement(text, pace)? {
             Ok(cached) => cached,
-            Err(Error::AllowanceExceeded) => return Err(Obstacle::TooLong),
+            Err(Error::AllowanceExceeded) => return Err(Blocked::TooLong),
             Err(error) => return Ok(self.ended(Err(error), text.start(), pace, true)),
         };
         let offset = text.after(&cached.statement);
@@ -285,7 +289,7 @@ impl ClientSession {
         self.statements.put_back(text, cached);
         match result {
             Ok(result) => self.conclude(result, offset, pace, control, before_snapshot),
-            Err(Obstacle::SnapshotPassed) => {
+            Err(Blocked::SnapshotPassed) => {
                 Ok(self.ended(Err(Error::snapshot_passed()), offset, pace, false))
             }
             Err(obstacle) => Err(obstacle),
@@ -320,8 +324,8 @@ impl ClientSession {
         &mut self,
         cached: &mut CachedStatement,
         params: &Params,
-        place: Option<Place>,
-        pace: Pace,
+        place: Option<Permit>,
+        pace: ExecutionMode,
         work: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let at_work = place.map(|place| self.working.begin(place));
@@ -371,10 +375,10 @@ impl ClientSession {
     }
 
     /// Whether a statement that took this many instructions since `begun` may run on a network thread.
-    fn is_light(&self, pace: Pace, instructions: u64, begun: Instant) -> bool {
+    fn is_light(&self, pace: ExecutionMode, instructions: u64, begun: Instant) -> bool {
         // On a blocking thread, time may have passed by waiting for the client.
         instructions <= self.thresholds.light_instructions
-            && (pace == Pace::Blocking || begun.elapsed() <= LIGHT_TIME)
+            && (pace == ExecutionMode::Blocking || begun.elapsed() <= LIGHT_TIME)
     }
 
     /// Remembers what a statement has cost.
@@ -393,12 +397,12 @@ impl ClientSession {
         &mut self,
         mut result: Result<T, Error>,
         offset: usize,
-        pace: Pace,
+        pace: ExecutionMode,
         control: bool,
         before_snapshot: Option<u64>,
     ) -> Ran<T> {
         match &result {
-            Err(Error::AllowanceExceeded) => return Err(Obstacle::TooLong),
+            Err(Error::AllowanceExceeded) => return Err(Blocked::TooLong),
             Err(Error::Interrupted) if is_too_old(&self.database, &self.began) => {
                 result = Err(Error::SnapshotTooOld);
                 self.sql.lose_snapshot(true);
@@ -418,9 +422,9 @@ impl ClientSession {
         }
         let ended = self.ended(result, offset, pace, control);
         match &ended.result {
-            Err(Error::Busy) => Err(Obstacle::Again),
+            Err(Error::Busy) => Err(Blocked::Again),
             // A new schema has come with the pages, and is not parsed yet.
-            Err(error) if error.is_schema() && self.attached.is_some() => Err(Obstacle::Again),
+            Err(error) if error.is_schema() && self.attached.is_some() => Err(Blocked::Again),
             _ => Ok(ended),
         }
     }
@@ -429,7 +433,7 @@ impl ClientSession {
         &mut self,
         result: Result<T, Error>,
         offset: usize,
-        pace: Pace,
+        pace: ExecutionMode,
         control: bool,
     ) -> Ended<T> {
         Ended {

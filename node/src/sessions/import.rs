@@ -10,12 +10,12 @@
 //! [becomes an ordinary one](ferrolite_pager::auto_vacuum).
 //!
 //! Of a file that cannot be taken by its pages, a new one is [made](ferrolite_sql::convert) when all of it is there, and the pages of that are
-//! imported. [`preparing`] does so while the client asks how far it is.
+//! imported. [`prepare`] does so while the client asks how far it is.
 
-mod aside;
-mod preparing;
+mod prepare;
 mod reserved;
-mod uploaded;
+mod staging;
+mod upload;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,12 +31,12 @@ use ferrolite_wal::frames::PartWriter;
 use ferrolite_wire::ErrorCode;
 use tokio::sync::oneshot;
 
-use self::aside::Aside;
-pub(crate) use self::preparing::Preparing;
+pub(crate) use self::prepare::Preparing;
 pub(crate) use self::reserved::check_droppable;
-pub(crate) use self::uploaded::Uploaded;
+use self::staging::StagingFile;
+pub(crate) use self::upload::Uploaded;
 
-use super::copies::off;
+use super::export::off;
 use super::failure::Failure;
 use super::waiting::wait_for_write_lock;
 use crate::databases::live::{LiveDatabase, OpenRefusal};
@@ -77,7 +77,7 @@ pub(crate) struct Import {
     /// Whether nothing is left to do but to commit.
     is_ready: bool,
     under_way: VecDeque<oneshot::Receiver<Result<(), Error>>>,
-    aside: Aside,
+    aside: StagingFile,
     _lock: WriteLock,
 }
 
@@ -160,7 +160,7 @@ impl Import {
             writer: None,
             is_ready: false,
             under_way: VecDeque::new(),
-            aside: Aside::create(handle)?,
+            aside: StagingFile::create(handle)?,
             _lock: lock,
         })
     }

@@ -12,7 +12,7 @@ use super::client_session::ClientSession;
 use super::failure::Failure;
 use super::params::LARGE_BYTES;
 use super::statements::CachedStatement;
-use super::streaming::{Client, Form, Sink};
+use super::streaming::{Client, RowFormat, Sink};
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl<C: BatchSink> Client<Messages> for C {
     }
 }
 
-impl Form for Messages {
+impl RowFormat for Messages {
     type Part = Batch;
 
     fn make(

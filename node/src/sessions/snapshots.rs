@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 use super::client_database::{ClientDatabase, SessionState};
 use super::failure::Failure;
-use super::streaming::{Client, Form};
+use super::streaming::{Client, RowFormat};
 use crate::databases::live::LiveDatabase;
 
 /// In place of a number of [`LiveDatabase::snapshots`]: a writer has the write lock, and nothing that it keeps from others can be
@@ -69,7 +69,7 @@ pub(super) fn is_too_old(database: &LiveDatabase, began: &AtomicU64) -> bool {
 
 /// Gives a client what is `ready`. If the snapshot that it comes from is given up first, the statement that makes more of it is told that
 /// nobody wants that; the client may take what is left as slowly as it likes.
-pub(super) async fn pass_on<F: Form>(
+pub(super) async fn pass_on<F: RowFormat>(
     ready: &mut mpsc::Receiver<F::Part>,
     held: &Held,
     client: &mut impl Client<F>,

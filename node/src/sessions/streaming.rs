@@ -1,6 +1,6 @@
 //! Results on their way from the thread that makes them to the one that gives them to the client.
 //!
-//! Clients want them in different [forms](Form): as messages of dqlite's protocol, or as [values](super::table). Most rows travel in
+//! Clients want them in different [forms](RowFormat): as messages of dqlite's protocol, or as [values](super::result_set). Most rows travel in
 //! parts of a page. A row with a value of many megabytes has a message of its own, and is handed over in
 //! pieces while it still stands in the engine: one copy less of it is in memory. A message that was begun is completed even if the
 //! snapshot is given up that it comes from, because nothing else may stand in the middle of it.
@@ -12,11 +12,11 @@ use ferrolite_sql::Error;
 use tokio::sync::{mpsc, oneshot};
 
 use super::client_session::ClientSession;
+use super::commit_wait::CommitWait;
 use super::failure::Failure;
-use super::release::Release;
 use super::statements::CachedStatement;
 use crate::environment::Workers;
-use crate::scheduling::places::Working;
+use crate::scheduling::permits::Working;
 
 /// Parts that may wait for the client while the next is made, and pieces of a large message.
 const READY: usize = 4;
@@ -25,7 +25,7 @@ const READY: usize = 4;
 pub(crate) type TakesPieces<'a> = Box<dyn FnMut(Bytes) -> Result<(), Error> + 'a>;
 
 /// The form in which a client wants results.
-pub(crate) trait Form: Sized + 'static {
+pub(crate) trait RowFormat: Sized + 'static {
     /// What is made of some rows.
     type Part: Send + 'static;
 
@@ -49,7 +49,7 @@ pub(crate) trait Form: Sized + 'static {
 }
 
 /// Where the rows of a statement go, on the thread that makes them.
-pub(crate) trait Sink<F: Form> {
+pub(crate) trait Sink<F: RowFormat> {
     fn take(&mut self, part: F::Part) -> Result<(), Error>;
 
     /// Takes one part in pieces, if it can do that.
@@ -58,14 +58,14 @@ pub(crate) trait Sink<F: Form> {
     }
 }
 
-impl<F: Form, T: FnMut(F::Part) -> Result<(), Error>> Sink<F> for T {
+impl<F: RowFormat, T: FnMut(F::Part) -> Result<(), Error>> Sink<F> for T {
     fn take(&mut self, part: F::Part) -> Result<(), Error> {
         self(part)
     }
 }
 
 /// A client that takes results in this form.
-pub(crate) trait Client<F: Form> {
+pub(crate) trait Client<F: RowFormat> {
     async fn take(&mut self, part: F::Part) -> Result<(), Failure>;
 }
 
@@ -75,16 +75,16 @@ pub(super) fn queue<P>(workers: Workers) -> (mpsc::Sender<P>, mpsc::Receiver<P>)
 }
 
 /// Hands rows over to the task that gives them to the client, and waits where that takes time.
-pub(crate) struct Stream<F: Form, R> {
+pub(crate) struct Stream<F: RowFormat, R> {
     pub(super) parts: mpsc::Sender<F::Part>,
     pub(super) workers: Workers,
     pub(super) working: Arc<Working>,
     /// To be told, with the first part, what must be true before it may leave the node.
-    pub(super) observed: Option<oneshot::Sender<Release>>,
+    pub(super) observed: Option<oneshot::Sender<CommitWait>>,
     pub(super) release: R,
 }
 
-impl<F: Form, R: Fn() -> Release> Stream<F, R> {
+impl<F: RowFormat, R: Fn() -> CommitWait> Stream<F, R> {
     fn hand_over<T>(&self, queue: &mpsc::Sender<T>, item: T) -> Result<(), Error> {
         if queue.capacity() > 0 {
             self.workers.send(queue, item)
@@ -103,7 +103,7 @@ impl<F: Form, R: Fn() -> Release> Stream<F, R> {
     }
 }
 
-impl<F: Form, R: Fn() -> Release> Sink<F> for Stream<F, R> {
+impl<F: RowFormat, R: Fn() -> CommitWait> Sink<F> for Stream<F, R> {
     fn take(&mut self, part: F::Part) -> Result<(), Error> {
         self.begin();
         self.hand_over(&self.parts, part)

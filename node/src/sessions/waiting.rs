@@ -9,13 +9,13 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::client_database::ClientDatabase;
-use super::client_session::{Claim, Ended, Grants, Obstacle, Pace, Ran};
+use super::client_session::{Blocked, Claim, Ended, ExecutionMode, Grants, Ran};
 use super::failure::Failure;
 use super::params::Params;
 use super::text::Text;
-use crate::counters::Client;
 use crate::databases::live::LiveDatabase;
-use crate::scheduling::places::Places;
+use crate::metrics::Client;
+use crate::scheduling::permits::WorkerPermits;
 
 /// Pause before a statement is tried again that a checkpoint was in the way of.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(2);
@@ -23,9 +23,9 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(2);
 /// A statement on its way through as many attempts as it takes.
 pub(super) struct Work {
     pub(super) params: Arc<Params>,
-    pub(super) pace: Pace,
+    pub(super) pace: ExecutionMode,
     pub(super) grants: Grants,
-    places: Arc<Places>,
+    places: Arc<WorkerPermits>,
     database: Arc<LiveDatabase>,
     busy_timeout: Duration,
     deadline: Instant,
@@ -34,7 +34,7 @@ pub(super) struct Work {
 
 impl Drop for Work {
     fn drop(&mut self) {
-        if self.pace == Pace::Blocking {
+        if self.pace == ExecutionMode::Blocking {
             self.client.long_run_ends();
         }
     }
@@ -63,7 +63,7 @@ impl Work {
 
     /// Lets the status page see the next attempt, if that may take long.
     fn observe(&mut self) {
-        if self.pace == Pace::Blocking {
+        if self.pace == ExecutionMode::Blocking {
             self.grants.observer = Some(Arc::clone(&self.client));
         }
     }
@@ -75,30 +75,30 @@ impl Work {
             Err(obstacle) => obstacle,
         };
         match obstacle {
-            Obstacle::NeedsWriteLock(claim) => {
+            Blocked::NeedsWriteLock(claim) => {
                 match wait_to(claim, &self.database, self.busy_timeout).await {
                     Err(failure) if claim == Claim::Foresees && failure.code == ErrorCode::BUSY => {
                     }
                     lock => self.grants.lock = Some(lock?),
                 }
             }
-            Obstacle::NeedsPlace(purpose) => tokio::select! {
+            Blocked::NeedsPlace(purpose) => tokio::select! {
                 biased;
                 place = self.places.enter(purpose) => self.grants.place = Some(place),
                 () = self.database.closed() => return Err(Failure::not_leader()),
             },
-            Obstacle::Again => pause_until(self.deadline).await?,
-            Obstacle::Behind(bytes) => {
+            Blocked::Again => pause_until(self.deadline).await?,
+            Blocked::Behind(bytes) => {
                 let paused = pause_until(self.deadline).await;
                 paused.map_err(|_| Failure::behind(bytes))?;
             }
-            Obstacle::Short(short) => {
+            Blocked::Short(short) => {
                 let paused = pause_until(self.deadline).await;
                 paused.map_err(|_| Failure::from(short))?;
             }
-            Obstacle::TooLong => self.pace = Pace::Blocking,
-            Obstacle::SnapshotPassed => return Err(Error::snapshot_passed().into()),
-            Obstacle::Refused(failure) => return Err(failure),
+            Blocked::TooLong => self.pace = ExecutionMode::Blocking,
+            Blocked::SnapshotPassed => return Err(Error::snapshot_passed().into()),
+            Blocked::Refused(failure) => return Err(failure),
         }
         self.observe();
         Ok(None)

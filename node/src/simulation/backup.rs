@@ -9,7 +9,7 @@ use ferrolite_wal::backend::FaultBackend;
 use tokio::time::Instant;
 
 use super::disk::SimDisk;
-use super::world::{Dice, EngineWorld, NodeClock, SimClock};
+use super::world::{EngineWorld, NodeClock, SeededRandom, SimClock};
 use crate::backup::{Backup, Checked, Event};
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
@@ -93,7 +93,7 @@ impl SimBackup {
         database: &str,
         target: Target,
     ) -> Result<Restored, Error> {
-        let random = Arc::new(Dice::new(0));
+        let random = Arc::new(SeededRandom::new(0));
         let environment = || {
             Ok(Environment {
                 disk: Arc::new(SimDisk::new(

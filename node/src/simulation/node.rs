@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::disk::SimDisk;
 use super::session::{Refused, Session as SimSession};
-use super::world::{Dice, EngineWorld, NodeClock, SimClock};
+use super::world::{EngineWorld, NodeClock, SeededRandom, SimClock};
 use crate::backup::progress::Progress;
 use crate::backup::shipper::Shipper;
 use crate::databases::checkpoint::{Checkpointer, Job};
@@ -24,13 +24,13 @@ use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 use crate::liveness::Redial;
 use crate::messages::{CHECKS_HISTORY, KNOWS_USERS, PeerMessage, SPEAKS_OF_FRESHNESS};
-use crate::node::assembly::{self, Assembly};
+use crate::node::core::{self, NodeCore};
 use crate::options::Options;
 use crate::replica::event::{Claim, Connection, Event};
 use crate::replica::handle::Handle;
-use crate::replica::outlet::Outlet;
+use crate::replica::transport::Transport;
 use crate::replica::work_queue::WorkQueue;
-use crate::sessions::copies;
+use crate::sessions::export;
 use crate::sessions::failure::Failure;
 use crate::storage::Next;
 use crate::storage::log_writer::LogWriter;
@@ -169,7 +169,7 @@ impl SimNode {
             bootstrap: founds,
             leaves_role,
         } = setup;
-        let random = Arc::new(Dice::new(seed));
+        let random = Arc::new(SeededRandom::new(seed));
         let environment = Environment {
             // The engine knows databases by their paths.
             disk: Arc::new(SimDisk::new(
@@ -189,11 +189,11 @@ impl SimNode {
         let bells = Bells::default();
         let (writes, to_write) = WorkQueue::with_bell(Arc::clone(&bells.writes));
         let (jobs, to_do) = WorkQueue::with_bell(Arc::clone(&bells.jobs));
-        let Assembly {
+        let NodeCore {
             handle,
             cluster,
             replica,
-        } = Assembly::new(assembly::Parts {
+        } = NodeCore::new(core::Parts {
             id,
             address: &address,
             options: &options,
@@ -501,7 +501,7 @@ impl SimNode {
             return Ok(None);
         };
         let copied = open.sql.copy().and_then(|copy| {
-            let pages = copies::read_whole(&copy, self.handle.store.page_size)?;
+            let pages = export::read_whole(&copy, self.handle.store.page_size)?;
             Ok((status.committed, pages))
         });
         Ok(Some(copied.map_err(Failure::from)?))
@@ -567,7 +567,7 @@ async fn work_off(mut step: impl FnMut() -> Next) -> bool {
 /// Frames to others, on the simulated network.
 struct Posted(Box<dyn Network>);
 
-impl Outlet for Posted {
+impl Transport for Posted {
     fn send(&mut self, to: NodeId, message: &PeerMessage) {
         let (head, data) = message.encode();
         let mut frame = BytesMut::from(&head[..]);

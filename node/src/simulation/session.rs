@@ -107,7 +107,7 @@ impl Session {
 
     /// Says which user the client is, as LOGIN does.
     pub fn log_in(&mut self, user: &str) {
-        self.database.is_of(Some(user.into()));
+        self.database.set_user(Some(user.into()));
     }
 
     /// Runs every statement of a text for its effect, as EXEC_SQL does, and returns how many rows the last one changed.

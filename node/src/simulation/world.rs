@@ -39,9 +39,9 @@ impl Clock for NodeClock {
 
 /// Random numbers from a seed.
 #[derive(Debug)]
-pub(super) struct Dice(AtomicU64);
+pub(super) struct SeededRandom(AtomicU64);
 
-impl Dice {
+impl SeededRandom {
     pub(super) fn new(seed: u64) -> Self {
         Self(AtomicU64::new(seed))
     }
@@ -57,7 +57,7 @@ impl Dice {
     }
 }
 
-impl Random for Dice {
+impl Random for SeededRandom {
     fn next(&self) -> Result<u64, Error> {
         Ok(self.roll())
     }
@@ -66,7 +66,7 @@ impl Random for Dice {
 /// Time and random numbers for SQL.
 #[derive(Debug)]
 pub(super) struct EngineWorld {
-    pub(super) random: Arc<Dice>,
+    pub(super) random: Arc<SeededRandom>,
     pub(super) start: Instant,
     pub(super) clock: Arc<dyn SimClock>,
 }

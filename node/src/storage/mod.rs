@@ -1,24 +1,27 @@
 //! The data directory: everything that a node has on its disk, and the code that reads and writes it.
 //!
 //! [`open`](open()) opens it, and [`store`] holds its parts. [`log_writer`] is the only writer of the log. [`redo`] writes
-//! committed pages from the log into the database files where no SQL engine has them open; [`pages`], [`images`] and
+//! committed pages from the log into the database files where no SQL engine has them open; [`pages`], [`page_image_cache`] and
 //! [`anchors`] are about how pages stand in the log. [`snapshot`] copies files between nodes, and [`scrub`] finds pages that
 //! have rotted, which [`repair`] puts back. Nothing here knows who leads.
 
 pub(crate) mod anchors;
 pub(crate) mod backup_hold;
 pub(crate) mod capacity;
+pub(crate) mod commit_times;
 pub(crate) mod deletion;
 pub(crate) mod disk_space;
+pub(crate) mod dqlite_migration;
 pub(crate) mod files;
 pub(crate) mod identity;
-pub(crate) mod images;
+pub(crate) mod initial_state;
 pub mod inspection;
 pub(crate) mod log_writer;
 pub(crate) mod membership;
 pub(crate) mod open;
+pub(crate) mod page_image_cache;
 pub(crate) mod pages;
-pub(crate) mod past;
+pub(crate) mod recovered_members;
 pub mod recovery;
 pub(crate) mod redo;
 pub(crate) mod repair;
@@ -26,9 +29,6 @@ pub(crate) mod scrub;
 pub(crate) mod snapshot;
 mod spill;
 pub(crate) mod store;
-pub(crate) mod successors;
-pub(crate) mod takeover;
-pub(crate) mod times;
 
 use std::time::Duration;
 

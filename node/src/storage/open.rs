@@ -3,7 +3,7 @@
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::options::Options;
-use crate::storage::past::Past;
+use crate::storage::initial_state::InitialState;
 use crate::storage::snapshot::{self, Install};
 use crate::storage::store::Store;
 
@@ -13,7 +13,7 @@ pub(crate) fn open(
     environment: Environment,
     id: u64,
     options: &Options,
-) -> Result<(Store, Past), Error> {
+) -> Result<(Store, InitialState), Error> {
     let (store, hard_state) = Store::open(environment, id, options)?;
     if let Some(install) = Install::pending(&store)? {
         log::info!("finishing the installation of a snapshot");

@@ -13,7 +13,7 @@ use ferrolite_wal::frames::{self, PART_BYTES, PartWriter, Previous, TransactionI
 use ferrolite_wal::view::{FramePlace, PageSource, StagedPage, TakenTransaction};
 
 use crate::error::Error;
-use crate::storage::images::{Images, Logged};
+use crate::storage::page_image_cache::{Logged, PageImageCache};
 use crate::storage::store::Store;
 use crate::thresholds::Thresholds;
 
@@ -22,7 +22,7 @@ use crate::thresholds::Thresholds;
 pub(crate) struct LogPages {
     pub(crate) database: String,
     pub(crate) log: Arc<Log>,
-    pub(crate) images: Arc<Images>,
+    pub(crate) images: Arc<PageImageCache>,
     pub(crate) file: Arc<PageFile>,
     pub(crate) page_size: u32,
 }
@@ -134,7 +134,7 @@ impl SmallTransaction {
         db_size: u32,
         index: Index,
         reach: Option<Index>,
-        images: &Images,
+        images: &PageImageCache,
     ) -> Result<EncodedSmall, Error> {
         let mut writer = PartWriter::new(database, self.page_size, self.id)?;
         if reach.is_some() {

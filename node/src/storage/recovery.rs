@@ -22,7 +22,9 @@ use ferrolite_wal::backend::DirBackend;
 use crate::environment::{Environment, SystemRandom};
 use crate::error::Error;
 use crate::options::Options;
-use crate::storage::{self, identity, inspection, past, successors, takeover};
+use crate::storage::{
+    self, dqlite_migration, identity, initial_state, inspection, recovered_members,
+};
 
 /// A member of the cluster that [`reconfigure`] is to bring about.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,7 +89,7 @@ pub fn found_anew(directory: &Path, address: &str) -> Result<NewCluster, Error> 
     let address = address.to_owned();
     let role = Role::Voter;
     let new = found(directory, &configuration(&[Member { id, address, role }])?)?;
-    successors::forget(directory)?;
+    recovered_members::forget(directory)?;
     Ok(new)
 }
 
@@ -103,14 +105,14 @@ pub fn found_anew(directory: &Path, address: &str) -> Result<NewCluster, Error> 
 /// then.
 pub fn reconfigure(directory: &Path, members: &[Member]) -> Result<(), Error> {
     let members = configuration(members)?;
-    takeover::finish(directory)?;
+    dqlite_migration::finish(directory)?;
     if let Some(id) = owner(directory)? {
         // What keeps the data from going on is to be known now.
         let environment = Environment::system(directory)?;
         let (store, past) = storage::open(environment, id, &Options::default())?;
         force(&past.recovered, store.incarnation(), &members)?;
     }
-    successors::name(directory, &members)
+    recovered_members::name(directory, &members)
 }
 
 fn configuration(members: &[Member]) -> Result<Configuration, Error> {
@@ -160,7 +162,7 @@ fn force(
         member
     });
     let members = Configuration::new(members.collect()).map_err(consensus::Error::from)?;
-    let cluster = past::random_cluster(&SystemRandom)?;
+    let cluster = initial_state::random_cluster(&SystemRandom)?;
     Ok(force_members(recovered, cluster, &members)?)
 }
 

@@ -204,8 +204,8 @@ mod tests {
 
     use super::*;
     use crate::options::Options;
-    use crate::storage::images::Images;
     use crate::storage::open::open_for_test;
+    use crate::storage::page_image_cache::PageImageCache;
     use crate::storage::pages::SmallTransaction;
     use ferrolite_wal::Record;
     use ferrolite_wal::frames::TransactionId;
@@ -216,7 +216,7 @@ mod tests {
     /// Appends an entry of a transaction that changes page 2 of the database `a`, and returns its payload.
     fn append(
         store: &Store,
-        images: &Images,
+        images: &PageImageCache,
         index: u64,
         page: Vec<u8>,
         reach: Option<u64>,
@@ -266,7 +266,7 @@ mod tests {
     fn pages_come_back_from_differences() {
         let directory = tempfile::tempdir().unwrap();
         let store = open_for_test(directory.path(), &Options::default());
-        let images = Images::default();
+        let images = PageImageCache::default();
         let mut page = vec![7; PAGE as usize];
         for index in 1..=3_u64 {
             page.splice(0..8, index.to_le_bytes()).for_each(drop);
@@ -292,7 +292,7 @@ mod tests {
     fn damaged_entries_are_passed_over() {
         let directory = tempfile::tempdir().unwrap();
         let store = open_for_test(directory.path(), &Options::default());
-        let images = Images::default();
+        let images = PageImageCache::default();
         let mut payloads = Vec::new();
         for index in 1..=4 {
             let page = vec![u8::try_from(index).unwrap(); PAGE as usize];

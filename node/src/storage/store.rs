@@ -1,7 +1,7 @@
 //! The parts of a data directory: the log, the database files, and how far these hold what the log has. The files in it are
 //! listed in `docs/formats-node.md`.
 //!
-//! What a [`Store`] does besides stands with its subject: [`past`](crate::storage::past) reads the log for the consensus,
+//! What a [`Store`] does besides stands with its subject: [`past`](crate::storage::initial_state) reads the log for the consensus,
 //! [`redo`](crate::storage::redo) writes pages into the files, and [`pages`](crate::storage::pages) reads pages back that are
 //! the bases of differences. [`open`](crate::storage::open()) is how to get one.
 //!
@@ -29,22 +29,22 @@ use ferrolite_wal::view::WalView;
 use ferrolite_wal::{Log, LogOptions, Record};
 use tokio::sync::watch;
 
-use crate::counters::Counters;
 use crate::environment::descriptors::limit_for_databases;
 use crate::environment::machine::statement_limits;
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
+use crate::metrics::Counters;
 use crate::options::Options;
 use crate::storage::anchors::Anchors;
 use crate::storage::backup_hold::BackupHold;
 use crate::storage::capacity::Capacity;
+use crate::storage::commit_times::CommitTimes;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::files::Files;
 use crate::storage::identity::{self, identify, open_hard_state};
-use crate::storage::images::Images;
+use crate::storage::page_image_cache::PageImageCache;
 use crate::storage::pages::{LogPages, TransactionIds};
 use crate::storage::spill::SpillFile;
-use crate::storage::times::CommitTimes;
 use crate::thresholds::Thresholds;
 
 /// Where in the data directory the log is.
@@ -57,7 +57,7 @@ const CANTOPEN: u32 = 14;
 const SCAN_BYTES: usize = 4 << 20;
 
 /// Somebody who has to see what has been committed before the database files do.
-pub(crate) trait Witness: std::fmt::Debug + Send + Sync {
+pub(crate) trait CheckpointObserver: std::fmt::Debug + Send + Sync {
     /// Sees the entries up to `to`, all of them committed. Says whether the log has them: an engine that leads may be ahead of it.
     fn see(&self, store: &Store, to: u64) -> bool;
 
@@ -74,9 +74,9 @@ pub(crate) struct Store {
     pub(crate) log: Arc<Log>,
     pub(crate) mark: Arc<CheckpointMark>,
     /// Who has to see pages before they are written into the files; see [`begin`](Self::begin).
-    pub(crate) witness: OnceLock<Arc<dyn Witness>>,
+    pub(crate) witness: OnceLock<Arc<dyn CheckpointObserver>>,
     /// Pages that went into the log a moment ago, on the node that leads.
-    pub(crate) images: Arc<Images>,
+    pub(crate) images: Arc<PageImageCache>,
     pub(crate) anchors: Anchors,
     pub(crate) databases: Directory,
     pub(crate) incoming: Directory,

@@ -12,7 +12,7 @@ use ferrolite_wire::{ErrorCode, Request, Value};
 use tokio::sync::watch;
 
 pub(crate) use self::subject::{LOGIN_BYTES, LOGIN_TIMEOUT, Subject};
-use super::checking::Refused;
+use super::authenticate::Refused;
 use super::{Caller, Known, Users};
 use crate::sessions::failure::Failure;
 

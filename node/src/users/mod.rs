@@ -1,8 +1,8 @@
 //! Who has connected, and what that one may do.
 //!
 //! The cluster's users are rows of a [database](ferrolite_users::schema) that is replicated like any other. Each node has them in
-//! memory, and reads them again when that database has changed ([`keeping`]); so a node that finds no leader knows them as well.
-//! What somebody claims is [checked](checking) once and remembered for some minutes.
+//! memory, and reads them again when that database has changed ([`cache`]); so a node that finds no leader knows them as well.
+//! What somebody claims is [checked](authenticate) once and remembered for some minutes.
 //!
 //! Where there are neither users nor certificates, everybody may do everything. Otherwise who is not known may ask who leads and who
 //! the members are, and nothing else. A program that comes by a socket in the file system may do everything: the file's mode says
@@ -11,12 +11,12 @@
 //! A connection that lasts has an [`Access`], which notices when rights change.
 
 mod access;
+mod authenticate;
+mod cache;
 mod caller;
-mod checking;
-mod exposure;
 mod hashing;
-mod keeping;
 mod nodes;
+mod public_addresses;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -30,7 +30,7 @@ pub(crate) use self::access::{Access, LOGIN_BYTES, LOGIN_TIMEOUT, Need, Subject}
 pub(crate) use self::caller::Caller;
 use self::hashing::Hashing;
 use crate::error::Error;
-use crate::peers::Calls;
+use crate::peers::Connector;
 use crate::replica::handle::Handle;
 
 /// How long a request waits until the node has read users that have just changed.
@@ -41,7 +41,7 @@ const READING: Duration = Duration::from_secs(5);
 pub(crate) struct Users {
     handle: Handle,
     /// Connects to other members, and has the node's certificates.
-    calls: Arc<Calls>,
+    calls: Arc<Connector>,
     /// Accepted values of a signed token's `aud` claim.
     audiences: Vec<String>,
     /// Who is no user has to show a certificate.
@@ -69,7 +69,7 @@ impl Users {
     /// The users of the cluster that the node belongs to. It listens on `addresses`.
     pub(crate) fn new<'a>(
         handle: Handle,
-        calls: Arc<Calls>,
+        calls: Arc<Connector>,
         audiences: Vec<String>,
         addresses: impl IntoIterator<Item = &'a str>,
     ) -> Result<Self, Error> {
@@ -83,7 +83,7 @@ impl Users {
         };
         Ok(Self {
             demands_certificates: calls.certificates().is_some_and(|it| it.are_demanded()),
-            exposed: exposure::find(addresses),
+            exposed: public_addresses::find(addresses),
             known: watch::Sender::new(Arc::new(known)),
             reading: tokio::sync::Mutex::default(),
             remembered: Mutex::new(remembered),

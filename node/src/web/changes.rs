@@ -4,7 +4,7 @@ use ferrolite_http::{Failure, Follower, Following};
 use ferrolite_wire::changes::Changes;
 
 use super::session::told;
-use crate::changes::{Feed, Filter, Wish};
+use crate::changes::{Feed, Filter, Subscription};
 use crate::messages::KNOWS_HISTORY;
 use crate::replica::handle::Handle;
 use crate::sessions::failure;
@@ -16,7 +16,7 @@ pub(super) async fn tell(
     following: Following,
     follower: &mut impl Follower,
 ) -> Result<(), Failure> {
-    let wish = Wish {
+    let wish = Subscription {
         name: name.to_owned(),
         from: following.from,
         history: follower.history(),

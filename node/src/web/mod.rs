@@ -1,15 +1,16 @@
 //! HTTP: what a node answers to those who speak it.
 //!
-//! The crate `ferrolite-http` has the APIs. It asks this room, whose [`view::View`] shows it the node: [`session`] runs its SQL, with sessions
-//! that the [`pool`] keeps between requests, [`files`] moves whole databases, [`changes`] tells what changes in them, [`metrics`], [`counted`] and [`process`]
+//! The crate `ferrolite-http` has the APIs. It asks this room, whose [`node_adapter::NodeAdapter`] shows it the node: [`session`] runs its SQL, with sessions
+//! that the [`pool`] keeps between requests, [`files`] moves whole databases, [`changes`] tells what changes in them, [`metrics`], [`counter_metrics`] and [`process`]
 //! tell how busy the node is, and [`overview`] what the status page shows of it.
 
 mod backup;
 mod changes;
-mod counted;
+mod counter_metrics;
 mod files;
 mod gate;
 mod metrics;
+mod node_adapter;
 mod overview;
 mod permit;
 mod pool;
@@ -18,7 +19,6 @@ mod process;
 mod progress;
 mod readiness;
 mod session;
-mod view;
 mod webhook;
 
 use std::fmt;
@@ -33,12 +33,12 @@ use tokio::time::timeout;
 
 pub(crate) use self::gate::Gate;
 use self::gate::Visitor;
+use self::node_adapter::NodeAdapter;
 use self::overview::History;
 pub(crate) use self::probe::PROBE_BYTES;
 use self::progress::Written;
-use self::view::View;
 use crate::gateway::Context;
-use crate::peers::{Addresses, Calls, Identity};
+use crate::peers::{Addresses, Connector, Identity};
 use crate::replica::handle::Handle;
 
 /// What the HTTP side is made of.
@@ -49,12 +49,12 @@ pub(crate) struct Parts {
     /// Where the other nodes are.
     pub(crate) addresses: Arc<Addresses>,
     /// Connects to them.
-    pub(crate) calls: Arc<Calls>,
+    pub(crate) calls: Arc<Connector>,
 }
 
 /// The HTTP side of a node.
 pub(crate) struct Web {
-    server: Server<View>,
+    server: Server<NodeAdapter>,
     handle: Handle,
     history: Arc<History>,
     written: Written,
@@ -75,7 +75,7 @@ impl Web {
         if !idle.is_zero() {
             options.limits.stream = idle;
         }
-        let view = View::new(parts, Arc::clone(&history));
+        let view = NodeAdapter::new(parts, Arc::clone(&history));
         Self {
             server: Server::with_browsers(Arc::new(view), options, browsers),
             handle,

@@ -15,10 +15,10 @@ use ferrolite_http::{
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::metrics;
-use crate::counters::{Counters, Reading, warnings};
 use crate::gateway::Context;
+use crate::metrics::{Counters, Reading, warnings};
 use crate::replica::handle::Handle;
-use crate::sessions::shared::waiting_writers;
+use crate::sessions::group_commit::queue::waiting_writers;
 
 /// A transaction that has been open for this long is told of, and no more than so many.
 const LONG: Duration = Duration::from_secs(5);
@@ -345,7 +345,7 @@ mod tests {
     fn advice_is_for_messages_that_exist() {
         let known = concat!(
             include_str!("../../../docs/operations.md"),
-            include_str!("../gateway/silence.rs")
+            include_str!("../gateway/idle_timeouts.rs")
         );
         for (said, _) in ADVICE {
             assert!(known.contains(said), "{said}");

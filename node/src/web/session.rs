@@ -15,9 +15,9 @@ use super::pool::{Kept, Pool};
 use crate::gateway::Context;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::failure;
+use crate::sessions::result_set::{self, Part, ResultSet};
 use crate::sessions::staleness::Staleness;
 use crate::sessions::streaming::Client;
-use crate::sessions::table::{self, Part, Table};
 use crate::sessions::text::{Text, explains, has_tail, may_have_tail};
 
 /// A session that is given back to the [`Pool`] when it is dropped, if it is of use to others.
@@ -50,9 +50,9 @@ impl Kept {
         if self.database.user() != permit.user() {
             let description = |user| format!("the user {user:?} over HTTP");
             self.database.list_as(permit.user().map(description));
-            self.database.is_of(permit.user().cloned());
+            self.database.set_user(permit.user().cloned());
         }
-        self.database.restrict(level(permit.rights()));
+        self.database.set_access(level(permit.rights()));
         self.database.keep_ticket(true);
         self.permit = permit.clone();
     }
@@ -118,7 +118,7 @@ impl WebSession {
         let permitted = self.kept.as_ref().map(|kept| level(kept.permit.rights()));
         let database = self.database()?;
         database.note_statement(sql);
-        database.restrict(permitted.unwrap_or_default().min(match extent {
+        database.set_access(permitted.unwrap_or_default().min(match extent {
             Extent::Reads => Level::Read,
             Extent::Writes => Level::Write,
             Extent::Replaces => Level::Admin,
@@ -152,7 +152,7 @@ impl Drop for WebSession {
             return;
         };
         kept.database.keep_ticket(false);
-        if !self.is_busy && self.ended.is_none() && kept.database.pass_on() {
+        if !self.is_busy && self.ended.is_none() && kept.database.reset_for_reuse() {
             self.pool.keep(kept);
         } else {
             // A statement that runs is of no use any more.
@@ -162,7 +162,7 @@ impl Drop for WebSession {
 }
 
 /// The columns of a result.
-fn head(head: &table::Head, explains: bool) -> Head {
+fn head(head: &result_set::Head, explains: bool) -> Head {
     let columns = head.columns.names.iter().zip(&head.columns.declared);
     let columns = columns.zip(&head.columns.tables);
     let columns = columns.map(|((name, declared), table)| Column {
@@ -181,10 +181,10 @@ fn head(head: &table::Head, explains: bool) -> Head {
 struct Reader<'r, R> {
     rows: &'r mut R,
     explains: bool,
-    done: Option<table::Done>,
+    done: Option<result_set::Done>,
 }
 
-impl<R: Rows> Client<Table> for Reader<'_, R> {
+impl<R: Rows> Client<ResultSet> for Reader<'_, R> {
     async fn take(&mut self, part: Part) -> Result<(), failure::Failure> {
         if let Some(found) = &part.head {
             self.rows.begin(&head(found, self.explains));

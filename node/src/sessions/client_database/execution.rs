@@ -5,12 +5,14 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::ClientDatabase;
-use crate::sessions::client_session::{ClientSession, Effect, Ended, Ending, Grants, Pace, Ran};
+use crate::sessions::client_session::{
+    ClientSession, Effect, Ended, Ending, ExecutionMode, Grants, Ran,
+};
+use crate::sessions::commit_wait::{CommitWait, release_answer};
 use crate::sessions::failure::Failure;
 use crate::sessions::params::Params;
-use crate::sessions::release::{Release, release_answer};
 use crate::sessions::snapshots;
-use crate::sessions::streaming::{self, Client, Form, Stream};
+use crate::sessions::streaming::{self, Client, RowFormat, Stream};
 use crate::sessions::text::Text;
 use crate::sessions::waiting::Work;
 
@@ -25,10 +27,10 @@ impl ClientDatabase {
         loop {
             let (grants, pace) = (std::mem::take(&mut work.grants), work.pace);
             let ran = match pace {
-                Pace::Inline => self.run_here(|session| {
+                ExecutionMode::Inline => self.run_here(|session| {
                     session.with_statement(&text, &work.params, grants, pace, ClientSession::effect)
                 })?,
-                Pace::Blocking => {
+                ExecutionMode::Blocking => {
                     let (text, params) = (text.clone(), Arc::clone(&work.params));
                     self.run(move |session| {
                         session.with_statement(&text, &params, grants, pace, ClientSession::effect)
@@ -49,7 +51,7 @@ impl ClientDatabase {
     }
 
     /// Runs a statement for its rows.
-    pub(super) async fn query_once<F: Form>(
+    pub(super) async fn query_once<F: RowFormat>(
         &mut self,
         text: Text,
         params: Arc<Params>,
@@ -59,7 +61,7 @@ impl ClientDatabase {
         loop {
             let (grants, pace) = (std::mem::take(&mut work.grants), work.pace);
             let ran = match pace {
-                Pace::Inline => self.run_here(|session| {
+                ExecutionMode::Inline => self.run_here(|session| {
                     session.with_statement(&text, &work.params, grants, pace, |session, cached| {
                         if cached.statement.needs_write_lock() {
                             session.held_rows::<F>(cached)
@@ -68,7 +70,7 @@ impl ClientDatabase {
                         }
                     })
                 })?,
-                Pace::Blocking => {
+                ExecutionMode::Blocking => {
                     let (text, params) = (text.clone(), Arc::clone(&work.params));
                     self.stream(text, params, grants, client).await?
                 }
@@ -88,7 +90,7 @@ impl ClientDatabase {
     }
 
     /// Runs a statement whose result may be of any size, and gives the client parts while it is made. Returns those that are left.
-    async fn stream<F: Form>(
+    async fn stream<F: RowFormat>(
         &mut self,
         text: Text,
         params: Arc<Params>,
@@ -97,23 +99,29 @@ impl ClientDatabase {
     ) -> Result<Ran<Vec<F::Part>>, Failure> {
         let workers = self.handle.workers;
         let (parts, mut ready) = streaming::queue(workers);
-        let (observed, observes) = oneshot::channel::<Release>();
+        let (observed, observes) = oneshot::channel::<CommitWait>();
         let (handle, database) = (self.handle.clone(), Arc::clone(&self.session()?.database));
         let held = self.session()?.held();
         let job = self.run(move |session| {
-            session.with_statement(&text, &params, grants, Pace::Blocking, |session, cached| {
-                if cached.statement.needs_write_lock() {
-                    return session.held_rows::<F>(cached);
-                }
-                let mut stream = Stream::<F, _> {
-                    parts,
-                    workers,
-                    working: Arc::clone(&session.working),
-                    observed: Some(observed),
-                    release: session.observed(session.needs_confirmation()),
-                };
-                Ok(vec![F::make(session, cached, &mut stream)?])
-            })
+            session.with_statement(
+                &text,
+                &params,
+                grants,
+                ExecutionMode::Blocking,
+                |session, cached| {
+                    if cached.statement.needs_write_lock() {
+                        return session.held_rows::<F>(cached);
+                    }
+                    let mut stream = Stream::<F, _> {
+                        parts,
+                        workers,
+                        working: Arc::clone(&session.working),
+                        observed: Some(observed),
+                        release: session.observed(session.needs_confirmation()),
+                    };
+                    Ok(vec![F::make(session, cached, &mut stream)?])
+                },
+            )
         });
         let stream = async {
             // Nothing comes here for a result that fits one part: the sender is dropped unused.
@@ -155,7 +163,7 @@ pub(super) struct Noting<'a, S> {
     pub(super) has_rows: bool,
 }
 
-impl<F: Form, C: Client<F>> Client<F> for Noting<'_, C> {
+impl<F: RowFormat, C: Client<F>> Client<F> for Noting<'_, C> {
     async fn take(&mut self, part: F::Part) -> Result<(), Failure> {
         self.has_rows = true;
         self.client.take(part).await

@@ -18,7 +18,7 @@ use super::ClientDatabase;
 use super::reuse::begins_with;
 use crate::databases::live::LiveDatabase;
 use crate::sessions::failure::Failure;
-use crate::sessions::queries::query;
+use crate::sessions::internal_queries::query;
 use crate::sessions::text::Text;
 
 /// Log space for a database that is only read.
@@ -28,9 +28,9 @@ impl ClientDatabase {
     /// Opens the database on the leader, or a placeholder if it does not exist.
     pub(crate) async fn open_without_creating(&mut self) -> Result<(), Failure> {
         let (attempt, level) = (self.attempt(), self.level);
-        self.restrict(level.min(Level::Read));
+        self.set_access(level.min(Level::Read));
         let opened = self.get_ready(&attempt).await;
-        self.restrict(level);
+        self.set_access(level);
         match opened {
             Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => {}
             opened => return opened,
@@ -40,7 +40,7 @@ impl ClientDatabase {
         let empty = empty.await.map_err(|_| Failure::engine_failed())??;
         self.reconnect((empty, None)).await?;
         self.is_placeholder = true;
-        self.restrict(level);
+        self.set_access(level);
         Ok(())
     }
 

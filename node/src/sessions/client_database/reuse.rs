@@ -8,7 +8,7 @@
 //! counters](ClientDatabase::has_counters) must only be reused for the same user.
 
 use super::{ClientDatabase, SessionState};
-use crate::sessions::counters::SessionCounters;
+use crate::sessions::change_counters::SessionCounters;
 
 /// The first words of statements that leave no settings or objects in their session.
 const STATELESS: [&str; 13] = [
@@ -44,7 +44,7 @@ impl ClientDatabase {
     }
 
     /// Prepares the session for another client. Returns false if it cannot be reused.
-    pub(crate) fn pass_on(&mut self) -> bool {
+    pub(crate) fn reset_for_reuse(&mut self) -> bool {
         let SessionState::Open(session) = &mut self.state else {
             return false;
         };

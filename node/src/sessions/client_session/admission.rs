@@ -6,7 +6,7 @@
 //!
 //! - One that has read already can only write if nobody has written since. If somebody has, it is told so without waiting;
 //!   if not, it goes ahead of those that have read nothing.
-//! - One that begins to read, and by [experience](crate::databases::live::Habits) will write, is given the lock first. It can do
+//! - One that begins to read, and by [experience](crate::databases::live::WritePredictor) will write, is given the lock first. It can do
 //!   without: if the lock does not come in time, it reads all the same.
 
 use std::sync::atomic::Ordering;
@@ -16,9 +16,9 @@ use ferrolite_wire::ErrorCode;
 
 use super::super::failure::Failure;
 use super::super::statements::{CachedStatement, Cost};
-use super::{ClientSession, Grants, MAX_BEHIND_BYTES, Pace, WRITES};
+use super::{ClientSession, ExecutionMode, Grants, MAX_BEHIND_BYTES, WRITES};
 use crate::databases::live::Opening;
-use crate::scheduling::places::{Place, Purpose};
+use crate::scheduling::permits::{Permit, Purpose};
 use crate::storage::disk_space::Short;
 
 /// With at least this many free pages a database takes writes on a disk that is nearly full.
@@ -26,10 +26,10 @@ const OWN_ROOM_PAGES: u32 = 256;
 
 /// Why a statement was not run, or has to be run once more.
 #[derive(Debug)]
-pub(crate) enum Obstacle {
+pub(crate) enum Blocked {
     /// It has to wait for the write lock first.
     NeedsWriteLock(Claim),
-    /// It takes long, and has to wait for a [place](crate::scheduling::places) first.
+    /// It takes long, and has to wait for a [place](crate::scheduling::permits) first.
     NeedsPlace(Purpose),
     /// Something was in the way for a moment.
     Again,
@@ -45,7 +45,7 @@ pub(crate) enum Obstacle {
     Refused(Failure),
 }
 
-impl From<Failure> for Obstacle {
+impl From<Failure> for Blocked {
     fn from(failure: Failure) -> Self {
         Self::Refused(failure)
     }
@@ -72,11 +72,11 @@ impl ClientSession {
             place,
             observer,
         }: Grants,
-        pace: Pace,
-    ) -> Result<Option<Place>, Obstacle> {
-        if pace == Pace::Inline && !cached.statement.is_ordinary() {
+        pace: ExecutionMode,
+    ) -> Result<Option<Permit>, Blocked> {
+        if pace == ExecutionMode::Inline && !cached.statement.is_ordinary() {
             cached.cost = Cost::Heavy;
-            return Err(Obstacle::TooLong);
+            return Err(Blocked::TooLong);
         }
         self.only_read = !cached.statement.needs_write_lock() && !self.sql.has_write_lock();
         if let Some(claim) = self.claim(cached)? {
@@ -85,7 +85,10 @@ impl ClientSession {
         if let Some(observer) = observer {
             observer.runs_long(&cached.sql, self.sql.has_write_lock());
         }
-        if place.is_some() || pace == Pace::Inline || cached.statement.is_transaction_control() {
+        if place.is_some()
+            || pace == ExecutionMode::Inline
+            || cached.statement.is_transaction_control()
+        {
             return Ok(place);
         }
         let purpose = if self.sql.has_write_lock() {
@@ -94,11 +97,11 @@ impl ClientSession {
             Purpose::Reading
         };
         let place = self.handle.places.try_enter(purpose);
-        place.map(Some).ok_or(Obstacle::NeedsPlace(purpose))
+        place.map(Some).ok_or(Blocked::NeedsPlace(purpose))
     }
 
     /// Why the statement is to have the write lock, if it is and does not have it.
-    fn claim(&mut self, cached: &CachedStatement) -> Result<Option<Claim>, Obstacle> {
+    fn claim(&mut self, cached: &CachedStatement) -> Result<Option<Claim>, Blocked> {
         let statement = &cached.statement;
         if self.refuses_writes && statement.needs_write_lock() {
             let message = "attempt to write a readonly database";
@@ -124,12 +127,12 @@ impl ClientSession {
         let upgrades = self.sql.has_snapshot();
         let state = self.database.observable();
         if upgrades && self.transaction.seen.is_some_and(|seen| seen != state) {
-            return Err(Obstacle::SnapshotPassed);
+            return Err(Blocked::SnapshotPassed);
         }
         self.check_room(cached)?;
         let behind_bytes = self.handle.behind_bytes();
         if behind_bytes > MAX_BEHIND_BYTES {
-            return Err(Obstacle::Behind(behind_bytes));
+            return Err(Blocked::Behind(behind_bytes));
         }
         Ok(Some(if upgrades {
             Claim::Upgrades
@@ -139,7 +142,7 @@ impl ClientSession {
     }
 
     /// Whether a write may begin, as far as the disk is concerned.
-    fn check_room(&self, cached: &CachedStatement) -> Result<(), Obstacle> {
+    fn check_room(&self, cached: &CachedStatement) -> Result<(), Blocked> {
         let makes_room = || {
             cached.statement.frees_room()
                 || cached.statement.is_transaction_control()
@@ -148,7 +151,7 @@ impl ClientSession {
         let checked = self.handle.store.space.begin_write(makes_room);
         checked.map_err(|short| {
             if short.may_pass {
-                Obstacle::Short(short)
+                Blocked::Short(short)
             } else {
                 Failure::from(short).into()
             }
@@ -156,7 +159,7 @@ impl ClientSession {
     }
 
     /// Takes the write lock that was granted, or that is free. One that is granted and not needed any more passes on.
-    fn get_write_lock(&mut self, claim: Claim, lock: Option<WriteLock>) -> Result<(), Obstacle> {
+    fn get_write_lock(&mut self, claim: Claim, lock: Option<WriteLock>) -> Result<(), Blocked> {
         if let Some(lock) = lock.or_else(|| self.database.sql.write_queue().try_take()) {
             self.sql.take_write_lock(lock);
             self.began.store(WRITES, Ordering::Release);
@@ -168,7 +171,7 @@ impl ClientSession {
         if claim == Claim::Foresees && was_offered {
             Ok(())
         } else {
-            Err(Obstacle::NeedsWriteLock(claim))
+            Err(Blocked::NeedsWriteLock(claim))
         }
     }
 

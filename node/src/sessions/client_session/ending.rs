@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use super::super::release::Release;
-use super::{ClientSession, Pace};
+use super::{ClientSession, ExecutionMode};
+use crate::sessions::commit_wait::CommitWait;
 
 /// How a statement has ended.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Ending {
     /// Its transaction, if that is over, is submitted.
-    Settled(Release),
+    Settled(CommitWait),
     /// Its transaction is over, but too large to be submitted at this pace.
     Unsettled,
 }
@@ -26,7 +26,7 @@ impl ClientSession {
         submitted
     }
 
-    fn release_after(&mut self, control: bool) -> Release {
+    fn release_after(&mut self, control: bool) -> CommitWait {
         let submitted = self.settle();
         if submitted {
             self.handle.driver.drive();
@@ -37,14 +37,14 @@ impl ClientSession {
         } else {
             !self.transaction.is_confirmed
         };
-        Release {
+        CommitWait {
             changed: submitted,
             ..self.observed(!submitted && confirm)()
         }
     }
 
-    /// A statement's outcome has left the node, as [`Release`] wanted it.
-    pub(crate) fn released(&mut self, release: Release) {
+    /// A statement's outcome has left the node, as [`CommitWait`] wanted it.
+    pub(crate) fn released(&mut self, release: CommitWait) {
         self.transaction.is_confirmed |=
             release.confirm && self.sql.has_write_lock() && self.sql.in_transaction();
     }
@@ -56,11 +56,11 @@ impl ClientSession {
 
     /// Says, once a statement has its snapshot, what must be true before what it shows may leave the node; `confirm` is whether
     /// nothing else proves that the node leads.
-    pub(crate) fn observed(&self, confirm: bool) -> impl Fn() -> Release + use<> {
+    pub(crate) fn observed(&self, confirm: bool) -> impl Fn() -> CommitWait + use<> {
         let is_committed = self.attached.is_some();
         let confirm = confirm && self.linearizable && !is_committed;
         let database = Arc::clone(&self.database);
-        move || Release {
+        move || CommitWait {
             number: if is_committed {
                 0
             } else {
@@ -72,15 +72,15 @@ impl ClientSession {
     }
 
     /// Submits a large transaction that has just ended. Blocks.
-    pub(crate) fn settle_large(&mut self) -> Release {
+    pub(crate) fn settle_large(&mut self) -> CommitWait {
         self.release_after(true)
     }
 
     /// Ends a statement, and with it its transaction if that is over; `control` is whether it only controls one.
-    pub(super) fn ending(&mut self, pace: Pace, control: bool) -> Ending {
+    pub(super) fn ending(&mut self, pace: ExecutionMode, control: bool) -> Ending {
         let is_large = || self.database.sql.view().staged_frames() > self.thresholds.inline_frames;
         let ended = self.sql.has_write_lock() && !self.sql.in_transaction();
-        if pace == Pace::Inline && ended && is_large() {
+        if pace == ExecutionMode::Inline && ended && is_large() {
             Ending::Unsettled
         } else {
             Ending::Settled(self.release_after(control))

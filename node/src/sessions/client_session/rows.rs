@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use ferrolite_sql::{Error, Step};
 
 use super::super::statements::CachedStatement;
-use super::super::streaming::Form;
+use super::super::streaming::RowFormat;
 use super::{ClientSession, Effect};
 
 /// Limit of the rows of a RETURNING clause, which wait for the commit in memory.
@@ -22,7 +22,7 @@ impl ClientSession {
     }
 
     /// All of a small result.
-    pub(crate) fn inline_rows<F: Form>(
+    pub(crate) fn inline_rows<F: RowFormat>(
         &mut self,
         cached: &mut CachedStatement,
     ) -> Result<Vec<F::Part>, Error> {
@@ -42,7 +42,7 @@ impl ClientSession {
     }
 
     /// Rows of a statement that also writes are kept until it is committed.
-    pub(crate) fn held_rows<F: Form>(
+    pub(crate) fn held_rows<F: RowFormat>(
         &mut self,
         cached: &mut CachedStatement,
     ) -> Result<Vec<F::Part>, Error> {

@@ -14,7 +14,7 @@ use ferrolite_wire::ErrorCode;
 use super::{Import, refused};
 use crate::journal::SWITCH;
 use crate::sessions::client_database::UNUSED_LOG_BYTES;
-use crate::sessions::copies::off;
+use crate::sessions::export::off;
 use crate::sessions::failure::Failure;
 
 /// What a replacement of the users must have if the present users have it, and the query that finds it.

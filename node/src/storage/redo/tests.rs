@@ -14,8 +14,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::options::Options;
 use crate::storage::anchors::Reach;
-use crate::storage::images::Images;
 use crate::storage::open::open_for_test;
+use crate::storage::page_image_cache::PageImageCache;
 use crate::storage::pages::SmallTransaction;
 
 const PAGE: u32 = 4096;
@@ -107,7 +107,7 @@ struct Model {
     index: Index,
     term: Term,
     reach: Reach,
-    images: Images,
+    images: PageImageCache,
     next_id: u64,
     making: [Option<Making>; 2],
     databases: [Expected; 2],
@@ -129,7 +129,7 @@ impl Model {
             term: 1,
             reach,
             // Fewer than there are pages: some have to be recalled.
-            images: Images::within(3 * PAGE as usize),
+            images: PageImageCache::within(3 * PAGE as usize),
             next_id: 0,
             making: [None, None],
             databases: Default::default(),

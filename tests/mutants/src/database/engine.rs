@@ -51,7 +51,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "rollback-not-done",
         defect: "writes that are given back, to be run by their own sessions, are kept as well",
         edits: &[expression(
-            "node/src/sessions/shared_session.rs",
+            "node/src/sessions/group_commit/session.rs",
             "self.session.undo()",
             "drop(control(&self.session, &mut self.commit))",
         )],
@@ -60,7 +60,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "applied-twice",
         defect: "a write that is alone in its shared transaction is run twice",
         edits: &[text(
-            "node/src/sessions/shared_session.rs",
+            "node/src/sessions/group_commit/session.rs",
             "let changed = self.change(&mut kept, write);
         let verdict = match changed {",
             "if ON { drop(self.change(&mut kept, write)); }

@@ -7,7 +7,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "reads-unconfirmed",
         defect: "reads are answered without proof that the node leads",
         edits: &[expression(
-            "node/src/sessions/release.rs",
+            "node/src/sessions/commit_wait.rs",
             "release.confirm",
             "false",
         )],
@@ -61,7 +61,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "old-engine-confirmed",
         defect: "a read by the engine of an earlier leadership passes for one of the present",
         edits: &[statements(
-            "node/src/sessions/release.rs",
+            "node/src/sessions/commit_wait.rs",
             "if database.sql.is_closed() { return Err(Failure::not_leader()); }",
             "",
         )],
@@ -70,7 +70,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "changes-of-all",
         defect: "a shared write is answered with the changes of all that share its session",
         edits: &[expression(
-            "node/src/sessions/shared_session.rs",
+            "node/src/sessions/group_commit/session.rs",
             "self.session.changes()",
             "self.session.total_changes()",
         )],
@@ -79,7 +79,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "rowid-of-others",
         defect: "a shared write that inserts nothing is answered with the last rowid of others",
         edits: &[expression(
-            "node/src/sessions/shared_session.rs",
+            "node/src/sessions/group_commit/session.rs",
             "inserted.then(|| self.session.last_insert_rowid())",
             "Some(self.session.last_insert_rowid())",
         )],

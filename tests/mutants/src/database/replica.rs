@@ -7,7 +7,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "answer-at-proposal",
         defect: "writes are answered when they are proposed",
         edits: &[expression(
-            "node/src/sessions/release.rs",
+            "node/src/sessions/commit_wait.rs",
             "database.commits.wait(release.number).await",
             "Ok(())",
         )],
@@ -32,7 +32,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "lost-untold",
         defect: "nobody is told that leadership went while it waited for its commit",
         edits: &[statements(
-            "node/src/databases/live/commit_line.rs",
+            "node/src/databases/live/commit_watermark.rs",
             "self.drop_waiting(|state| &mut state.lost_from, number);",
             "let _ = number;",
         )],
@@ -143,7 +143,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "images-kept",
         defect: "images of a log that may have become another are not forgotten",
         edits: &[statements(
-            "node/src/storage/images.rs",
+            "node/src/storage/page_image_cache.rs",
             "*self.state() = State::default();",
             "",
         )],
@@ -152,7 +152,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "images-of-any-place",
         defect: "the newest image of a page is given for an older one",
         edits: &[expression(
-            "node/src/storage/images.rs",
+            "node/src/storage/page_image_cache.rs",
             "kept.logged.place == place",
             "true",
         )],

@@ -1,0 +1,264 @@
+//! Where changes are posted, and how: rqlite's file, as it is.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ferrolite_backup::duration;
+use regex::Regex;
+use serde::Deserialize;
+
+use crate::error::Error;
+
+/// Where changes are posted, and how.
+///
+/// ```
+/// use ferrolite_node::Posts;
+///
+/// let posts = Posts::read("http://127.0.0.1:8080/changes")?;
+/// # Ok::<(), ferrolite_node::Error>(())
+/// ```
+#[derive(Debug, Clone)]
+pub struct WebhookConfig {
+    /// None for standard output.
+    pub(super) endpoint: Option<String>,
+    /// What the receiver, and the cluster, tells this feed from others by.
+    pub(super) service: String,
+    pub(super) database: String,
+    pub(super) only_row_ids: bool,
+    pub(super) tables: Option<Regex>,
+    pub(super) trusted: Option<PathBuf>,
+    /// The certificate to show, and its key.
+    pub(super) own: Option<(PathBuf, PathBuf)>,
+    /// Transactions in a post.
+    pub(super) batch: usize,
+    /// How long the receiver may take to answer.
+    pub(super) patience: Duration,
+    /// How often a post is sent again; for ever if that is not said.
+    pub(super) attempts: Option<u64>,
+    pub(super) grows: bool,
+    pub(super) least_pause: Duration,
+    pub(super) most_pause: Duration,
+    /// How often the position is written down for the next leader.
+    pub(super) note_every: Duration,
+}
+
+/// rqlite's file. What is not known is an error: it would be something that the user relies on.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct File {
+    endpoint: String,
+    service_id: String,
+    /// Ferrolite's own: rqlite has one database.
+    database: Option<String>,
+    log_only: bool,
+    row_ids_only: bool,
+    table_filter: Option<String>,
+    tls: Option<Tls>,
+    max_batch_size: Option<usize>,
+    max_batch_delay: Option<Span>,
+    high_watermark_interval: Option<Span>,
+    transmit_timeout: Option<Span>,
+    transmit_max_retries: Option<u64>,
+    transmit_retry_policy: Option<Policy>,
+    transmit_min_backoff: Option<Span>,
+    transmit_max_backoff: Option<Span>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Tls {
+    ca_cert_file: Option<PathBuf>,
+    cert_file: Option<PathBuf>,
+    key_file: Option<PathBuf>,
+    insecure_skip_verify: bool,
+    server_name: String,
+}
+
+/// The program takes nanoseconds, its documentation has `1s`.
+#[derive(Debug, Deserialize)]
+#[serde(untagged)]
+enum Span {
+    Nanoseconds(u64),
+    Text(String),
+}
+
+/// The program takes numbers, its documentation has words.
+#[derive(Debug, Deserialize)]
+#[serde(untagged)]
+enum Policy {
+    Number(u8),
+    Word(String),
+}
+
+impl WebhookConfig {
+    /// Reads what `--cdc-config` says: a URL, `stdout`, or the path of a JSON file as rqlite has it.
+    ///
+    /// # Errors
+    /// [`Error::Options`] for a file that cannot be read, or that says what cannot be done.
+    pub fn read(said: &str) -> Result<Self, Error> {
+        let is_url = said.starts_with("http://") || said.starts_with("https://");
+        if is_url || said == "stdout" {
+            return Self::of(File {
+                endpoint: said.to_owned(),
+                ..File::default()
+            });
+        }
+        let wrong = |error: &dyn std::fmt::Display| Error::Options(format!("{said}: {error}"));
+        let text = std::fs::read_to_string(said).map_err(|error| wrong(&error))?;
+        let file = serde_json::from_str(&text).map_err(|error| wrong(&error))?;
+        Self::of(file).map_err(|error| wrong(&error))
+    }
+
+    fn of(file: File) -> Result<Self, Error> {
+        let wrong = |what: String| Err(Error::Options(what));
+        let span = |span: &Option<Span>, default: u64| match span {
+            None => Ok(Duration::from_millis(default)),
+            Some(Span::Nanoseconds(nanoseconds)) => Ok(Duration::from_nanos(*nanoseconds)),
+            Some(Span::Text(text)) => duration(text).map_err(Error::Options),
+        };
+        let tls = file.tls.unwrap_or_default();
+        if tls.insecure_skip_verify || !tls.server_name.is_empty() {
+            return wrong(
+                "the receiver is always known by its certificate and its name: leave out insecure_skip_verify and server_name, and name the \
+                 certificate in ca_cert_file"
+                    .to_owned(),
+            );
+        }
+        let own = match (tls.cert_file, tls.key_file) {
+            (None, None) => None,
+            (Some(certificate), Some(key)) => Some((certificate, key)),
+            _ => return wrong("cert_file and key_file belong together".to_owned()),
+        };
+        let grows = match file.transmit_retry_policy {
+            None | Some(Policy::Number(1)) => true,
+            Some(Policy::Number(0)) => false,
+            Some(Policy::Word(word)) if word.eq_ignore_ascii_case("exponential") => true,
+            Some(Policy::Word(word)) if word.eq_ignore_ascii_case("linear") => false,
+            Some(other) => {
+                return wrong(format!(
+                    "{other:?} is no retry policy: 0 is linear, 1 exponential"
+                ));
+            }
+        };
+        let tables = file.table_filter.filter(|filter| !filter.is_empty());
+        let tables = tables.map(|filter| Regex::new(&filter)).transpose();
+        let is_printed = file.log_only || file.endpoint == "stdout";
+        if !is_printed && !file.endpoint.starts_with("http") {
+            return wrong(format!("{:?} is no URL to post to", file.endpoint));
+        }
+        span(&file.max_batch_delay, 0)?;
+        Ok(Self {
+            endpoint: (!is_printed).then_some(file.endpoint),
+            service: file.service_id,
+            database: file.database.unwrap_or_else(|| "default".to_owned()),
+            only_row_ids: file.row_ids_only,
+            tables: tables.map_err(|error| Error::Options(error.to_string()))?,
+            trusted: tls.ca_cert_file,
+            own,
+            batch: file.max_batch_size.unwrap_or(10).max(1),
+            patience: span(&file.transmit_timeout, 5000)?,
+            attempts: file.transmit_max_retries,
+            grows,
+            least_pause: span(&file.transmit_min_backoff, 100)?.max(Duration::from_millis(1)),
+            most_pause: span(&file.transmit_max_backoff, 60_000)?,
+            note_every: span(&file.high_watermark_interval, 1000)?,
+        })
+    }
+
+    /// Whether changes of this table are posted.
+    pub(super) fn wants(&self, table: &str) -> bool {
+        self.tables
+            .as_ref()
+            .is_none_or(|tables| tables.is_match(table))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn read(file: Value) -> Result<WebhookConfig, String> {
+        let file = serde_json::from_value(file).map_err(|error| error.to_string())?;
+        WebhookConfig::of(file).map_err(|error| error.to_string())
+    }
+
+    /// Protects: a file that rqlite takes means the same here, with times as its program has them and as its documentation does.
+    #[test]
+    fn the_file_of_rqlite() {
+        for (second, policy) in [
+            (json!(1_000_000_000), json!(0)),
+            (json!("1s"), json!("Linear")),
+        ] {
+            let posts = read(json!({
+                "endpoint": "http://127.0.0.1:1/changes",
+                "service_id": "s",
+                "row_ids_only": true,
+                "table_filter": "^(a|b)$",
+                "max_batch_size": 20,
+                "max_batch_delay": second,
+                "high_watermark_interval": second,
+                "transmit_timeout": second,
+                "transmit_max_retries": 5,
+                "transmit_retry_policy": policy,
+                "transmit_min_backoff": second,
+                "transmit_max_backoff": second,
+            }));
+            let posts = posts.unwrap();
+            assert_eq!(
+                posts.endpoint.as_deref(),
+                Some("http://127.0.0.1:1/changes")
+            );
+            assert_eq!(
+                (posts.service.as_str(), posts.database.as_str()),
+                ("s", "default")
+            );
+            assert!(posts.only_row_ids && posts.wants("b") && !posts.wants("bb"));
+            assert_eq!(
+                (posts.batch, posts.attempts, posts.grows),
+                (20, Some(5), false)
+            );
+            let times = [
+                posts.patience,
+                posts.least_pause,
+                posts.most_pause,
+                posts.note_every,
+            ];
+            assert_eq!(times, [Duration::from_secs(1); 4]);
+        }
+        let printed = read(json!({ "log_only": true, "endpoint": "http://127.0.0.1:1" }));
+        assert_eq!(printed.unwrap().endpoint, None);
+    }
+
+    /// Protects: what is not done is said at the start, and not found out when something leaks or is missing.
+    #[test]
+    fn what_is_refused() {
+        let to = "https://127.0.0.1:1";
+        for (file, word) in [
+            (json!({}), "URL"),
+            (json!({ "endpoint": to, "max_batch": 1 }), "max_batch"),
+            (json!({ "endpoint": to, "table_filter": "(" }), "regex"),
+            (
+                json!({ "endpoint": to, "transmit_timeout": "soon" }),
+                "soon",
+            ),
+            (
+                json!({ "endpoint": to, "transmit_retry_policy": 2 }),
+                "policy",
+            ),
+            (
+                json!({ "endpoint": to, "tls": { "insecure_skip_verify": true } }),
+                "ca_cert_file",
+            ),
+            (
+                json!({ "endpoint": to, "tls": { "cert_file": "c" } }),
+                "key_file",
+            ),
+        ] {
+            let error = read(file).unwrap_err();
+            assert!(error.contains(word), "{error}");
+        }
+    }
+}

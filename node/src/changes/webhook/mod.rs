@@ -1,0 +1,396 @@
+//! Webhook delivery in the format of rqlite's CDC.
+//!
+//! Only the leader delivers. Each transaction is one message, and messages are sent in order and retried with growing pauses. Writes do
+//! not wait for delivery. The delivered position is [replicated](progress), so the next leader resumes there and may repeat the last
+//! messages. Changes that the leader lacks come from [another node](source). Those that are skipped are reported as a [gap].
+
+mod config;
+mod gap;
+mod payload;
+mod progress;
+mod source;
+
+use std::time::Duration;
+
+use ferrolite_consensus::NodeId;
+use ferrolite_wire::ErrorCode;
+use ferrolite_wire::changes::{Changes, FullPosition, Position};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+pub use self::config::WebhookConfig;
+use self::gap::{Gap, Reason};
+use self::payload::{Message, Sender};
+use self::source::{Source, Sources};
+use super::remote::Members;
+use super::resume::position_after;
+use super::{Batch, first, follow};
+use crate::journal::history::UNKNOWN;
+use crate::replica::handle::Handle;
+use crate::sessions::failure::Failure;
+
+/// The pause before delivery restarts after a failure, and between requests that only report gaps.
+const PAUSE: Duration = Duration::from_secs(1);
+/// How often the position is stored while nothing is delivered: storing it is a write itself.
+const QUIET: Duration = Duration::from_secs(600);
+/// How long a starting node waits for delivery to begin.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// A transaction with more than about so many changes is posted in several messages.
+const MOST_CHANGES: usize = 500_000;
+
+/// Waits until all is posted that is committed from now on, if this node leads: `begun` says whether it has begun to post.
+pub(crate) async fn until_begun(handle: &Handle, begun: Option<watch::Receiver<bool>>) {
+    let Some(mut begun) = begun.filter(|_| handle.status.borrow().leads) else {
+        return;
+    };
+    let is_begun = begun.wait_for(|has_begun| *has_begun);
+    if tokio::time::timeout(PATIENCE, is_begun).await.is_err() {
+        log::warn!("changes are not posted yet, and what is written now may never be");
+    }
+}
+
+/// Delivers for as long as the node runs, whenever it leads. Sets `begun` once delivery has a starting position.
+pub(crate) async fn run(
+    handle: Handle,
+    members: Members,
+    posts: WebhookConfig,
+    begun: watch::Sender<bool>,
+) {
+    let webhook = &handle.journal.webhook;
+    webhook.update(|state| state.database.clone_from(&posts.database));
+    loop {
+        if !handle.status.borrow().serves {
+            webhook.set_behind(None);
+            webhook.update(|state| {
+                (state.delivers, state.source) = (false, None);
+                (state.consecutive_failures, state.error) = (0, None);
+            });
+        }
+        let mut status = handle.status.clone();
+        if status.wait_for(|status| status.serves).await.is_err() || handle.journal.is_ending() {
+            return;
+        }
+        webhook.update(|state| state.delivers = true);
+        if let Err(failure) = deliver(&handle, &members, &posts, &begun).await
+            && !failure.is_of_leadership()
+            && !handle.journal.is_ending()
+        {
+            failed(&handle, failure.message);
+        }
+        pause_while_leading(&handle, PAUSE).await;
+    }
+}
+
+/// Delivers until this node no longer leads, or something fails.
+async fn deliver(
+    handle: &Handle,
+    members: &Members,
+    posts: &WebhookConfig,
+    begun: &watch::Sender<bool>,
+) -> Result<(), Failure> {
+    let position = begin(handle, posts).await?;
+    begun.send_replace(true);
+    let sender = Sender::new(posts).map_err(|reason| Failure::new(ErrorCode::ERROR, reason))?;
+    let mut posting = Posting {
+        handle,
+        posts,
+        sender,
+        position,
+        stored: position,
+        stored_at: Instant::now(),
+        has_posted: false,
+        gaps: Vec::new(),
+        gaps_due: Instant::now(),
+    };
+    posting.advance(position);
+    let sources = Sources {
+        handle,
+        members,
+        database: &posts.database,
+    };
+    posting.run(&sources).await
+}
+
+/// The position at which the receiver resumes. A new receiver begins now, which is stored first so that the next leader begins there too.
+async fn begin(handle: &Handle, posts: &WebhookConfig) -> Result<FullPosition, Failure> {
+    if let Some(position) = progress::load(handle, &posts.service).await? {
+        return Ok(position);
+    }
+    let mut position = position_after(handle, handle.committed()).await?;
+    progress::store(handle, &posts.service, position).await?;
+    if first(handle, &posts.database).await?.is_none() {
+        // The database need not exist yet, so its first changes are delivered too.
+        follow(handle, &posts.database).await?;
+    }
+    let since = first(handle, &posts.database).await?;
+    if let Some(since) = since.filter(|since| *since > position.position.index) {
+        position = position_after(handle, since).await?;
+        progress::store(handle, &posts.service, position).await?;
+    }
+    Ok(position)
+}
+
+/// Records a failed attempt. A reason is logged when it differs from the last one.
+fn failed(handle: &Handle, reason: String) {
+    let webhook = &handle.journal.webhook;
+    webhook.set_behind(Some(Duration::ZERO));
+    webhook.update(|state| {
+        if state.error.as_ref() != Some(&reason) {
+            log::warn!(reason; "webhook delivery failed and is retried");
+        }
+        state.failures += 1;
+        state.consecutive_failures += 1;
+        state.error = Some(reason);
+    });
+}
+
+/// Records that the receiver has everything that was due.
+fn succeeded(handle: &Handle) {
+    let webhook = &handle.journal.webhook;
+    webhook.set_behind(None);
+    webhook.update(|state| {
+        if state.error.take().is_some() {
+            log::info!(failures = state.consecutive_failures; "webhook delivery has resumed");
+        }
+        state.consecutive_failures = 0;
+    });
+}
+
+/// Pauses, and returns whether this node still leads.
+async fn pause_while_leading(handle: &Handle, pause: Duration) -> bool {
+    let mut status = handle.status.clone();
+    let deposed = status.wait_for(|status| !status.serves);
+    tokio::time::timeout(pause, deposed).await.is_err() && !handle.journal.is_ending()
+}
+
+/// Delivery during one leadership.
+struct Posting<'p> {
+    handle: &'p Handle,
+    posts: &'p WebhookConfig,
+    sender: Sender,
+    /// Everything up to here was delivered, or is in a gap.
+    position: FullPosition,
+    /// The position at which the next leader resumes.
+    stored: FullPosition,
+    stored_at: Instant,
+    /// Something was delivered since.
+    has_posted: bool,
+    /// Gaps that the receiver has not been notified of.
+    gaps: Vec<Gap>,
+    /// When they are sent on their own, unless changes carry them first.
+    gaps_due: Instant,
+}
+
+impl Posting<'_> {
+    async fn run(&mut self, sources: &Sources<'_>) -> Result<(), Failure> {
+        // Nodes whose journal has failed at the present position.
+        let mut damaged: Vec<NodeId> = Vec::new();
+        loop {
+            let (mut source, gap) = sources.find(self.position, &damaged).await?;
+            if let Some(gap) = gap {
+                self.report(gap);
+                self.advance(gap.through);
+                damaged.clear();
+            }
+            let before = self.position;
+            let failure = self.drain(sources, &mut source).await?;
+            log::debug!(node = source.node, reason = failure.message; "the source of webhook changes ended");
+            if self.position != before {
+                damaged.clear();
+            }
+            if failure.code == ErrorCode::RANGE_CHANGES {
+                damaged.push(source.node);
+            } else if source.node == self.handle.id {
+                return Err(failure);
+            }
+        }
+    }
+
+    /// Delivers what a source has, and returns why the source ended.
+    async fn drain(
+        &mut self,
+        sources: &Sources<'_>,
+        source: &mut Source,
+    ) -> Result<Failure, Failure> {
+        let (handle, own) = (self.handle, self.handle.id);
+        let mut messages: Vec<Message> = Vec::new();
+        loop {
+            let remote = Some(source.node).filter(|node| *node != own);
+            handle.journal.webhook.update(|state| state.source = remote);
+            let batches = match source.next().await {
+                Ok(batches) => batches,
+                Err(failure) => return Ok(failure),
+            };
+            for batch in batches {
+                self.gather(&mut messages, &batch).await?;
+            }
+            // A message waits for the rest of its transaction.
+            let open = messages.pop_if(|last| !last.is_whole);
+            self.post(&messages).await?;
+            messages = open.into_iter().collect();
+            self.post_gaps().await;
+            self.store_if_due().await?;
+            if !handle.status.borrow().serves || handle.journal.is_ending() {
+                return Err(Failure::not_leader());
+            }
+            if remote.is_some()
+                && messages.is_empty()
+                && let Some(first) = first(handle, &self.posts.database).await?
+                && first <= self.position.position.whole()
+                && let Ok(local) = sources.open_after(own, self.position).await
+            {
+                *source = local;
+            }
+        }
+    }
+
+    fn advance(&mut self, position: FullPosition) {
+        self.position = position;
+        self.handle.journal.webhook.update(|state| {
+            state.position = Some(position.to_string());
+            state.through = position.position.whole();
+        });
+    }
+
+    /// Logs and counts a gap, and queues it for the receiver.
+    fn report(&mut self, gap: Gap) {
+        log::error!(database = self.posts.database; "webhook delivery {gap}; resynchronize the receiver from an export");
+        self.handle.journal.webhook.update(|state| {
+            state.gaps += 1;
+            state.last_gap = Some(gap.to_string());
+        });
+        // Gaps gather only while the receiver accepts nothing, so they are adjacent.
+        match self
+            .gaps
+            .iter_mut()
+            .find(|queued| queued.reason == gap.reason)
+        {
+            Some(queued) => queued.through = gap.through,
+            None => self.gaps.push(gap),
+        }
+    }
+
+    /// Adds changes to the messages, and posts those that are whole once there are enough.
+    async fn gather(&mut self, messages: &mut Vec<Message>, batch: &Batch) -> Result<(), Failure> {
+        let some = Changes::decode(&batch.changes)?;
+        // A node of an earlier release reports no history, but is a member of this cluster.
+        let history = batch.history.or(Some(self.handle.journal.history(UNKNOWN)));
+        if some.changes.is_empty() {
+            let position = some.position();
+            if messages.is_empty() && position > self.position.position {
+                self.advance(FullPosition { position, history });
+            }
+            if messages.is_empty() && self.gaps.is_empty() {
+                succeeded(self.handle);
+            }
+            return Ok(());
+        }
+        match messages.last_mut() {
+            Some(last) if last.index == some.index && last.len() < MOST_CHANGES => last.add(some),
+            _ => {
+                let is_cut = messages.last().is_some_and(|last| !last.is_whole);
+                if is_cut || messages.len() >= self.posts.batch {
+                    self.post(messages).await?;
+                    messages.clear();
+                }
+                messages.push(Message::new(some, history));
+            }
+        }
+        Ok(())
+    }
+
+    /// Posts messages in batches of the configured size.
+    async fn post(&mut self, messages: &[Message]) -> Result<(), Failure> {
+        for batch in messages.chunks(self.posts.batch.max(1)) {
+            let (Some(oldest), Some(last)) = (batch.first(), batch.last()) else {
+                continue;
+            };
+            for replaced in batch.iter().filter(|message| message.is_replaced) {
+                self.report(Gap {
+                    reason: Reason::Replaced,
+                    after: Position::after(replaced.index.saturating_sub(1)).into(),
+                    through: replaced.position,
+                });
+            }
+            if let Some(body) = payload::envelope(self.posts, self.handle.id, batch, &self.gaps) {
+                let committed = Duration::from_micros(oldest.time);
+                let age = self.handle.store.wall_clock().saturating_sub(committed);
+                self.handle.journal.webhook.set_behind(Some(age));
+                if !self.send(&body).await? {
+                    self.report(Gap {
+                        reason: Reason::Abandoned,
+                        after: self.position,
+                        through: last.position,
+                    });
+                    self.gaps_due = Instant::now() + PAUSE;
+                }
+            }
+            if let Some(whole) = batch.iter().rfind(|message| message.is_whole) {
+                self.advance(whole.position);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes one attempt to report the queued gaps. A receiver that rejects a request without changes gets them with the next changes.
+    async fn post_gaps(&mut self) {
+        if Instant::now() >= self.gaps_due
+            && let Some(body) = payload::envelope(self.posts, self.handle.id, &[], &self.gaps)
+        {
+            self.attempt(&body).await;
+            self.gaps_due = Instant::now() + PAUSE;
+        }
+    }
+
+    /// Sends a request until the receiver accepts it. Returns false if the retries are used up.
+    async fn send(&mut self, body: &str) -> Result<bool, Failure> {
+        let mut pause = self.posts.least_pause;
+        let mut attempts: u64 = 0;
+        while !self.attempt(body).await {
+            attempts += 1;
+            if self.posts.attempts.is_some_and(|most| attempts > most) {
+                return Ok(false);
+            }
+            if !pause_while_leading(self.handle, pause).await {
+                return Err(Failure::not_leader());
+            }
+            if self.posts.grows {
+                pause = (pause * 2).min(self.posts.most_pause);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Sends a request that includes the queued gaps. Returns whether the receiver accepted it.
+    async fn attempt(&mut self, body: &str) -> bool {
+        if let Err(reason) = self.sender.send(body).await {
+            failed(self.handle, reason);
+            return false;
+        }
+        self.gaps.clear();
+        self.has_posted = true;
+        self.handle
+            .journal
+            .webhook
+            .update(|state| state.requests += 1);
+        succeeded(self.handle);
+        true
+    }
+
+    async fn store_if_due(&mut self) -> Result<(), Failure> {
+        let pause = match self.has_posted {
+            true => self.posts.note_every,
+            false => self.posts.note_every.max(QUIET),
+        };
+        // The next leader has to find a gap again that the receiver does not know of.
+        if self.stored_at.elapsed() < pause || !self.gaps.is_empty() {
+            return Ok(());
+        }
+        (self.stored_at, self.has_posted) = (Instant::now(), false);
+        if self.position != self.stored {
+            progress::store(self.handle, &self.posts.service, self.position).await?;
+            self.stored = self.position;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,325 @@
+//! What is posted, as rqlite's receivers know it.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ferrolite_backup::http::{Body, Connections};
+use ferrolite_tls::{ClientCredentials, Files};
+use ferrolite_wire::changes::json::base64;
+use ferrolite_wire::changes::{Change, ChangedRow, Changes, FullPosition, History, RowChange};
+use ferrolite_wire::{Value, ValueRef};
+use hyper::{Request, Uri};
+use serde::{Serialize, Serializer};
+
+use super::WebhookConfig;
+use super::gap::{Gap, as_text};
+
+/// More than this, in bytes, no receiver answers.
+const MOST_ANSWERED: usize = 1 << 20;
+
+/// All changes of a transaction.
+#[derive(Debug)]
+pub(super) struct Message {
+    pub(super) index: u64,
+    /// There are no more.
+    pub(super) is_whole: bool,
+    /// The transaction changed too much to be listed row by row.
+    pub(super) is_replaced: bool,
+    /// The position after the last of these changes.
+    pub(super) position: FullPosition,
+    pub(super) time: u64,
+    rows: Vec<RowChange>,
+}
+
+impl Message {
+    pub(super) fn new(some: Changes, history: Option<History>) -> Self {
+        let position = some.position();
+        let mut message = Self {
+            index: some.index,
+            is_whole: false,
+            is_replaced: false,
+            position: FullPosition { position, history },
+            time: some.time,
+            rows: Vec::new(),
+        };
+        message.add(some);
+        message
+    }
+
+    pub(super) fn add(&mut self, some: Changes) {
+        self.is_whole = some.is_last;
+        self.position.position = some.position();
+        self.is_replaced |= some.changes.iter().any(|(_, it)| *it == Change::Replaced);
+        let rows = some
+            .changes
+            .into_iter()
+            .filter_map(|(_, change)| match change {
+                Change::Row(row) => Some(row),
+                _ => None,
+            });
+        self.rows.extend(rows);
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.rows.len()
+    }
+}
+
+#[derive(Serialize)]
+struct Envelope<'a> {
+    #[serde(skip_serializing_if = "str::is_empty")]
+    service_id: &'a str,
+    node_id: String,
+    #[serde(skip_serializing_if = "<[Gap]>::is_empty")]
+    gaps: &'a [Gap],
+    payload: Vec<Group<'a>>,
+}
+
+#[derive(Serialize)]
+struct Group<'a> {
+    index: u64,
+    #[serde(serialize_with = "as_text")]
+    position: FullPosition,
+    commit_timestamp: u64,
+    events: Vec<Event<'a>>,
+}
+
+#[derive(Serialize)]
+struct Event<'a> {
+    op: &'static str,
+    table: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    new_row_id: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    old_row_id: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    before: Option<BTreeMap<&'a str, Field<'a>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    after: Option<BTreeMap<&'a str, Field<'a>>>,
+}
+
+/// A value as Go writes it.
+struct Field<'a>(&'a Value);
+
+impl Serialize for Field<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0.as_ref() {
+            ValueRef::Null => serializer.serialize_unit(),
+            ValueRef::Integer(integer) | ValueRef::UnixTime(integer) => {
+                serializer.serialize_i64(integer)
+            }
+            ValueRef::Boolean(truth) => serializer.serialize_bool(truth),
+            ValueRef::Float(float) => serializer.serialize_f64(float),
+            ValueRef::Text(text) | ValueRef::Iso8601(text) => serializer.serialize_str(text),
+            ValueRef::Blob(bytes) => serializer.serialize_str(&base64(bytes)),
+        }
+    }
+}
+
+/// The values of a row as it was or is, if they are wanted.
+fn values<'a>(
+    posts: &WebhookConfig,
+    change: &'a RowChange,
+    row: &'a Option<ChangedRow>,
+) -> Option<BTreeMap<&'a str, Field<'a>>> {
+    let row = row.as_ref().filter(|_| !posts.only_row_ids)?;
+    let columns = change.table.columns.iter().zip(&row.values);
+    let fields = columns.map(|(column, value)| (column.name.as_str(), Field(value)));
+    Some(fields.collect())
+}
+
+/// The body of a post; none if it would have neither changes nor gaps.
+pub(super) fn envelope(
+    posts: &WebhookConfig,
+    node: u64,
+    messages: &[Message],
+    gaps: &[Gap],
+) -> Option<String> {
+    let groups = messages.iter().map(|message| {
+        let rows = message
+            .rows
+            .iter()
+            .filter(|row| posts.wants(&row.table.name));
+        let row_id = |row: &Option<ChangedRow>| row.as_ref().and_then(|row| row.row_id);
+        let events = rows.map(|row| Event {
+            op: match row.deed() {
+                "insert" => "INSERT",
+                "update" => "UPDATE",
+                _ => "DELETE",
+            },
+            table: &row.table.name,
+            new_row_id: row_id(&row.after),
+            old_row_id: row_id(&row.before),
+            before: values(posts, row, &row.before),
+            after: values(posts, row, &row.after),
+        });
+        Group {
+            index: message.index,
+            position: message.position,
+            commit_timestamp: message.time,
+            events: events.collect(),
+        }
+    });
+    let payload: Vec<_> = groups.filter(|group| !group.events.is_empty()).collect();
+    if payload.is_empty() && gaps.is_empty() {
+        return None;
+    }
+    let envelope = Envelope {
+        service_id: &posts.service,
+        node_id: node.to_string(),
+        gaps,
+        payload,
+    };
+    // Texts, numbers and names: there is nothing that JSON would not take.
+    serde_json::to_string(&envelope).ok()
+}
+
+/// Brings posts to where they belong.
+pub(super) struct Sender {
+    /// None for standard output.
+    to: Option<(Connections, Uri)>,
+    patience: Duration,
+}
+
+impl Sender {
+    pub(super) fn new(posts: &WebhookConfig) -> Result<Self, String> {
+        let to = match &posts.endpoint {
+            None => None,
+            Some(endpoint) => {
+                let uri: Uri = endpoint
+                    .parse()
+                    .map_err(|_| format!("{endpoint:?} is no URL"))?;
+                let connections = match &posts.own {
+                    Some((certificate, key)) => {
+                        let trusted = posts.trusted.clone();
+                        let files = Files {
+                            certificate: certificate.clone(),
+                            key: key.clone(),
+                            trusted: trusted.ok_or("cert_file needs ca_cert_file, too")?,
+                        };
+                        let credentials = ClientCredentials::read(files);
+                        Connections::with(credentials.map_err(|error| error.to_string())?)
+                    }
+                    None => {
+                        let is_secure = uri.scheme_str() == Some("https");
+                        let made = Connections::new(is_secure, posts.trusted.clone());
+                        made.map_err(|error| error.to_string())?
+                    }
+                };
+                Some((connections, uri))
+            }
+        };
+        Ok(Self {
+            to,
+            patience: posts.patience,
+        })
+    }
+
+    /// Sends a body once. An error says why the receiver does not have it, as far as is known.
+    pub(super) async fn send(&self, body: &str) -> Result<(), String> {
+        let Some((connections, uri)) = &self.to else {
+            let written = writeln!(std::io::stdout(), "{body}");
+            return written.map_err(|error| format!("cannot write to standard output: {error}"));
+        };
+        let host = uri
+            .authority()
+            .map(|to| to.as_str().rsplit('@').next().unwrap_or_default());
+        let host = host.unwrap_or_default().to_owned();
+        let path = uri.path_and_query().map_or("/", |path| path.as_str());
+        let request = Request::post(path)
+            .header("host", &host)
+            .header("content-type", "application/json")
+            .body(Body::new(Bytes::copy_from_slice(body.as_bytes())))
+            .map_err(|error| error.to_string())?;
+        let exchange = connections.exchange(&host, request, MOST_ANSWERED);
+        let answered = tokio::time::timeout(self.patience, exchange).await;
+        let response =
+            answered.map_err(|_| "the receiver did not respond in time".to_owned())??;
+        match response.status.as_u16() {
+            200 | 202 => Ok(()),
+            status => Err(format!("the receiver responded with status {status}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+    use std::sync::Arc;
+
+    use ferrolite_wire::changes::{ChangedColumn, ChangedTable};
+    use serde_json::json;
+
+    use super::*;
+
+    /// Protects: bodies as rqlite's receivers read them, with all fields and with rowids only; what is filtered out is not sent.
+    #[test]
+    fn as_rqlite_writes_it() {
+        let column = |name: &str| ChangedColumn {
+            name: name.to_owned(),
+            ..ChangedColumn::default()
+        };
+        let table = Arc::new(ChangedTable {
+            name: "users".to_owned(),
+            columns: vec![column("id"), column("picture")],
+        });
+        let row = |id: i64, picture: &'static [u8]| {
+            Some(ChangedRow {
+                row_id: Some(id),
+                values: vec![Value::Integer(id), Value::Blob(picture.into())],
+            })
+        };
+        let change = |number: u64, before: Option<ChangedRow>, after: Option<ChangedRow>| {
+            let table = Arc::clone(&table);
+            let row = RowChange {
+                table,
+                before,
+                after,
+            };
+            (number, Change::Row(row))
+        };
+        let messages = [Message::new(
+            Changes {
+                index: 3,
+                is_last: true,
+                time: 1_757_892_884_812_603,
+                user: Some("ada".into()),
+                changes: vec![
+                    change(1, row(6, b"f"), None),
+                    change(2, row(7, b""), row(8, b"foo")),
+                ],
+            },
+            Some(History {
+                cluster: 1,
+                fingerprint: 2,
+            }),
+        )];
+        let mut posts = WebhookConfig::read("stdout").unwrap();
+        posts.service = "s".to_owned();
+        let body = |posts: &WebhookConfig| {
+            let body = envelope(posts, 1, &messages, &[])?;
+            Some(serde_json::from_str::<serde_json::Value>(&body).unwrap())
+        };
+        let mut expected = json!({
+            "service_id": "s",
+            "node_id": "1",
+            "payload": [{ "index": 3, "position": "3@00000001.00000002", "commit_timestamp": 1_757_892_884_812_603_u64, "events": [
+                { "op": "DELETE", "table": "users", "old_row_id": 6, "before": { "id": 6, "picture": "Zg==" } },
+                { "op": "UPDATE", "table": "users", "old_row_id": 7, "new_row_id": 8,
+                  "before": { "id": 7, "picture": "" }, "after": { "id": 8, "picture": "Zm9v" } },
+            ]}],
+        });
+        assert_eq!(body(&posts).unwrap(), expected);
+        posts.only_row_ids = true;
+        let events = &mut expected["payload"][0]["events"];
+        for event in events.as_array_mut().unwrap() {
+            let event = event.as_object_mut().unwrap();
+            event.retain(|name, _| !matches!(name.as_str(), "before" | "after"));
+        }
+        assert_eq!(body(&posts).unwrap(), expected);
+        posts.tables = Some(regex::Regex::new("^people$").unwrap());
+        assert_eq!(body(&posts), None);
+    }
+}

@@ -1,0 +1,219 @@
+//! How far the transactions of one database are committed by a quorum, and who waits for that.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::oneshot;
+
+/// How far the transactions of one database are committed, and who waits for that.
+#[derive(Debug, Default)]
+pub(crate) struct CommitWatermark {
+    state: Mutex<LineState>,
+    /// Copy of the state's counter, so that the common question costs no lock.
+    committed: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct LineState {
+    /// Transactions from this number on will never be known to be committed.
+    lost_from: Option<u64>,
+    /// Transactions from this number on were not even proposed: they certainly did not happen.
+    refused_from: Option<u64>,
+    waiting: BinaryHeap<Reverse<Waiter>>,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    number: u64,
+    wake: oneshot::Sender<()>,
+}
+
+impl PartialEq for Waiter {
+    fn eq(&self, other: &Self) -> bool {
+        self.number == other.number
+    }
+}
+impl Eq for Waiter {}
+impl PartialOrd for Waiter {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
+impl Ord for Waiter {
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        self.number.cmp(&other.number)
+    }
+}
+
+/// Why nobody will learn that a transaction was committed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lost {
+    /// Leadership went before it was known: it may have been committed or not.
+    Unknown,
+    /// It was never proposed.
+    Refused,
+}
+
+impl CommitWatermark {
+    fn state(&self) -> MutexGuard<'_, LineState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until transaction `number` is committed by a quorum.
+    pub(crate) async fn wait(&self, number: u64) -> Result<(), Lost> {
+        if self.committed.load(Ordering::Acquire) >= number {
+            return Ok(());
+        }
+        let woken = {
+            let mut state = self.state();
+            if self.committed.load(Ordering::Acquire) >= number {
+                return Ok(());
+            }
+            if let Some(lost) = state.lost(number) {
+                return Err(lost);
+            }
+            let (wake, woken) = oneshot::channel();
+            state.waiting.push(Reverse(Waiter { number, wake }));
+            woken
+        };
+        woken
+            .await
+            .map_err(|_| self.state().lost(number).unwrap_or(Lost::Unknown))
+    }
+
+    /// Whether transaction `number` is committed by a quorum.
+    pub(crate) fn is_reached(&self, number: u64) -> bool {
+        self.committed.load(Ordering::Acquire) >= number
+    }
+
+    /// Says that transactions up to `number` are committed.
+    pub(crate) fn advance(&self, number: u64) {
+        let mut due = Vec::new();
+        {
+            let mut state = self.state();
+            debug_assert!(
+                self.committed.load(Ordering::Acquire) <= number
+                    && state.refused_from.is_none_or(|refused| number < refused),
+                "transaction {number} is committed out of order, or was never proposed"
+            );
+            self.committed.store(number, Ordering::Release);
+            while state
+                .waiting
+                .peek()
+                .is_some_and(|waiter| waiter.0.number <= number)
+            {
+                due.extend(state.waiting.pop());
+            }
+        }
+        for Reverse(waiter) in due {
+            // The waiting task may have left; nobody else needs to know.
+            let _ = waiter.wake.send(());
+        }
+    }
+
+    /// Says that transactions from `number` on will never be known to be committed.
+    pub(crate) fn lose_from(&self, number: u64) {
+        self.drop_waiting(|state| &mut state.lost_from, number);
+    }
+
+    /// Says that transactions from `number` on were not proposed, and never will be.
+    pub(crate) fn refuse_from(&self, number: u64) {
+        self.drop_waiting(|state| &mut state.refused_from, number);
+    }
+
+    fn drop_waiting(&self, bound: impl FnOnce(&mut LineState) -> &mut Option<u64>, number: u64) {
+        let lost = {
+            let mut state = self.state();
+            let bound = bound(&mut state);
+            let from = bound.map_or(number, |before| before.min(number));
+            *bound = Some(from);
+            let waiting = std::mem::take(&mut state.waiting).into_vec();
+            let (lost, kept): (Vec<_>, Vec<_>) = waiting
+                .into_iter()
+                .partition(|waiter| waiter.0.number >= from);
+            state.waiting = BinaryHeap::from(kept);
+            lost
+        };
+        drop(lost);
+    }
+}
+
+impl LineState {
+    fn lost(&self, number: u64) -> Option<Lost> {
+        let reached = |bound: Option<u64>| bound.is_some_and(|bound| bound <= number);
+        if reached(self.refused_from) {
+            Some(Lost::Refused)
+        } else {
+            reached(self.lost_from).then_some(Lost::Unknown)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use std::future::Future;
+    use std::task::{Context, Poll, Waker};
+
+    fn poll<T>(future: &mut (impl Future<Output = T> + Unpin)) -> Poll<T> {
+        std::pin::Pin::new(future).poll(&mut Context::from_waker(Waker::noop()))
+    }
+
+    /// Nobody is answered before a quorum has what the answer depends on.
+    #[test]
+    fn waits_for_the_commit() {
+        let line = CommitWatermark::default();
+        let mut first = Box::pin(line.wait(1));
+        let mut third = Box::pin(line.wait(3));
+        assert!(poll(&mut first).is_pending());
+        assert!(poll(&mut third).is_pending());
+        line.advance(2);
+        assert_eq!(poll(&mut first), Poll::Ready(Ok(())));
+        assert!(poll(&mut third).is_pending());
+        line.advance(3);
+        assert_eq!(poll(&mut third), Poll::Ready(Ok(())));
+        assert_eq!(poll(&mut Box::pin(line.wait(2))), Poll::Ready(Ok(())));
+    }
+
+    /// A transaction that could not be proposed is lost; those before it are not.
+    #[test]
+    fn lost_from_some_number_on() {
+        let line = CommitWatermark::default();
+        let mut kept = Box::pin(line.wait(1));
+        let mut lost = Box::pin(line.wait(2));
+        assert!(poll(&mut kept).is_pending());
+        assert!(poll(&mut lost).is_pending());
+        line.refuse_from(2);
+        assert_eq!(poll(&mut lost), Poll::Ready(Err(Lost::Refused)));
+        assert!(poll(&mut kept).is_pending());
+        line.advance(1);
+        assert_eq!(poll(&mut kept), Poll::Ready(Ok(())));
+        line.lose_from(0);
+        assert_eq!(
+            poll(&mut Box::pin(line.wait(3))),
+            Poll::Ready(Err(Lost::Refused))
+        );
+    }
+
+    /// Those who wait when leadership is lost are told so, and so are later ones.
+    #[test]
+    fn leadership_lost() {
+        let line = CommitWatermark::default();
+        let mut waiting = Box::pin(line.wait(1));
+        assert!(poll(&mut waiting).is_pending());
+        line.lose_from(0);
+        assert_eq!(poll(&mut waiting), Poll::Ready(Err(Lost::Unknown)));
+        assert_eq!(
+            poll(&mut Box::pin(line.wait(1))),
+            Poll::Ready(Err(Lost::Unknown))
+        );
+        assert_eq!(
+            poll(&mut Box::pin(line.wait(0))),
+            Poll::Ready(Ok(())),
+            "nothing to wait for"
+        );
+    }
+}

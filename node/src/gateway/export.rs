@@ -1,0 +1,104 @@
+//! Requests for whole databases: export, dump, and the list of what there is.
+//!
+//! A client may say after the name that the copy may be [stale](crate::sessions::staleness).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ferrolite_wire::{DatabaseFile, DatabaseInfo, Response};
+
+use super::Connection;
+use crate::changes::resume::position_after;
+pub(super) use crate::sessions::export::off;
+use crate::sessions::export::{Copied, Pages, TakesPages};
+use crate::sessions::failure::Failure;
+use crate::sessions::staleness::Staleness;
+
+/// An export on its way to a client.
+struct Export<'c> {
+    connection: &'c mut Connection,
+}
+
+impl TakesPages for Export<'_> {
+    async fn take(&mut self, pages: Pages) -> Result<(), Failure> {
+        let out = &mut self.connection.out;
+        out.push(&Response::ExportPages {
+            page_size: u64::from(self.connection.context.page_size),
+            total_pages: u64::from(pages.total),
+            first_page: u64::from(pages.first),
+            more: pages.has_more,
+            pages: pages.content,
+        })?;
+        let flushed = out.flush().await;
+        flushed.map_err(|error| super::output::gone(&error))
+    }
+}
+
+impl Connection {
+    /// What the name says of staleness, as in OPEN, unless a database has all of it for its name. OPEN cannot name such a one: this
+    /// is how it is saved.
+    async fn read_name<'n>(&self, name: &'n str) -> Result<(&'n str, Option<Staleness>), Failure> {
+        if name.contains('?') {
+            let (handle, whole) = (self.context.handle.clone(), name.to_owned());
+            if off(move || handle.has_database(&whole)).await?? {
+                return Ok((name, None));
+            }
+        }
+        Staleness::of_name(name)
+    }
+
+    async fn copy(&self, name: &str, staleness: Option<Staleness>) -> Result<Copied, Failure> {
+        let context = &self.context;
+        if let Some(staleness) = staleness {
+            let interrupts = Arc::clone(&self.interrupts);
+            let (handle, busy_timeout) = (&context.handle, context.busy_timeout);
+            return Copied::stale(handle, name, staleness, busy_timeout, interrupts).await;
+        }
+        self.wait_until_serving().await?;
+        Copied::newest(&context.handle, name).await
+    }
+
+    pub(super) async fn export(&mut self, name: String) -> Result<(), Failure> {
+        let (name, staleness) = self.read_name(&name).await?;
+        self.positions.exported = None;
+        let copied = self.copy(name, staleness).await?;
+        let position = position_after(&self.context.handle, copied.index).await?;
+        copied.send(&mut Export { connection: self }).await?;
+        self.positions.exported = Some(position);
+        Ok(())
+    }
+
+    pub(super) async fn dump(&mut self, name: String) -> Result<Response, Failure> {
+        let (name, staleness) = self.read_name(&name).await?;
+        // Clients of dqlite ask whichever node they like.
+        let follows = !self.context.handle.status.borrow().leads;
+        let staleness = staleness.or(follows.then_some(Staleness::Unlimited));
+        let copied = match self.copy(name, staleness).await {
+            // It leads no more, because no quorum is left. What it has it can still give.
+            Err(failure) if staleness.is_none() && failure.is_of_leadership() => {
+                self.copy(name, Some(Staleness::Unlimited)).await?
+            }
+            copied => copied?,
+        };
+        let content = copied.gather().await?;
+        let name = name.to_owned();
+        let wal = DatabaseFile {
+            name: format!("{name}-wal"),
+            content: Bytes::new(),
+        };
+        Ok(Response::Files(vec![DatabaseFile { name, content }, wal]))
+    }
+
+    pub(super) async fn list_databases(&mut self, may_be_stale: bool) -> Result<Response, Failure> {
+        let handle = self.context.handle.clone();
+        if !may_be_stale {
+            self.wait_until_serving().await?;
+            handle.confirm().await?;
+        }
+        let list = off(move || handle.databases())
+            .await??
+            .into_iter()
+            .map(|(name, size_bytes)| DatabaseInfo { name, size_bytes });
+        Ok(Response::Databases(list.collect()))
+    }
+}

@@ -1,0 +1,445 @@
+//! The entries of the log, made into records of the journal.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ferrolite_consensus::{Entry, EntryKind, Index};
+use ferrolite_sql::ValueRef;
+use ferrolite_sql::rows::{self, Deed, Event, Reader, State, Transaction};
+use ferrolite_wal::frames::{Assembler, Committed, Part, PartHeader};
+use ferrolite_wire::Value;
+use ferrolite_wire::changes::{
+    Change, ChangedColumn, ChangedRow, ChangedTable, Changes, Definition, RowChange,
+};
+
+use super::pages::{ATTEMPTS, Changed, Nothing, Tracked};
+use super::segment::{Kind, put};
+use super::segment_set::SegmentSet;
+use super::{Journal, SWITCH, history, unwritten};
+use crate::error::Error;
+use crate::storage::disk_space::Look;
+use crate::storage::store::Store;
+
+/// Changes of a large transaction are cut into records of about this many bytes.
+const RECORD_BYTES: usize = 128 << 10;
+/// Records are written out when so many bytes of them have gathered.
+const WRITE_BYTES: usize = 1 << 20;
+/// The number of databases whose pages and schema stay cached.
+const CACHED_DATABASES: usize = 8;
+
+/// What is known while the journal is written.
+pub(super) struct Decoder {
+    /// Entries up to here were looked at.
+    seen: Index,
+    /// Entries up to here were in the log when [`SWITCH`] was loaded, and so are in its state.
+    loaded: Index,
+    /// Of entries up to here the journal has the changes.
+    through: Index,
+    open: Assembler,
+    /// The databases whose changes are kept.
+    followed: BTreeSet<String>,
+    /// [`SWITCH`], and those of them that are cached or were written since the last checkpoint.
+    tracked: BTreeMap<String, Tracked>,
+    /// The databases with caches, the most recently written last.
+    cached: VecDeque<String>,
+    /// The fingerprint at the last entry that was taken in.
+    fingerprint: u32,
+    /// Fingerprints that are in no record yet.
+    fingerprints: Vec<u8>,
+    /// Records that are not written yet.
+    records: Vec<u8>,
+    /// There is less room on the disk than there should be.
+    is_short: bool,
+}
+
+impl fmt::Debug for Decoder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names: Vec<_> = self.tracked.keys().collect();
+        f.debug_struct("Work")
+            .field("through", &self.through)
+            .field("tracked", &names)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Decoder {
+    /// Goes on where the journal ends, or anew if that lacks something.
+    pub(super) fn begin(journal: &Journal, store: &Store) -> Result<Self, Error> {
+        let shelf = &journal.shelf;
+        let target = store.mark.target();
+        let kept = shelf.kept().filter(|(_, through)| *through >= target);
+        let mut work = Self {
+            seen: 0,
+            loaded: 0,
+            through: kept.as_ref().map_or(target, |(_, through)| *through),
+            open: Assembler::default(),
+            followed: BTreeSet::new(),
+            tracked: BTreeMap::new(),
+            cached: VecDeque::new(),
+            fingerprint: history::UNKNOWN,
+            fingerprints: Vec::new(),
+            records: Vec::new(),
+            is_short: false,
+        };
+        let switch = Tracked::load(store, SWITCH, work.through)?;
+        work.fingerprint = journal.fingerprint(store, work.through);
+        // The first scan of the log loads those of the databases that it has transactions of.
+        match kept {
+            Some((names, _)) => work.followed.extend(names),
+            None => {
+                shelf.clear(target).map_err(unwritten)?;
+                let followed = followed(&switch.before(store))?;
+                work.follow(shelf, followed, target);
+            }
+        }
+        shelf.note_fingerprint(work.through, work.fingerprint);
+        work.tracked.insert(SWITCH.to_owned(), switch);
+        work.loaded = work.through.min(store.log.last_index());
+        Ok(work)
+    }
+
+    /// Whether nobody wants any changes.
+    pub(super) fn is_idle(&self) -> bool {
+        self.followed.is_empty()
+    }
+
+    /// Takes in the entries up to `to`.
+    pub(super) fn take(
+        &mut self,
+        journal: &Journal,
+        store: &Store,
+        to: Index,
+    ) -> Result<(), Error> {
+        let done = store.mark.done();
+        self.tracked.retain(|name, tracked| {
+            tracked.see_mark(done);
+            name == SWITCH || !tracked.is_in_file() || self.cached.contains(name)
+        });
+        self.is_short = store.space.look() == Some(Look::Short);
+        let mut attempts = 0;
+        loop {
+            // At the beginning, the parts of transactions that have not ended are looked at once more. None is from before the mark.
+            let from = self.seen.max(store.mark.done()).saturating_add(1);
+            let scanned = store.scan(from, to.saturating_add(1), |entry| {
+                let index = entry.index;
+                if index > self.through {
+                    if entry.kind == EntryKind::Normal {
+                        self.fingerprint = history::of_payload(&entry.payload);
+                    }
+                    self.fingerprints.extend(self.fingerprint.to_le_bytes());
+                }
+                self.entry(journal, store, entry)?;
+                self.seen = index;
+                self.through = self.through.max(index);
+                if self.records.len() + self.fingerprints.len() >= WRITE_BYTES {
+                    self.write(&journal.shelf, self.through, false)?;
+                }
+                Ok(())
+            });
+            match scanned {
+                // A checkpoint has moved the mark meanwhile.
+                Err(Error::Storage(error)) if error.is_compacted() && attempts < ATTEMPTS => {
+                    attempts += 1;
+                }
+                scanned => break scanned?,
+            }
+        }
+        self.write(&journal.shelf, self.through, false)
+    }
+
+    /// Notes durably that all is here up to where it is.
+    pub(super) fn see(&mut self, shelf: &SegmentSet, store: &Store) -> Result<(), Error> {
+        // Without a checkpoint in between nothing would be gained by another record.
+        if self.through > store.mark.target() {
+            put(&mut self.records, Kind::Seen, self.through, "", b"");
+            self.write(shelf, self.through, false)?;
+            shelf.sync().map_err(unwritten)?;
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, shelf: &SegmentSet, through: Index, is_within: bool) -> Result<(), Error> {
+        if !is_within {
+            self.put_fingerprints(through);
+        }
+        let appended = shelf.append(&mut self.records, through, is_within, self.is_short);
+        appended.map_err(unwritten)?;
+        if !is_within {
+            shelf.note_fingerprint(through, self.fingerprint);
+        }
+        Ok(())
+    }
+
+    /// Makes a record of the fingerprints that have gathered, the last of which is that of the entry `index`.
+    fn put_fingerprints(&mut self, index: Index) {
+        if !self.fingerprints.is_empty() {
+            put(
+                &mut self.records,
+                Kind::Fingerprints,
+                index,
+                "",
+                &self.fingerprints,
+            );
+            self.fingerprints.clear();
+        }
+    }
+
+    /// Keeps the caches of this database, and frees those of the one that was written least recently.
+    fn keep_cached(&mut self, name: &str) {
+        self.cached.retain(|cached| cached != name);
+        self.cached.push_back(name.to_owned());
+        if self.cached.len() > CACHED_DATABASES
+            && let Some(oldest) = self.cached.pop_front()
+            && let Some(tracked) = self.tracked.get_mut(&oldest)
+        {
+            tracked.drop_caches();
+        }
+    }
+
+    fn entry(&mut self, journal: &Journal, store: &Store, entry: Entry) -> Result<(), Error> {
+        if entry.kind == EntryKind::Noop {
+            self.open.new_leader();
+        }
+        if entry.kind != EntryKind::Normal {
+            return Ok(());
+        }
+        let header = PartHeader::decode(&entry.payload)?;
+        let committed = self.open.take(entry.index, &header);
+        // One that began before the mark was complete then.
+        let committed = committed.filter(|committed| committed.whole);
+        match committed {
+            Some(committed) if entry.index > self.loaded || header.database != SWITCH => {
+                self.transaction(journal, store, &header, &committed, entry)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn transaction(
+        &mut self,
+        journal: &Journal,
+        store: &Store,
+        header: &PartHeader,
+        committed: &Committed,
+        entry: Entry,
+    ) -> Result<(), Error> {
+        // Taken out, so that records can be written meanwhile.
+        let name = header.database.as_str();
+        let mut tracked = match self.tracked.remove(name) {
+            Some(tracked) => tracked,
+            None if !self.followed.contains(name) => return Ok(()),
+            None if entry.index <= self.through => Tracked::without_size(store, name),
+            None => Tracked::of_file(store, name)?,
+        };
+        let last = Part::decode(entry.payload)?;
+        let changed = Changed::new(store, committed, entry.index, &last)?;
+        if entry.index <= self.through {
+            // The journal has had it since before a restart.
+            tracked.take(&changed);
+        } else if name == SWITCH {
+            let followed = followed(&tracked.after(store, &changed))?;
+            tracked.take(&changed);
+            for added in self.follow(&journal.shelf, followed, entry.index) {
+                let loaded = Tracked::load(store, &added, entry.index)?;
+                self.tracked.insert(added, loaded);
+            }
+        } else {
+            self.keep_cached(name);
+            self.put_fingerprints(entry.index);
+            let mut reader = std::mem::replace(&mut tracked.reader, Reader::new());
+            let (before, after) = (tracked.before(store), tracked.after(store, &changed));
+            let mut writer = Writing {
+                work: self,
+                shelf: &journal.shelf,
+                name,
+                changes: Changes {
+                    index: entry.index,
+                    time: journal.time_of(store, header.id, entry.index),
+                    user: last.user().map(Arc::from),
+                    ..Changes::default()
+                },
+                bytes: 0,
+                next: 1,
+                table: None,
+            };
+            let transaction = Transaction {
+                before: &before,
+                after: &after,
+                changed: &changed.numbers(),
+            };
+            reader.read(&transaction, &mut |event| writer.event(&event))?;
+            writer.finish()?;
+            let read = after.read();
+            tracked.take_with(&changed, read);
+            tracked.reader = reader;
+        }
+        self.tracked.insert(name.to_owned(), tracked);
+        Ok(())
+    }
+
+    /// Keeps the changes of these databases, and of no others, from after the entry `since` on. Returns those that are new.
+    fn follow(&mut self, shelf: &SegmentSet, names: BTreeSet<String>, since: Index) -> Vec<String> {
+        self.put_fingerprints(since);
+        for name in self.followed.difference(&names) {
+            log::info!(database = name; "stopped keeping the changes of a database");
+            self.tracked.remove(name);
+            put(&mut self.records, Kind::Off, since, name, b"");
+            shelf.switch(name, None);
+        }
+        let added: Vec<String> = names.difference(&self.followed).cloned().collect();
+        for name in &added {
+            log::info!(database = name, index = since; "keeping the changes of a database");
+            put(&mut self.records, Kind::On, since, name, b"");
+            shelf.switch(name, Some(since));
+        }
+        self.followed = names;
+        added
+    }
+}
+
+/// The databases whose changes are to be kept, as [`SWITCH`] says in this state.
+fn followed(state: &dyn State) -> Result<BTreeSet<String>, Error> {
+    let mut names = BTreeSet::new();
+    if state.pages() == 0 {
+        return Ok(names);
+    }
+    let all: Vec<u32> = (1..=state.pages()).collect();
+    let transaction = Transaction {
+        before: &Nothing,
+        after: state,
+        changed: &all,
+    };
+    let mut take = |event: Event<'_>| -> Result<(), Error> {
+        if let Event::Row(row) = event
+            && row.table.name == "followed"
+            && let Some(after) = row.after
+            && let Some(ValueRef::Text(name)) = after.values.first()
+            // Its own changes are of no interest, and those of the users are secrets.
+            && !name.starts_with("ferrolite.")
+        {
+            names.insert((*name).to_owned());
+        }
+        Ok(())
+    };
+    Reader::new().read(&transaction, &mut take)?;
+    Ok(names)
+}
+
+/// What has happened to a part of the schema.
+fn deed(deed: Deed) -> &'static str {
+    match deed {
+        Deed::Insert => "create",
+        Deed::Update => "alter",
+        Deed::Delete => "drop",
+    }
+}
+
+/// The changes of a transaction on their way into records.
+struct Writing<'w> {
+    work: &'w mut Decoder,
+    shelf: &'w SegmentSet,
+    name: &'w str,
+    changes: Changes,
+    /// About how long they are.
+    bytes: usize,
+    /// The number of the next one.
+    next: u64,
+    /// The table of the last row.
+    table: Option<(Arc<rows::Table>, Arc<ChangedTable>)>,
+}
+
+impl Writing<'_> {
+    fn event(&mut self, event: &Event<'_>) -> Result<(), Error> {
+        if self.bytes >= RECORD_BYTES {
+            self.put(Kind::Part)?;
+            if self.work.records.len() >= WRITE_BYTES {
+                let before = self.changes.index.saturating_sub(1);
+                self.work.write(self.shelf, before, true)?;
+            }
+        }
+        let change = match event {
+            Event::Row(row) => Change::Row(RowChange {
+                table: self.table(row.table),
+                before: row.before.as_ref().map(|row| self.row(row)),
+                after: row.after.as_ref().map(|row| self.row(row)),
+            }),
+            Event::Definition(definition) => Change::Definition(Definition {
+                deed: deed(definition.deed).to_owned(),
+                kind: definition.kind.to_string(),
+                name: definition.name.clone(),
+                table: definition.table.clone(),
+                statement: definition.statement.clone(),
+            }),
+            _ => Change::Replaced,
+        };
+        self.changes.changes.push((self.next, change));
+        self.next += 1;
+        self.bytes += 16;
+        Ok(())
+    }
+
+    fn table(&mut self, table: &Arc<rows::Table>) -> Arc<ChangedTable> {
+        if let Some((known, changed)) = &self.table
+            && Arc::ptr_eq(known, table)
+        {
+            return Arc::clone(changed);
+        }
+        let columns = table.columns.iter().map(|column| ChangedColumn {
+            name: column.name.clone(),
+            key: column.key.and_then(|key| u32::try_from(key).ok()),
+            is_generated: column.is_generated,
+        });
+        let changed = Arc::new(ChangedTable {
+            name: table.name.clone(),
+            columns: columns.collect(),
+        });
+        self.table = Some((Arc::clone(table), Arc::clone(&changed)));
+        changed
+    }
+
+    fn row(&mut self, row: &rows::Row<'_>) -> ChangedRow {
+        let bytes = &mut self.bytes;
+        let value = |value: &ValueRef<'_>| {
+            *bytes += 8;
+            match value {
+                ValueRef::Null => Value::Null,
+                ValueRef::Integer(integer) => Value::Integer(*integer),
+                ValueRef::Real(real) => Value::Float(*real),
+                ValueRef::Text(text) => {
+                    *bytes += text.len();
+                    Value::Text((*text).to_owned())
+                }
+                ValueRef::Blob(blob) => {
+                    *bytes += blob.len();
+                    Value::Blob(Bytes::copy_from_slice(blob))
+                }
+            }
+        };
+        ChangedRow {
+            row_id: row.row_id,
+            values: row.values.iter().map(value).collect(),
+        }
+    }
+
+    /// Makes a record of the changes that have gathered.
+    fn put(&mut self, kind: Kind) -> Result<(), Error> {
+        self.changes.is_last = kind == Kind::Changes;
+        let content = self.changes.encode();
+        let content = content.map_err(|error| unwritten(std::io::Error::other(error)))?;
+        let index = self.changes.index;
+        put(&mut self.work.records, kind, index, self.name, &content);
+        self.changes.changes.clear();
+        self.bytes = 0;
+        Ok(())
+    }
+
+    fn finish(mut self) -> Result<(), Error> {
+        // A transaction that has changed no row, such as a VACUUM, is not told.
+        match self.next {
+            1 => Ok(()),
+            _ => self.put(Kind::Changes),
+        }
+    }
+}

@@ -1,0 +1,481 @@
+//! The files of the journal: one is written to, the older ones are read, and the oldest go.
+//!
+//! What the journal is about stands in every file: it begins with a record for each database whose changes are kept, and from
+//! when on. So a start reads the last one only.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use ferrolite_consensus::Index;
+use ferrolite_wal::backend::Backend;
+use ferrolite_wire::changes::{Changes, Position};
+
+use super::history::UNKNOWN;
+use super::segment::{Kind, Record, Segment, damaged, put};
+
+/// A file is as large as this part of what all of them may take, and written for as long as this part of the time that changes are kept.
+const PARTS: u32 = 16;
+const LEAST_SEGMENT_BYTES: u64 = 64 << 10;
+const MOST_SEGMENT_BYTES: u64 = 16 << 20;
+
+/// How much is kept.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Limits {
+    pub(crate) bytes: u64,
+    pub(crate) age: Duration,
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct SegmentSet {
+    directory: Arc<dyn Backend>,
+    limits: Limits,
+    /// In microseconds since 1970.
+    now: fn() -> u64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    segments: BTreeMap<u64, Arc<Segment>>,
+    next: u64,
+    /// The databases whose changes are kept, each with the entry after which that begins.
+    databases: BTreeMap<String, Index>,
+    /// Everything up to this entry is here.
+    through: Index,
+    /// The last transaction was written in part.
+    is_within: bool,
+    /// An entry, usually `through`, and its fingerprint.
+    fingerprint: (Index, u32),
+}
+
+/// Why somebody cannot read on.
+#[derive(Debug)]
+pub(crate) enum Unread {
+    /// The changes of the database are not kept.
+    Off,
+    /// They are kept only from after this entry on.
+    Gone(Index),
+    /// What is written cannot be read.
+    Failed(io::Error),
+}
+
+impl From<io::Error> for Unread {
+    fn from(error: io::Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// Where a reader goes on.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Cursor {
+    /// What it has read.
+    pub(crate) position: Position,
+    /// The file, and the place in it.
+    place: Option<(u64, u64)>,
+    /// The last fingerprint that it has passed, with its entry.
+    fingerprint: (Index, u32),
+}
+
+/// Some changes of one transaction.
+#[derive(Debug)]
+pub(crate) struct Stored {
+    /// The encoded [`Changes`].
+    pub(crate) changes: Bytes,
+    /// The fingerprint of the transaction.
+    pub(crate) fingerprint: u32,
+}
+
+impl Cursor {
+    pub(crate) fn new(position: Position) -> Self {
+        Self {
+            position,
+            place: None,
+            fingerprint: (0, UNKNOWN),
+        }
+    }
+}
+
+impl SegmentSet {
+    pub(super) fn new(directory: Arc<dyn Backend>, limits: Limits, now: fn() -> u64) -> Self {
+        Self {
+            directory,
+            limits,
+            now,
+            state: Mutex::default(),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Opens what an earlier process has left. An error if that cannot be used.
+    pub(super) fn open(&self) -> io::Result<()> {
+        let mut state = self.state();
+        let mut numbers: Vec<u64> = Vec::new();
+        for name in self.directory.list()? {
+            numbers.extend(name.parse::<u64>());
+        }
+        numbers.sort_unstable();
+        state.next = numbers.last().map_or(0, |last| last + 1);
+        for number in numbers {
+            let segment = Segment::open(&*self.directory, name_of(number))?;
+            state.segments.insert(number, Arc::new(segment));
+        }
+        let Some(last) = state.segments.last_entry() else {
+            return Ok(());
+        };
+        let last = Arc::clone(last.get());
+        state.through = last.base;
+        let mut at = Segment::begin();
+        // A transaction that was written in part is written again.
+        let mut whole = at;
+        loop {
+            let records = match last.read(at) {
+                Ok(records) => records,
+                // The end of the last write is missing.
+                Err(error) if error.kind() == io::ErrorKind::InvalidData => break,
+                Err(error) => return Err(error),
+            };
+            let Some((_, next)) = records.last() else {
+                break;
+            };
+            at = *next;
+            for (record, next) in records {
+                if !matches!(record.kind, Kind::Part | Kind::Fingerprints) {
+                    state.note(&record);
+                    whole = next;
+                }
+            }
+        }
+        last.cut(whole)
+    }
+
+    /// The databases whose changes are kept, and up to which entry they are; none if nothing is.
+    pub(super) fn kept(&self) -> Option<(Vec<String>, Index)> {
+        let state = self.state();
+        let names = state.databases.keys().cloned().collect();
+        (!state.segments.is_empty()).then_some((names, state.through))
+    }
+
+    /// Everything up to this entry is here.
+    pub(super) fn through(&self) -> Index {
+        self.state().through
+    }
+
+    /// From after which entry on changes of the database are here, if they are kept.
+    pub(crate) fn first(&self, name: &str) -> Option<Index> {
+        self.state().first(name)
+    }
+
+    /// Records the fingerprint of the last entry that was appended.
+    pub(super) fn note_fingerprint(&self, index: Index, fingerprint: u32) {
+        self.state().fingerprint = (index, fingerprint);
+    }
+
+    /// The fingerprint that was noted last, if it is that of this entry.
+    pub(super) fn last_fingerprint(&self, index: Index) -> Option<u32> {
+        let (noted, fingerprint) = self.state().fingerprint;
+        (noted == index && fingerprint != UNKNOWN).then_some(fingerprint)
+    }
+
+    /// Searches the files for the fingerprint of an entry. Damage is reported when the changes after it are read.
+    pub(super) fn stored_fingerprint(&self, index: Index) -> Option<u32> {
+        let segment = {
+            let state = self.state();
+            Arc::clone(state.segments.values().rfind(|it| it.base <= index)?)
+        };
+        let mut at = Segment::begin();
+        loop {
+            let records = segment.read(at).ok()?;
+            at = records.last()?.1;
+            let found = records.iter().find_map(|(it, _)| it.fingerprint(index));
+            if found.is_some() {
+                return found;
+            }
+        }
+    }
+
+    /// Removes everything, and begins anew after this entry.
+    pub(super) fn clear(&self, through: Index) -> io::Result<()> {
+        let mut state = self.state();
+        let segments = std::mem::take(&mut state.segments);
+        state.databases.clear();
+        state.through = through;
+        state.is_within = false;
+        let mut removed = Ok(());
+        for gone in segments.values() {
+            // As many as can be.
+            removed = removed.and(self.directory.remove(&gone.name));
+        }
+        removed
+    }
+
+    /// Removes everything, also what could not be opened, as far as that can be done.
+    pub(super) fn forget(&self) {
+        let cleared = self.clear(0).and_then(|()| {
+            let names = self.directory.list()?.into_iter();
+            let mut files = names.filter(|name| name.parse::<u64>().is_ok());
+            files.try_for_each(|name| self.directory.remove(&name))
+        });
+        if let Err(error) = cleared {
+            log::warn!(error:%; "files of the journal of changes stay behind");
+        }
+    }
+
+    /// Appends what was made of the entries up to `through`. If that ends within a transaction, `through` is the entry before it.
+    pub(super) fn append(
+        &self,
+        records: &mut Vec<u8>,
+        through: Index,
+        is_within: bool,
+        is_short: bool,
+    ) -> io::Result<()> {
+        if records.is_empty() {
+            self.state().through = through;
+            return Ok(());
+        }
+        let segment = self.segment()?;
+        segment.append(records)?;
+        records.clear();
+        let mut state = self.state();
+        state.through = through;
+        state.is_within = is_within;
+        self.drop_oldest(&mut state, is_short)
+    }
+
+    /// The file to write to.
+    fn segment(&self) -> io::Result<Arc<Segment>> {
+        let mut state = self.state();
+        let now = (self.now)();
+        let part = micros(self.limits.age) / u64::from(PARTS);
+        let size = self.limits.bytes / u64::from(PARTS);
+        let size = size.clamp(LEAST_SEGMENT_BYTES, MOST_SEGMENT_BYTES);
+        if let Some(last) = state.segments.values().next_back() {
+            let is_old = last.made.saturating_add(part) < now && !last.is_empty();
+            // A transaction is never cut in two: who goes on before it would miss what stands in the older file.
+            if state.is_within || (last.len() < size && !is_old && last.takes_more()) {
+                return Ok(Arc::clone(last));
+            }
+            // A start relies on all but the last file.
+            last.sync()?;
+        }
+        let number = state.next;
+        let made = Segment::create(&*self.directory, name_of(number), state.through, now)?;
+        let mut records = Vec::new();
+        // The position at the base stays verifiable when the older files are gone.
+        let (index, fingerprint) = state.fingerprint;
+        if index == state.through {
+            put(
+                &mut records,
+                Kind::Fingerprints,
+                index,
+                "",
+                &fingerprint.to_le_bytes(),
+            );
+        }
+        for (name, since) in &state.databases {
+            put(&mut records, Kind::On, *since, name, b"");
+        }
+        made.append(&records)?;
+        made.sync()?;
+        self.directory.sync()?;
+        let made = Arc::new(made);
+        state.next += 1;
+        state.segments.insert(number, Arc::clone(&made));
+        Ok(made)
+    }
+
+    /// Lets go of files that are too old or too many; where the disk is short of room, of all but the last.
+    fn drop_oldest(&self, state: &mut State, is_short: bool) -> io::Result<()> {
+        let oldest = (self.now)().saturating_sub(micros(self.limits.age));
+        let mut bytes: u64 = state.segments.values().map(|segment| segment.len()).sum();
+        while let Some((second, made)) = state.segments.iter().nth(1).map(|(n, s)| (*n, s.made)) {
+            if bytes <= self.limits.bytes && made >= oldest && !is_short {
+                break;
+            }
+            let rest = state.segments.split_off(&second);
+            for gone in std::mem::replace(&mut state.segments, rest).into_values() {
+                bytes -= gone.len();
+                self.directory.remove(&gone.name)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes all that was written durable.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        let last = self.state().segments.values().next_back().cloned();
+        last.map_or(Ok(()), |last| last.sync())
+    }
+
+    /// Notes that the changes of a database are kept from after an entry on, or not any more.
+    pub(super) fn switch(&self, name: &str, since: Option<Index>) {
+        let mut state = self.state();
+        match since {
+            Some(since) => state.databases.insert(name.to_owned(), since),
+            None => state.databases.remove(name),
+        };
+    }
+
+    /// The next changes of a database for somebody who has read that far; none if there are no more now.
+    pub(super) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Stored>, Unread> {
+        loop {
+            let (number, segment, at, through, following) = {
+                let state = self.state();
+                let first = state.first(name).ok_or(Unread::Off)?;
+                let whole = cursor.position.whole();
+                if whole < first {
+                    return Err(Unread::Gone(first));
+                }
+                let known = cursor
+                    .place
+                    .filter(|(number, _)| state.segments.contains_key(number));
+                let (number, at) = match known {
+                    Some(place) => place,
+                    None => {
+                        let mut before = state.segments.iter().rev();
+                        let Some((number, _)) = before.find(|(_, it)| it.base <= whole) else {
+                            // There is nothing at all yet.
+                            cursor.position = cursor.position.max(Position::after(state.through));
+                            return Ok(Vec::new());
+                        };
+                        (*number, Segment::begin())
+                    }
+                };
+                let Some(segment) = state.segments.get(&number) else {
+                    return Ok(Vec::new());
+                };
+                let following = state.segments.range(number + 1..).next();
+                let following = following.map(|(number, segment)| (*number, segment.base));
+                // Of a transaction that is being written nothing is passed over.
+                let through = if state.is_within {
+                    None
+                } else {
+                    Some(state.through)
+                };
+                (number, Arc::clone(segment), at, through, following)
+            };
+            let len = segment.len();
+            let records = segment.read(at)?;
+            let Some((_, next)) = records.last() else {
+                if at < len {
+                    return Err(damaged("a record of the journal is incomplete").into());
+                }
+                let Some((following, base)) = following else {
+                    cursor.place = Some((number, at));
+                    if let Some(through) = through {
+                        cursor.position = cursor.position.max(Position::after(through));
+                    }
+                    return Ok(Vec::new());
+                };
+                // Files of this version have a fingerprint for each entry.
+                let is_short = segment.takes_more() && (1..base).contains(&cursor.fingerprint.0);
+                if following != number + 1 || is_short {
+                    return Err(damaged("a file of the journal is missing or truncated").into());
+                }
+                cursor.place = Some((following, Segment::begin()));
+                continue;
+            };
+            cursor.place = Some((number, *next));
+            let mut found = Vec::new();
+            for (record, _) in records {
+                // Those of other databases say how far this one is, too. A file begins with databases that were switched on after its base.
+                if record.kind != Kind::On {
+                    let before = Position::after(record.index.saturating_sub(1));
+                    cursor.position = cursor.position.max(before);
+                }
+                if let Some(fingerprint) = record.fingerprint(record.index) {
+                    cursor.fingerprint = (record.index, fingerprint);
+                }
+                let is_change = matches!(record.kind, Kind::Changes | Kind::Part);
+                if !is_change || record.name != name.as_bytes() {
+                    continue;
+                }
+                let fingerprint = match cursor.fingerprint {
+                    (index, fingerprint) if index == record.index => fingerprint,
+                    _ => UNKNOWN,
+                };
+                let changes = unread(cursor, record)?;
+                found.extend(changes.map(|changes| Stored {
+                    changes,
+                    fingerprint,
+                }));
+            }
+            if !found.is_empty() {
+                return Ok(found);
+            }
+        }
+    }
+}
+
+/// What of a record was not read yet.
+fn unread(cursor: &mut Cursor, record: Record) -> Result<Option<Bytes>, Unread> {
+    let read = cursor.position;
+    if record.index < read.index || Position::after(record.index) <= read {
+        return Ok(None);
+    }
+    let damaged = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+    if record.index > read.index && record.kind == Kind::Changes {
+        cursor.position = Position::after(record.index);
+        return Ok(Some(record.content));
+    }
+    let mut changes = Changes::decode(&record.content).map_err(damaged)?;
+    if record.index == read.index {
+        changes.changes.retain(|(number, _)| *number > read.change);
+    }
+    if changes.changes.is_empty() && !changes.is_last {
+        return Ok(None);
+    }
+    cursor.position = changes.position();
+    if changes.changes.is_empty() {
+        return Ok(None);
+    }
+    changes
+        .encode()
+        .map(Some)
+        .map_err(|error| damaged(error).into())
+}
+
+impl State {
+    fn first(&self, name: &str) -> Option<Index> {
+        let since = *self.databases.get(name)?;
+        let oldest = self
+            .segments
+            .values()
+            .next()
+            .map_or(self.through, |it| it.base);
+        Some(since.max(oldest))
+    }
+
+    fn note(&mut self, record: &Record) {
+        let name = || String::from_utf8_lossy(&record.name).into_owned();
+        match record.kind {
+            Kind::On => {
+                self.databases.insert(name(), record.index);
+                // At the beginning of a file it can precede the changes of earlier entries.
+                return;
+            }
+            Kind::Off => {
+                self.databases.remove(&name());
+            }
+            Kind::Changes | Kind::Part | Kind::Seen | Kind::Fingerprints => {}
+        }
+        self.through = self.through.max(record.index);
+    }
+}
+
+fn name_of(number: u64) -> String {
+    format!("{number:020}")
+}
+
+fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests;

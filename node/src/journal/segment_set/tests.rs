@@ -1,0 +1,282 @@
+#![allow(clippy::unwrap_used)]
+use std::cell::Cell;
+
+use ferrolite_wal::backend::MemBackend;
+use ferrolite_wire::changes::Change;
+
+use super::*;
+
+const LIMITS: Limits = Limits {
+    bytes: 1 << 20,
+    age: Duration::from_secs(3600),
+};
+
+thread_local! {
+    /// What a test says that it is, in microseconds.
+    static NOW: Cell<u64> = const { Cell::new(0) };
+}
+
+fn clock() -> u64 {
+    NOW.get()
+}
+
+/// Changes `numbers` of the transaction `index`.
+fn some(records: &mut Vec<u8>, index: Index, numbers: std::ops::RangeInclusive<u64>, kind: Kind) {
+    let changes = Changes {
+        index,
+        is_last: kind == Kind::Changes,
+        changes: numbers.map(|number| (number, Change::Replaced)).collect(),
+        ..Changes::default()
+    };
+    put(records, kind, index, "app", &changes.encode().unwrap());
+}
+
+/// A shelf with the transactions 11, in two records, and 12, of a database whose changes are kept since 10.
+fn shelf(directory: &Arc<MemBackend>) -> SegmentSet {
+    let shelf = SegmentSet::new(Arc::clone(directory) as Arc<dyn Backend>, LIMITS, clock);
+    shelf.clear(10).unwrap();
+    shelf.switch("app", Some(10));
+    let mut records = Vec::new();
+    some(&mut records, 11, 1..=2, Kind::Part);
+    shelf.append(&mut records, 10, true, false).unwrap();
+    some(&mut records, 11, 3..=4, Kind::Changes);
+    some(&mut records, 12, 1..=1, Kind::Changes);
+    shelf.append(&mut records, 12, false, false).unwrap();
+    shelf
+}
+
+/// All that comes after a position, each with its own.
+fn after(shelf: &SegmentSet, position: &str) -> Result<Vec<String>, Unread> {
+    let mut cursor = Cursor::new(position.parse().unwrap());
+    let mut found = Vec::new();
+    loop {
+        let read = shelf.read("app", &mut cursor)?;
+        if read.is_empty() {
+            assert_eq!(cursor.position, Position::after(shelf.through()));
+            return Ok(found);
+        }
+        for some in read {
+            let some = Changes::decode(&some.changes).unwrap();
+            let numbers = some.changes.iter().map(|(number, _)| *number);
+            found.extend(numbers.map(|number| some.position_of(number).to_string()));
+        }
+    }
+}
+
+/// Protects: whoever goes on after a position gets all that comes after it, and no more; from before the beginning nobody does.
+#[test]
+fn from_every_position() {
+    let shelf = shelf(&Arc::default());
+    let all = ["11-1", "11-2", "11-3", "11", "12"];
+    assert_eq!(after(&shelf, "10").unwrap(), all);
+    for (nth, position) in (1..).zip(all) {
+        let rest = all.get(nth..).unwrap();
+        assert_eq!(after(&shelf, position).unwrap(), rest, "after {position}");
+    }
+    for gone in ["9", "10-1"] {
+        assert!(
+            matches!(after(&shelf, gone), Err(Unread::Gone(10))),
+            "{gone}"
+        );
+    }
+    let mut cursor = Cursor::new(Position::after(10));
+    assert!(matches!(shelf.read("b", &mut cursor), Err(Unread::Off)));
+}
+
+/// Protects: what an earlier release has written is read and not mixed with what it would not read; what a later one has written is
+/// gone for good.
+#[test]
+fn of_other_releases() {
+    let directory = Arc::<MemBackend>::default();
+    drop(shelf(&directory));
+    let first = directory.open(&name_of(0), false).unwrap();
+    let open = |version: u8| {
+        first.write_at(8, &[version]).unwrap();
+        let again = SegmentSet::new(Arc::clone(&directory) as Arc<dyn Backend>, LIMITS, clock);
+        again.open().map(|()| again)
+    };
+    let again = open(1).unwrap();
+    let before = first.len().unwrap();
+    let mut records = Vec::new();
+    some(&mut records, 13, 1..=1, Kind::Changes);
+    again.append(&mut records, 13, false, false).unwrap();
+    assert_eq!(first.len().unwrap(), before);
+    let all = ["11-1", "11-2", "11-3", "11", "12", "13"];
+    assert_eq!(after(&again, "10").unwrap(), all);
+
+    open(4).unwrap_err();
+    again.forget();
+    assert!(directory.list().unwrap().is_empty());
+    shelf(&directory).forget();
+    directory.open(&name_of(7), true).unwrap();
+    let nothing = SegmentSet::new(Arc::clone(&directory) as Arc<dyn Backend>, LIMITS, clock);
+    nothing.open().unwrap_err();
+    nothing.forget();
+    assert!(directory.list().unwrap().is_empty());
+}
+
+/// Protects: after a crash the journal ends with the last transaction that is whole, wherever the last write has stopped.
+#[test]
+fn a_write_that_was_interrupted() {
+    let directory = Arc::<MemBackend>::default();
+    drop(shelf(&directory));
+    let file = directory.open(&name_of(0), false).unwrap();
+    let whole = file.len().unwrap();
+    for len in (Segment::begin()..=whole).rev() {
+        file.set_len(len).unwrap();
+        let again = SegmentSet::new(Arc::clone(&directory) as Arc<dyn Backend>, LIMITS, clock);
+        again.open().unwrap();
+        let through = again.through();
+        let expected = match after(&again, "10") {
+            // It is not even known that there was anything.
+            Err(_) => 10,
+            Ok(found) => match found.len() {
+                5 => 12,
+                4 => 11,
+                0 => 10,
+                _ => panic!("{found:?} of {len} bytes"),
+            },
+        };
+        assert_eq!(through, expected, "{len} of {whole} bytes");
+    }
+    assert_eq!(file.len().unwrap(), Segment::begin());
+}
+
+/// Protects: the oldest go, whole files at a time, and the rest can be read from where it says.
+#[test]
+fn the_oldest_go() {
+    let directory = Arc::<MemBackend>::default();
+    let shelf = shelf(&directory);
+    let (mut records, large) = (Vec::new(), "x".repeat(30 << 10));
+    for index in 13..=100 {
+        some(&mut records, index, 1..=1, Kind::Changes);
+        put(&mut records, Kind::Changes, index, "b", large.as_bytes());
+        shelf.append(&mut records, index, false, false).unwrap();
+    }
+    let first = shelf.first("app").unwrap();
+    assert!((50..90).contains(&first), "{first}");
+    let kept = after(&shelf, &first.to_string()).unwrap();
+    assert_eq!(kept.len() as u64, 100 - first);
+    let bytes = directory.list().unwrap().into_iter();
+    let bytes = bytes.map(|name| directory.open(&name, false).unwrap().len().unwrap());
+    assert!(bytes.sum::<u64>() <= LIMITS.bytes + LEAST_SEGMENT_BYTES);
+    // Where the disk is short of room little is kept.
+    some(&mut records, 101, 1..=1, Kind::Changes);
+    shelf.append(&mut records, 101, false, true).unwrap();
+    assert_eq!(directory.list().unwrap().len(), 1);
+    assert!(shelf.first("app").unwrap() > first);
+}
+
+/// Protects: no change is kept for longer than it may be, but for the part of the time in which one file is written.
+#[test]
+fn the_old_go() {
+    let shelf = shelf(&Arc::default());
+    let minute = 60_000_000;
+    let mut records = Vec::new();
+    for index in 13..=200 {
+        NOW.set(NOW.get() + minute);
+        some(&mut records, index, 1..=1, Kind::Changes);
+        shelf.append(&mut records, index, false, false).unwrap();
+        let age = index - shelf.first("app").unwrap();
+        let oldest = index.saturating_sub(10).min(60);
+        assert!((oldest..=66).contains(&age), "{age} minutes at {index}");
+    }
+    let first = shelf.first("app").unwrap();
+    let kept = after(&shelf, &first.to_string()).unwrap();
+    assert_eq!(kept.len() as u64, 200 - first);
+}
+
+/// Protects: whoever goes on before a transaction, or within it, gets all of it, however many records it takes.
+#[test]
+fn a_transaction_larger_than_a_file() {
+    let directory = Arc::default();
+    let shelf = shelf(&directory);
+    let (mut records, large) = (Vec::new(), "x".repeat(40 << 10));
+    for number in 1..=9 {
+        some(&mut records, 13, number..=number, Kind::Part);
+        put(&mut records, Kind::Part, 13, "b", large.as_bytes());
+        shelf.append(&mut records, 12, true, false).unwrap();
+    }
+    some(&mut records, 13, 10..=10, Kind::Changes);
+    shelf.append(&mut records, 13, false, false).unwrap();
+    some(&mut records, 14, 1..=1, Kind::Changes);
+    shelf.append(&mut records, 14, false, false).unwrap();
+    assert!(directory.list().unwrap().len() > 1);
+    for (position, count) in [("12", 11), ("13-1", 10), ("13-9", 2), ("13", 1)] {
+        let kept = after(&shelf, position).unwrap();
+        assert_eq!(kept.len(), count, "after {position}");
+    }
+}
+
+/// A shelf with the transactions 11 to 20 in several files. The fingerprint of an entry is 100 more than its index.
+fn with_fingerprints(directory: &Arc<MemBackend>, padding: usize) -> SegmentSet {
+    let shelf = SegmentSet::new(Arc::clone(directory) as Arc<dyn Backend>, LIMITS, clock);
+    shelf.clear(10).unwrap();
+    shelf.note_fingerprint(10, 110);
+    shelf.switch("app", Some(10));
+    let mut records = Vec::new();
+    for (index, fingerprint) in (11..=20).zip(111_u32..) {
+        put(
+            &mut records,
+            Kind::Fingerprints,
+            index,
+            "",
+            &fingerprint.to_le_bytes(),
+        );
+        some(&mut records, index, 1..=1, Kind::Changes);
+        put(&mut records, Kind::Changes, index, "b", &vec![0; padding]);
+        shelf.append(&mut records, index, false, false).unwrap();
+        shelf.note_fingerprint(index, fingerprint);
+    }
+    shelf
+}
+
+/// Version 3 keeps its bytes, and each retained position has its fingerprint after a restart.
+#[test]
+fn golden_file() {
+    let directory = Arc::<MemBackend>::default();
+    drop(with_fingerprints(&directory, 0));
+    let file = directory.open(&name_of(0), false).unwrap();
+    let mut bytes = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
+    file.read_at(0, &mut bytes).unwrap();
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/golden/changes-3");
+    assert_eq!(bytes, std::fs::read(golden).unwrap());
+    let again = SegmentSet::new(directory, LIMITS, clock);
+    again.open().unwrap();
+    let found: Vec<_> = (9..=21)
+        .filter_map(|index| again.stored_fingerprint(index))
+        .collect();
+    assert_eq!(found, (110..=120).collect::<Vec<_>>());
+}
+
+/// A file that is missing, truncated or has a damaged length is an error. Its changes are not skipped.
+#[test]
+fn damage_is_not_skipped() {
+    let damages: [fn(&MemBackend); 4] = [
+        |directory| directory.remove(&name_of(1)).unwrap(),
+        |directory| {
+            let file = directory.open(&name_of(1), false).unwrap();
+            file.set_len(file.len().unwrap() - 1).unwrap();
+        },
+        |directory| {
+            let file = directory.open(&name_of(1), false).unwrap();
+            file.set_len(Segment::begin()).unwrap();
+        },
+        |directory| {
+            let file = directory.open(&name_of(1), false).unwrap();
+            file.write_at(Segment::begin() + 3, &[0x7f]).unwrap();
+        },
+    ];
+    for (nth, damage) in damages.into_iter().enumerate() {
+        let directory = Arc::<MemBackend>::default();
+        let shelf = with_fingerprints(&directory, 30 << 10);
+        assert_eq!(after(&shelf, "10").unwrap().len(), 10);
+        damage(&directory);
+        let again = SegmentSet::new(directory, LIMITS, clock);
+        again.open().unwrap();
+        assert!(
+            matches!(after(&again, "10"), Err(Unread::Failed(_))),
+            "{nth}"
+        );
+    }
+}

@@ -1,0 +1,157 @@
+//! The last warnings, for those who look at a node and not into its log.
+
+use std::collections::VecDeque;
+use std::fmt::Write;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use log::kv::{Error, Key, Value, VisitSource};
+use log::{Level, Log, Metadata, Record};
+use tokio::time::Instant;
+
+/// As many are kept.
+const KEPT: usize = 20;
+/// The most that one of them may take, in bytes: part of it may come from strangers.
+const LONGEST: usize = 500;
+
+/// Those of all nodes in this process. Warnings are rare, so nobody waits for this lock.
+static LAST: Mutex<VecDeque<Warning>> = Mutex::new(VecDeque::new());
+
+fn last() -> MutexGuard<'static, VecDeque<Warning>> {
+    LAST.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// What was logged.
+#[derive(Debug, Clone)]
+pub(crate) struct Warning {
+    pub(crate) at: Instant,
+    pub(crate) text: String,
+}
+
+/// The last ones, the newest first.
+pub(crate) fn all() -> Vec<Warning> {
+    last().iter().rev().cloned().collect()
+}
+
+/// A logger that also remembers the last warnings of Ferrolite, so that a node's status page can show them.
+///
+/// ```
+/// # struct Own;
+/// # impl log::Log for Own {
+/// #     fn enabled(&self, _: &log::Metadata) -> bool { true }
+/// #     fn log(&self, _: &log::Record) {}
+/// #     fn flush(&self) {}
+/// # }
+/// log::set_boxed_logger(Box::new(ferrolite_node::RemembersWarnings(Own)))?;
+/// log::set_max_level(log::LevelFilter::Info);
+/// # Ok::<(), log::SetLoggerError>(())
+/// ```
+#[derive(Debug)]
+pub struct WarningRecorder<L>(pub L);
+
+fn concerns(metadata: &Metadata<'_>) -> bool {
+    metadata.level() <= Level::Warn && metadata.target().starts_with("ferrolite")
+}
+
+impl<L: Log> Log for WarningRecorder<L> {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        concerns(metadata) || self.0.enabled(metadata)
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        if concerns(record.metadata()) {
+            remember(record);
+        }
+        if self.0.enabled(record.metadata()) {
+            self.0.log(record);
+        }
+    }
+
+    fn flush(&self) {
+        self.0.flush();
+    }
+}
+
+fn remember(record: &Record<'_>) {
+    let mut text = record.args().to_string();
+    // A value that cannot be shown is left out, and what cannot be shown of a text is shown by the reader.
+    let _ = record.key_values().visit(&mut Fields(&mut text));
+    if text.len() > LONGEST {
+        text.truncate(text.floor_char_boundary(LONGEST));
+        text.push('…');
+    }
+    let mut last = last();
+    // What is said again and again should not push out the rest.
+    last.retain(|known| known.text != text);
+    if last.len() >= KEPT {
+        last.pop_front();
+    }
+    last.push_back(Warning {
+        at: Instant::now(),
+        text,
+    });
+}
+
+struct Fields<'t>(&'t mut String);
+
+impl<'kvs> VisitSource<'kvs> for Fields<'_> {
+    fn visit_pair(&mut self, key: Key<'kvs>, value: Value<'kvs>) -> Result<(), Error> {
+        let separator = if self.0.contains(": ") { ", " } else { ": " };
+        write!(self.0, "{separator}{key} {value}")?;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Silent;
+
+    impl Log for Silent {
+        fn enabled(&self, _: &Metadata<'_>) -> bool {
+            false
+        }
+
+        fn log(&self, _: &Record<'_>) {
+            unreachable!("it is not enabled");
+        }
+
+        fn flush(&self) {}
+    }
+
+    /// Warnings of this program are remembered whatever its log shows, each once, bounded, and those of others are not.
+    #[test]
+    fn the_last_warnings() {
+        let logger = WarningRecorder(Silent);
+        let say = |level, target: &str, text: &str| {
+            let fields = [("peer", "2\n")];
+            logger.log(
+                &Record::builder()
+                    .level(level)
+                    .target(target)
+                    .args(format_args!("{text}"))
+                    .key_values(&fields)
+                    .build(),
+            );
+        };
+        say(Level::Warn, "ferrolite_node::peers", "first");
+        for nth in 0..KEPT - 1 {
+            say(Level::Error, "ferrolite_wal", &format!("other {nth}"));
+            say(Level::Info, "ferrolite_wal", "no warning");
+            say(Level::Warn, "tokio", "another's");
+        }
+        say(Level::Warn, "ferrolite_node::peers", "first");
+        let told = all();
+        let texts: Vec<_> = told.iter().map(|warning| &*warning.text).collect();
+        assert_eq!(
+            (texts.len(), texts.first()),
+            (KEPT, Some(&"first: peer 2\n"))
+        );
+        say(Level::Warn, "ferrolite_node", &"é".repeat(LONGEST));
+        assert!(
+            all()
+                .first()
+                .is_some_and(|newest| newest.text.len() < LONGEST + 4)
+        );
+    }
+}

@@ -1,0 +1,121 @@
+//! The part of a node that is the same in a process and in a simulation, put together: the store, the replica on it, and the
+//! [`Handle`] by which everyone else talks to both.
+//!
+//! The caller adds what differs: where messages to other nodes go ([`Transport`](crate::replica::transport::Transport)), and the threads or
+//! tasks that take from its [work queues](crate::replica::work_queue).
+
+use std::sync::Arc;
+
+use ferrolite_consensus::{ClusterId, NodeId, bootstrap};
+use tokio::sync::watch;
+
+use crate::databases::checkpoint::Job;
+use crate::databases::follower_reads::FollowerReads;
+use crate::databases::freshness::Freshness;
+use crate::environment::Environment;
+use crate::error::Error;
+use crate::journal::{Journal, Limits};
+use crate::options::Options;
+use crate::replica::event::Status;
+use crate::replica::handle::Handle;
+use crate::replica::lease::Lease;
+use crate::replica::node_state::NodeState;
+use crate::replica::work_queue::WorkQueue;
+use crate::replica::{self, Bootstrap, Driver, Replica};
+use crate::scheduling::io_watchdog::IoWatchdog;
+use crate::scheduling::permits::WorkerPermits;
+use crate::storage;
+use crate::storage::log_writer::Work;
+
+/// Arguments of [`NodeCore::new`].
+pub(crate) struct Parts<'a> {
+    pub(crate) id: NodeId,
+    pub(crate) address: &'a str,
+    pub(crate) options: &'a Options,
+    pub(crate) environment: Environment,
+    /// Founds a cluster if the data directory belongs to none.
+    pub(crate) founds: bool,
+    /// Leaves that until the replica is asked to, because a cluster may exist elsewhere.
+    pub(crate) asks_first: bool,
+    pub(crate) writes: WorkQueue<Work>,
+    pub(crate) jobs: WorkQueue<Job>,
+}
+
+/// See the [module](self).
+pub(crate) struct NodeCore {
+    pub(crate) handle: Handle,
+    /// The cluster that the node belongs to, once it is known.
+    pub(crate) cluster: watch::Receiver<ClusterId>,
+    /// To be given to the handle's driver, with an outlet.
+    pub(crate) replica: Replica,
+}
+
+impl NodeCore {
+    /// Opens the data directory, or makes one, and puts the rest on it.
+    pub(crate) fn new(parts: Parts<'_>) -> Result<Self, Error> {
+        let Parts {
+            id,
+            address,
+            options,
+            environment,
+            founds,
+            asks_first,
+            writes,
+            jobs,
+        } = parts;
+        let (clock, workers) = (Arc::clone(&environment.clock), environment.workers);
+        let (store, past) = storage::open(environment, id, options)?;
+        let founds_now = past.is_fresh() && founds && !asks_first;
+        let past = if founds_now {
+            store.found_cluster(id, address, bootstrap)?
+        } else {
+            past
+        };
+        let limits = Limits {
+            bytes: options.changes_bytes,
+            age: options.changes_age,
+        };
+        let journal = Journal::open(&store, limits)?;
+        let witness = Arc::clone(&journal);
+        let _ = store.witness.set(witness);
+        let node = Arc::new(NodeState {
+            id,
+            journal,
+            registry: Arc::default(),
+            drain: Default::default(),
+            following: Arc::new(FollowerReads::new(options.stale_idle)),
+            freshness: Arc::new(Freshness::new(store.process_id())),
+            lease: Arc::new(Lease::new(clock)),
+            store: Arc::new(store),
+        });
+        let (published, status) = watch::channel(Status::default());
+        let (cluster, cluster_known) = watch::channel(past.cluster());
+        let handle = Handle {
+            node: Arc::clone(&node),
+            driver: Arc::new(Driver::new(Arc::clone(&node.lease))),
+            status,
+            workers,
+            places: Arc::new(WorkerPermits::new(options.network_threads)),
+            attention: IoWatchdog::default(),
+        };
+        let replica = Replica::new(replica::Parts {
+            node,
+            address: address.to_owned(),
+            options,
+            past,
+            bootstrap: Bootstrap {
+                is_allowed: founds,
+                done_at: founds_now.then(|| handle.lease.now_ms()),
+            },
+            published,
+            cluster,
+            writes,
+            jobs,
+        })?;
+        Ok(Self {
+            handle,
+            cluster: cluster_known,
+            replica,
+        })
+    }
+}

@@ -1,0 +1,139 @@
+//! Whether a connection is one of TLS, and who has made it.
+//!
+//! A node with certificates speaks TLS. Clear text is for local sockets, whose mode or process says who may use them, and for a cluster
+//! that is [changing over](crate::NodeBuilder::tls_optional). Who speaks it elsewhere is told so in their own protocol, a little
+//! later, when that is known.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
+
+use ferrolite_socket::Socket;
+use ferrolite_tls::rustls::ServerConnection;
+use ferrolite_tls::{Details, NO_TLS, Opening, explain};
+use tokio::net::TcpStream;
+use tokio::task::AbortHandle;
+use tokio::time::timeout;
+
+use crate::certificates::{Certificates, Standing};
+use crate::users::Caller;
+
+/// Somebody at the door with whom one can talk.
+pub(super) struct Accepted {
+    pub(super) socket: Socket,
+    pub(super) caller: Caller,
+    /// Why that is all they get. What the others may do is known of the [users](crate::users).
+    pub(super) refusal: Option<&'static str>,
+    /// To be kept for as long as the connection lasts.
+    pub(super) standing: Option<Standing>,
+}
+
+/// The task that serves a connection, once it is known.
+pub(super) type Task = Arc<OnceLock<AbortHandle>>;
+
+/// Begins to talk, within `patience`; `None` if the other side says nothing.
+pub(super) async fn admit(
+    stream: TcpStream,
+    is_local: bool,
+    certificates: Option<&Arc<Certificates>>,
+    patience: Duration,
+    task: Task,
+) -> io::Result<Option<Accepted>> {
+    let mut first = [0; 1];
+    let peeked = timeout(patience, stream.peek(&mut first)).await;
+    if peeked.unwrap_or(Ok(0))? == 0 {
+        return Ok(None);
+    }
+    let [first] = first;
+    let is_tls = Opening::of(first) == Opening::Tls;
+    let caller = Caller {
+        certificate: None,
+        may_be_node: false,
+        address: stream.peer_addr().ok().map(|from| from.ip()),
+        is_local,
+    };
+    let Some(certificates) = certificates else {
+        let socket = Socket::new(stream);
+        if is_tls {
+            socket.write_all(&NO_TLS).await?;
+            socket.part().await?;
+            return Ok(None);
+        }
+        return Ok(Some(Accepted {
+            socket,
+            caller,
+            refusal: None,
+            standing: None,
+        }));
+    };
+    if !is_tls {
+        let is_welcome = is_local || !certificates.are_demanded();
+        return Ok(Some(Accepted {
+            socket: Socket::new(stream),
+            caller,
+            refusal: (!is_welcome)
+                .then_some("this port speaks TLS, and clear text came: connect with certificates"),
+            standing: None,
+        }));
+    }
+    let generation = certificates.generation();
+    let connection = ServerConnection::new(certificates.credentials.server());
+    let socket = Socket::secure(stream, connection.map_err(io::Error::other)?);
+    let agreed = socket.handshake(Some(&certificates.turns));
+    match timeout(patience, agreed).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => {
+            // The alert says why.
+            socket.part().await?;
+            return Err(match explain(&error) {
+                Some(words) => io::Error::new(error.kind(), words),
+                None => error,
+            });
+        }
+        Err(_) => return Ok(None),
+    }
+    let shown = socket.certificates();
+    let certificate = shown.first().map(Details::of).transpose();
+    let certificate = certificate.map_err(io::Error::other)?;
+    // A session that is resumed was checked when it began.
+    let has_expired = certificate
+        .as_ref()
+        .is_some_and(|certificate| certificate.until < SystemTime::now());
+    let end = move || {
+        if let Some(task) = task.get() {
+            log::info!("a connection ends: its certificate is trusted no more");
+            task.abort();
+        }
+    };
+    let standing = certificates.look_after(shown.clone(), None, end);
+    // A reload from here on reviews this connection. An earlier one may have come after the handshake's check.
+    if standing.is_some()
+        && certificates.generation() != generation
+        && !certificates.credentials.trusts_client(&shown)
+    {
+        return Err(io::Error::other("its certificate is no longer trusted"));
+    }
+    Ok(Some(Accepted {
+        socket,
+        caller: Caller {
+            certificate,
+            may_be_node: shown
+                .first()
+                .is_some_and(|own| certificates.may_be_node(own)),
+            ..caller
+        },
+        refusal: has_expired.then_some("the certificate has expired"),
+        standing,
+    }))
+}
+
+impl Accepted {
+    /// Why this is no other node, if it is none.
+    pub(super) fn refused_as_peer(&self, certificates: Option<&Arc<Certificates>>) -> Option<&str> {
+        let demanded = certificates.is_some_and(|certificates| certificates.are_demanded());
+        self.refusal.or_else(|| {
+            (demanded && !self.caller.may_be_node && !self.caller.is_local)
+                .then_some("nodes have to show a node's certificate here")
+        })
+    }
+}

@@ -1,0 +1,168 @@
+//! What a node does that finds no leader for a while.
+//!
+//! Usually the others are down, and it need only wait. But they may all have moved, with new addresses that no node knows of
+//! another: then no election can begin. So a node that was started with `--join` asks at those addresses who is there, also
+//! when it has long been a member. It is enough that one node finds the others, since they learn its address from it.
+//! And the log says so, with the command.
+//!
+//! Or the others go on without it. Who is removed from a cluster is not told by anybody: the entry that removes it goes to those who
+//! stay. So it asks, as any client may, who the members are.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ferrolite_client::Builder;
+use ferrolite_consensus::{Member, NodeId, Role};
+use tokio::time::timeout;
+
+use crate::peers::Addresses;
+use crate::replica::event::Status;
+use crate::replica::handle::Handle;
+
+/// How many of the longest election timeouts a node waits before it looks around.
+pub(crate) const PATIENCE: u32 = 4;
+/// From look to look it waits longer, up to so many times that.
+const MOST_PATIENCES: u32 = 4;
+/// How long a server may take to say who it is.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long it may take to find the others' leader, and to hear from it who its members are.
+const ASKING: Duration = Duration::from_secs(5);
+/// After so many looks around without a leader the log says what can be done.
+const LOOKS_UNTIL_ADVICE: u32 = 2;
+
+/// See the [module](self).
+pub(crate) struct Rediscovery {
+    pub(crate) handle: Handle,
+    pub(crate) addresses: Arc<Addresses>,
+    /// Where other nodes may be found.
+    pub(crate) servers: Vec<String>,
+    /// How to connect to them: the best way first.
+    pub(crate) ways: Vec<Builder>,
+    /// The command that starts this node, as far as it is known here.
+    pub(crate) command: String,
+    /// How long it waits before it looks around.
+    pub(crate) patience: Duration,
+}
+
+impl Rediscovery {
+    /// Keeps a lookout for as long as the node lives.
+    pub(crate) async fn run(self) {
+        let mut status = self.handle.status.clone();
+        loop {
+            let lacks_leader = |status: &Status| status.leader.is_none() && self.is_member(status);
+            if status.wait_for(lacks_leader).await.is_err() {
+                return;
+            }
+            let (mut looks, mut is_removed) = (0, false);
+            loop {
+                // A spare hears from no leader as long as it is one.
+                let patience = self.patience * (looks + 1).min(MOST_PATIENCES);
+                let found = status.wait_for(|status| status.leader.is_some());
+                match timeout(patience, found).await {
+                    Ok(Ok(_)) => break,
+                    Ok(Err(_)) => return,
+                    Err(_) => {}
+                }
+                if is_removed {
+                    continue;
+                }
+                self.look_around().await;
+                looks = looks.saturating_add(1);
+                is_removed = self.is_removed().await;
+                if is_removed {
+                    log::warn!(
+                        directory:% = self.handle.store.space.directory().display();
+                        "this node was removed from its cluster, which goes on without it: it can be stopped, and its data directory deleted"
+                    );
+                } else if looks == LOOKS_UNTIL_ADVICE {
+                    self.advise();
+                }
+            }
+        }
+    }
+
+    fn is_member(&self, status: &Status) -> bool {
+        let members = status.configuration.as_ref();
+        members.is_some_and(|members| members.member(self.handle.id).is_some())
+    }
+
+    async fn look_around(&self) {
+        for server in &self.servers {
+            let Ok(Some(id)) = timeout(ANSWER_TIMEOUT, self.id_of(server)).await else {
+                continue;
+            };
+            let known = self.known_address(id);
+            if id != self.handle.id && known.as_ref().is_some_and(|known| known != server) {
+                log::info!(node = id, address:% = server; "a node was found at another address");
+                self.addresses.note(id, server.clone(), known);
+            }
+        }
+    }
+
+    fn known_address(&self, id: NodeId) -> Option<String> {
+        let status = self.handle.status.borrow();
+        let member = status.configuration.as_ref()?.member(id)?;
+        Some(member.address.clone())
+    }
+
+    /// The other members, as far as this node knows.
+    fn others(&self) -> Vec<Member> {
+        let status = self.handle.status.borrow();
+        let members = status.configuration.iter().flat_map(|all| all.members());
+        let others = members.filter(|member| member.id != self.handle.id);
+        others.cloned().collect()
+    }
+
+    /// Whether members that this node knows have a leader, and this node is none of them any more.
+    async fn is_removed(&self) -> bool {
+        let others = self.others();
+        for way in self.ways.iter().cloned() {
+            let addresses = others.iter().map(|member| member.address.clone());
+            let way = way.servers(addresses).connect_timeout(ANSWER_TIMEOUT);
+            let asked = async { way.connect().await?.cluster().await };
+            if let Ok(Ok(members)) = timeout(ASKING, asked).await {
+                // Somebody else may have their addresses by now.
+                let is_known = |id, address: &str| {
+                    let mut others = others.iter();
+                    others.any(|other| other.id == id && other.address == address)
+                };
+                return members.iter().all(|member| member.id != self.handle.id)
+                    && members
+                        .iter()
+                        .any(|member| is_known(member.id, &member.address));
+            }
+        }
+        false
+    }
+
+    fn advise(&self) {
+        if self.handle.role() != Some(Role::Voter) {
+            return;
+        }
+        let known: Vec<String> = self
+            .others()
+            .iter()
+            .map(|member| format!("{} at {}", member.id, member.address))
+            .collect();
+        log::warn!(
+            "no leader is found; the other nodes are expected here: {}. If they have new addresses, start this node again with \
+             --join and those: {} --join HOST:PORT,HOST:PORT",
+            known.join(", "),
+            self.command
+        );
+    }
+
+    /// The number of the node at an address.
+    async fn id_of(&self, server: &str) -> Option<NodeId> {
+        for way in self.ways.iter().cloned() {
+            let way = way.connect_timeout(ANSWER_TIMEOUT);
+            if let Ok(mut node) = way.node(server).await
+                && let Ok(state) = node.status().await
+            {
+                let state: serde_json::Value = serde_json::from_str(&state).ok()?;
+                return state.get("id")?.as_u64();
+            }
+        }
+        None
+    }
+}

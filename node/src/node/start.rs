@@ -1,0 +1,252 @@
+//! The parts of a node, put together and set going.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use ferrolite_consensus::Role;
+use ferrolite_http::Browsers;
+use tokio::sync::watch;
+
+use super::binding::Listener;
+use super::builder::NodeBuilder;
+use super::core::{self, NodeCore};
+use super::listener::{self, ConnectionLimits, Protocols, Services};
+use super::rediscovery::{self, Rediscovery};
+use super::{Network, Node, pending_promotions, spawn};
+use crate::backup::progress::Progress;
+use crate::backup::shipper::Shipper;
+use crate::certificates::{Certificates, ways_to_others};
+use crate::changes::{remote, webhook};
+use crate::databases::checkpoint::Checkpointer;
+use crate::databases::follower_reads;
+use crate::environment::Environment;
+use crate::error::Error;
+use crate::gateway::Context;
+use crate::peers::{Addresses, Connector, Identity, Peers};
+use crate::replica::work_queue::WorkQueue;
+use crate::storage::log_writer::LogWriter;
+use crate::storage::{dqlite_migration, recovered_members};
+use crate::users::Users;
+use crate::web::{self, Web};
+
+impl NodeBuilder {
+    /// Starts the node in the surroundings that `open` gives its data directory, as far as that takes no time: it listens. What was
+    /// begun ends if something fails.
+    pub(super) fn begin(
+        &self,
+        open: impl FnOnce(&Path) -> Result<Environment, Error>,
+    ) -> Result<Node, Error> {
+        self.check()?;
+        let browsers = Browsers::new(&self.options.allowed_origins, &self.options.allowed_hosts);
+        let browsers = browsers.map_err(Error::Options)?;
+        let (files, optional) = (self.certificates.clone(), self.tls_optional);
+        let certificates = Certificates::read(files, optional, &self.address, &self.options)?;
+        let network = Network::new(self.options.network_threads)?;
+        // The port first: with port 0 the system chooses it, and the address is what members know.
+        let (address, listeners) = self.bind()?;
+        let joins = !self.join.is_empty();
+        let own = (self.id, &*address);
+        let awaited =
+            dqlite_migration::prepare(&self.directory, own, &self.take_over, joins, &self.options)?;
+        let promised = recovered_members::promised(&self.directory)?;
+        let (writes, to_write) = WorkQueue::new();
+        let (jobs, to_do) = WorkQueue::new();
+        let NodeCore {
+            handle,
+            cluster,
+            replica,
+        } = NodeCore::new(core::Parts {
+            id: self.id,
+            address: &address,
+            options: &self.options,
+            environment: open(&self.directory)?,
+            founds: self.bootstrap && awaited.is_none(),
+            asks_first: joins,
+            writes,
+            jobs,
+        })?;
+        handle.journal.cluster.get_or_init(|| cluster.clone());
+        let store = Arc::clone(&handle.store);
+        let driver = Arc::clone(&handle.driver);
+        let following = Arc::clone(&handle.following);
+        let identity = Arc::new(Identity {
+            id: self.id,
+            address: address.clone(),
+            incarnation: store.incarnation(),
+            leaves_role: store
+                .leaves_role(self.bootstrap || joins || awaited == Some(Role::Voter))?,
+            cluster,
+        });
+        let addresses = Arc::<Addresses>::default();
+        let calls = Arc::new(Connector::new(self.dial.clone(), certificates.clone()));
+        let runtime = network.handle()?;
+        let peers = Peers::new(
+            Arc::clone(&identity),
+            handle.clone(),
+            runtime.clone(),
+            Arc::clone(&addresses),
+            Arc::clone(&calls),
+        );
+        driver.start(replica, Box::new(peers));
+        // From here on there is something to stop.
+        let mut node = Node {
+            id: self.id,
+            address: address.clone(),
+            handle: handle.clone(),
+            addresses: Arc::clone(&addresses),
+            calls,
+            threads: Vec::new(),
+            network,
+            web: None,
+            backup: None,
+            posting: None,
+            shipping: Network(None),
+        };
+        {
+            let log_writer = LogWriter::new(Arc::clone(&store), to_write);
+            let driver = Arc::clone(&driver);
+            let run = move || log_writer.run(&*driver);
+            node.threads.push(spawn("ferrolite-log", run)?);
+        }
+        {
+            let registry = Arc::clone(&handle.registry);
+            let checkpointer =
+                Checkpointer::new(Arc::clone(&store), Arc::clone(&following), registry, to_do);
+            let driver = Arc::clone(&driver);
+            let run = move || checkpointer.run(&*driver);
+            node.threads.push(spawn("ferrolite-pages", run)?);
+        }
+        let feed = move || follower_reads::run(&store, &following);
+        node.threads.push(spawn("ferrolite-feed", feed)?);
+        let (attention, network) = (handle.attention.clone(), runtime.clone());
+        let run = move || driver.run(|| attention.call(&network));
+        node.threads.push(spawn("ferrolite-raft", run)?);
+        let backup = self.back_up(&mut node, &identity)?;
+        node.backup.clone_from(&backup);
+        let users = Arc::new(Users::new(
+            handle.clone(),
+            Arc::clone(&node.calls),
+            self.options.jwt_audiences.clone(),
+            listeners.iter().chain(&self.web).map(Listener::address),
+        )?);
+        runtime.spawn(Arc::clone(&users).keep());
+        let context = Arc::new(Context {
+            handle: handle.clone(),
+            max_body_bytes: self.options.max_message_bytes,
+            busy_timeout: self.options.busy_timeout,
+            idle_transaction: self.options.idle_transaction,
+            idle_writer: self.options.idle_writer,
+            heartbeat: self.options.heartbeat(),
+            failure_domain: self.options.failure_domain,
+            weight: AtomicU64::new(u64::from(self.options.weight)),
+            page_size: self.options.page_size,
+            certificates: certificates.clone(),
+            users,
+            backup,
+        });
+        let ways = ways_to_others(certificates.as_ref(), self.login.as_ref());
+        if let Some(certificates) = certificates {
+            runtime.spawn(certificates.keep());
+        }
+        let parts = web::Parts {
+            context: Arc::clone(&context),
+            identity: Arc::clone(&identity),
+            addresses: Arc::clone(&addresses),
+            calls: Arc::clone(&node.calls),
+        };
+        let web = Arc::new(Web::new(parts, browsers));
+        node.web = Some(Arc::clone(&web));
+        runtime.spawn(web.remember());
+        if let Some(posts) = self.posts.clone() {
+            let (begun, posting) = watch::channel(false);
+            node.posting = Some(posting);
+            let (calls, addresses) = (Arc::clone(&node.calls), Arc::clone(&addresses));
+            let members = remote::Members { calls, addresses };
+            runtime.spawn(webhook::run(handle.clone(), members, posts, begun));
+        }
+        let command = self.command(&address);
+        let door = Services {
+            context,
+            identity,
+            addresses: Arc::clone(&addresses),
+            calls: Arc::clone(&node.calls),
+            room: ConnectionLimits::default(),
+            web,
+        };
+        let listeners = listeners.into_iter().map(|on| (on, Protocols::All));
+        let web_only = self.web.iter().cloned().map(|on| (on, Protocols::Http));
+        for (listener, speaks) in listeners.chain(web_only) {
+            let on = listener.address().to_owned();
+            let entrance = {
+                let _inside = runtime.enter();
+                listener.open()
+            };
+            let entrance = entrance.map_err(|source| Error::Listen {
+                address: on,
+                source,
+            })?;
+            runtime.spawn(listener::listen(entrance, speaks, door.clone()));
+        }
+        runtime.spawn(pending_promotions::keep(
+            handle.clone(),
+            promised,
+            self.directory.clone(),
+        ));
+        let lookout = Rediscovery {
+            handle,
+            addresses,
+            servers: self.join.clone(),
+            ways,
+            command,
+            patience: self.options.election_timeout().1 * rediscovery::PATIENCE,
+        };
+        runtime.spawn(lookout.run());
+        Ok(node)
+    }
+
+    /// Has the node ship a backup whenever it leads, if there is to be one.
+    fn back_up(
+        &self,
+        node: &mut Node,
+        identity: &Identity,
+    ) -> Result<Option<Arc<Progress>>, Error> {
+        let Some(config) = &self.options.backup else {
+            return Ok(None);
+        };
+        node.shipping = Network::for_backup()?;
+        let runtime = node.shipping.handle()?;
+        let _inside = runtime.enter();
+        let bucket = config.open()?;
+        let shipper = Shipper::new(node.handle.clone(), config.clone(), bucket);
+        let progress = shipper.progress();
+        runtime.spawn(shipper.run(identity.cluster.clone()));
+        Ok(Some(progress))
+    }
+
+    /// Where the node listens, and the address by which others reach it: as it was given, with the real port in place of 0 if it
+    /// listens there.
+    fn bind(&self) -> Result<(String, Vec<Listener>), Error> {
+        if !self.listeners.is_empty() {
+            return Ok((self.address.clone(), self.listeners.clone()));
+        }
+        let listener = Listener::tcp(&self.address)?;
+        let address = match (self.address.rsplit_once(':'), listener.port()) {
+            (Some((host, "0")), Some(port)) => format!("{host}:{port}"),
+            _ => self.address.clone(),
+        };
+        Ok((address, vec![listener]))
+    }
+
+    /// The command that starts this node, as far as it is known here.
+    fn command(&self, address: &str) -> String {
+        let listeners = self.listeners.iter();
+        let listen = listeners.map(|on| format!(" --listen {}", on.address()));
+        format!(
+            "ferrolite serve --id {} --address {address}{} --data-dir {}",
+            self.id,
+            listen.collect::<String>(),
+            self.directory.display()
+        )
+    }
+}

@@ -1,0 +1,350 @@
+//! How a node gets a connection to another member: by TCP or from its host, and with TLS if it has certificates.
+//!
+//! The host's function may block, so each call has a thread of its own. There is one call at a time for each member, and the
+//! function itself decides how long it takes. What it brings when nobody waits for it any more is closed.
+//!
+//! A node that stops makes no more calls, and waits for those under way [for some time](Connector::end). Nothing can end a function that
+//! does not return: its thread stays until it does, and the node stops all the same.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use ferrolite_socket::Socket;
+use ferrolite_tls::{explain, speaks_tls};
+use tokio::net::TcpStream;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::GREETING_TIMEOUT;
+use super::streams::{adopt, hurry};
+use super::trust_watch::Watched;
+use crate::certificates::Certificates;
+
+type Function = dyn Fn(&str) -> io::Result<OwnedFd> + Send + Sync;
+
+/// The function of a host that connects to the member with an address.
+#[derive(Clone)]
+pub(crate) struct Dial(Arc<Function>);
+
+impl Dial {
+    pub(crate) fn new(dial: impl Fn(&str) -> io::Result<OwnedFd> + Send + Sync + 'static) -> Self {
+        Self(Arc::new(dial))
+    }
+}
+
+impl fmt::Debug for Dial {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Dial")
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Connector {
+    /// By TCP if there is none.
+    dial: Option<Dial>,
+    certificates: Option<Arc<Certificates>>,
+    under_way: Mutex<UnderWay>,
+}
+
+#[derive(Debug)]
+struct UnderWay {
+    /// Each thread has a clone. Gone once the node stops.
+    alive: Option<Sender<Infallible>>,
+    all_done: Receiver<Infallible>,
+    /// With the address that each one calls.
+    threads: Vec<(String, JoinHandle<()>)>,
+}
+
+impl Connector {
+    pub(crate) fn new(dial: Option<Dial>, certificates: Option<Arc<Certificates>>) -> Self {
+        let (alive, all_done) = channel();
+        let under_way = UnderWay {
+            alive: Some(alive),
+            all_done,
+            threads: Vec::new(),
+        };
+        Self {
+            dial,
+            certificates,
+            under_way: Mutex::new(under_way),
+        }
+    }
+
+    fn under_way(&self) -> MutexGuard<'_, UnderWay> {
+        // Nothing that could panic runs under this lock.
+        self.under_way
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The node's certificates, if it has any.
+    pub(crate) fn certificates(&self) -> Option<&Arc<Certificates>> {
+        self.certificates.as_ref()
+    }
+
+    /// A connection to the member with this address, which speaks TLS if this node does.
+    pub(crate) async fn open(&self, address: &str) -> io::Result<Socket> {
+        let stream = self.connect(address).await?;
+        let Some(certificates) = &self.certificates else {
+            return Ok(Socket::new(stream));
+        };
+        let connection = certificates.credentials.connection_to(address);
+        let socket = Socket::secure(stream, connection.map_err(io::Error::other)?);
+        match timeout(GREETING_TIMEOUT, socket.handshake(None)).await {
+            Ok(Ok(())) => match socket.certificates().first() {
+                Some(shown) if certificates.may_be_node(shown) => Ok(socket),
+                _ => Err(io::Error::other(
+                    "its certificate is not a node's, or none of its names is in --tls-node-names",
+                )),
+            },
+            Ok(Err(error)) if !certificates.are_demanded() && !speaks_tls(&error) => {
+                Ok(Socket::new(self.connect(address).await?))
+            }
+            Ok(Err(error)) => Err(in_words(error)),
+            Err(_) => Err(late()),
+        }
+    }
+
+    /// Like [`open`](Self::open), and also returns a future that completes when the member's certificate is no longer trusted.
+    pub(super) async fn open_with_distrust(
+        &self,
+        address: &str,
+    ) -> io::Result<(Socket, impl Future<Output = ()> + Send + use<>)> {
+        let certificates = self.certificates.as_ref();
+        let generation = certificates.map_or(0, |certificates| certificates.generation());
+        let socket = self.open(address).await?;
+        let shown = socket.certificates();
+        let certificates = certificates.filter(|_| !shown.is_empty());
+        let distrust = certificates.map(|it| it.distrust(shown, address, generation));
+        Ok((socket, async {
+            match distrust {
+                Some(distrust) => distrust.await,
+                None => std::future::pending().await,
+            }
+        }))
+    }
+
+    /// Like [`open`](Self::open), for a connection that has to fail when the member's certificate is no longer trusted.
+    pub(crate) async fn open_watched(&self, address: &str) -> io::Result<Watched> {
+        let (socket, distrust) = self.open_with_distrust(address).await?;
+        Ok(Watched::new(socket, distrust))
+    }
+
+    /// A stream to the member with this address.
+    async fn connect(&self, address: &str) -> io::Result<TcpStream> {
+        if let Some(dial) = &self.dial {
+            let stream = self.call(dial.clone(), address.to_owned())?;
+            let gone = |_| io::Error::other("the function that connects has panicked");
+            return adopt(stream.await.map_err(gone)??);
+        }
+        let stream = timeout(GREETING_TIMEOUT, TcpStream::connect(address)).await;
+        let stream = stream.map_err(|_| late())??;
+        hurry(&stream);
+        Ok(stream)
+    }
+
+    fn call(
+        &self,
+        dial: Dial,
+        address: String,
+    ) -> io::Result<oneshot::Receiver<io::Result<OwnedFd>>> {
+        let mut under_way = self.under_way();
+        let Some(alive) = under_way.alive.clone() else {
+            return Err(io::Error::other("this node stops"));
+        };
+        let (answer, answered) = oneshot::channel();
+        let called = address.clone();
+        let call = move || {
+            let stream = dial.0(&address);
+            // The host may wait for the end of its function before it lets go of what that uses.
+            drop(dial);
+            drop(answer.send(stream));
+            drop(alive);
+        };
+        let thread = std::thread::Builder::new().name("ferrolite-dial".to_owned());
+        let thread = thread.spawn(call)?;
+        under_way
+            .threads
+            .retain(|(_, thread)| !thread.is_finished());
+        under_way.threads.push((called, thread));
+        Ok(answered)
+    }
+
+    /// Whether the host's function is running for this address.
+    pub(super) fn is_calling(&self, address: &str) -> bool {
+        let under_way = self.under_way();
+        let mut threads = under_way.threads.iter();
+        threads.any(|(called, thread)| called == address && !thread.is_finished())
+    }
+
+    /// Makes no more calls.
+    pub(crate) fn forbid(&self) {
+        self.under_way().alive = None;
+    }
+
+    /// Makes no more calls, and waits for the end of those under way, for so long at most.
+    pub(crate) fn end(&self, patience: Duration) {
+        self.forbid();
+        let mut under_way = self.under_way();
+        let ended = under_way.all_done.recv_timeout(patience);
+        for (_, thread) in std::mem::take(&mut under_way.threads) {
+            if ended == Err(RecvTimeoutError::Timeout) && !thread.is_finished() {
+                log::warn!(
+                    "a call for a stream to another node does not end; its thread stays until it does"
+                );
+            } else if thread.join().is_err() {
+                log::error!("the function that connects to other nodes has panicked");
+            }
+        }
+    }
+}
+
+fn late() -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, "it did not answer in time")
+}
+
+/// The same error, with words for what TLS says.
+pub(super) fn in_words(error: io::Error) -> io::Error {
+    match explain(&error) {
+        Some(words) => io::Error::new(error.kind(), words),
+        None => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::os::unix::net::UnixStream;
+
+    use bytes::BytesMut;
+    use ferrolite_tls::Files;
+    use ferrolite_wire::{ErrorCode, Response};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::options::Options;
+
+    /// What the function gives is a stream in both directions. Its refusal, what is no stream, and a panic are errors.
+    #[tokio::test]
+    async fn a_stream_or_the_reason() {
+        let (near, far) = UnixStream::pair().unwrap();
+        let near = Mutex::new(Some(near));
+        let calls = Connector::new(
+            Some(Dial::new(move |address| match address {
+                "1" => Ok(near.lock().unwrap().take().unwrap().into()),
+                "file" => Ok(std::fs::File::open("/dev/null")?.into()),
+                "panic" => panic!("as it was asked to"),
+                _ => Err(io::Error::other("nobody has that name")),
+            })),
+            None,
+        );
+        let mut stream = calls.connect("1").await.unwrap();
+        far.set_nonblocking(true).unwrap();
+        let mut far = tokio::net::UnixStream::from_std(far).unwrap();
+        stream.write_all(b"there").await.unwrap();
+        far.write_all(b"back!").await.unwrap();
+        let (mut there, mut back) = ([0; 5], [0; 5]);
+        far.read_exact(&mut there).await.unwrap();
+        stream.read_exact(&mut back).await.unwrap();
+        assert_eq!((&there, &back), (b"there", b"back!"));
+
+        let refused = calls.connect("2").await.unwrap_err();
+        assert_eq!(refused.to_string(), "nobody has that name");
+        calls.connect("file").await.unwrap_err();
+        let panicked = calls.connect("panic").await.unwrap_err();
+        assert!(panicked.to_string().contains("panicked"), "{panicked}");
+        calls.end(Duration::from_secs(60));
+        let stopped = calls.connect("2").await.unwrap_err();
+        assert_eq!(stopped.to_string(), "this node stops");
+    }
+
+    /// Protects: a cluster that changes over to TLS, from a version that answers a handshake with a FAILURE in clear text. Once TLS is
+    /// demanded, nothing is sent in clear text, whoever asks for it.
+    #[tokio::test]
+    async fn a_member_that_does_not_speak_tls_yet() {
+        let directory = tempfile::tempdir().unwrap();
+        let day = Duration::from_secs(24 * 60 * 60);
+        let issued = ferrolite_tls::shared(&["localhost".to_owned()], day).unwrap();
+        let file = |name: &str, text: &[u8]| {
+            let path = directory.path().join(name);
+            std::fs::write(&path, text).unwrap();
+            path
+        };
+        let files = Files {
+            certificate: file("cert.pem", issued.certificate.as_bytes()),
+            key: file("key.pem", issued.key.as_bytes()),
+            trusted: file("ca.pem", issued.certificate.as_bytes()),
+        };
+        for is_optional in [true, false] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let address = listener.local_addr().unwrap().to_string();
+            let old = tokio::spawn(async move {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                stream.read_exact(&mut [0; 8]).await.unwrap();
+                let mut answer = BytesMut::new();
+                let failure = Response::Failure {
+                    code: ErrorCode::PROTO,
+                    message: "unknown protocol version".to_owned(),
+                };
+                failure.encode(&mut answer).unwrap();
+                stream.write_all(&answer).await.unwrap();
+                stream.shutdown().await.unwrap();
+                let mut rest = Vec::new();
+                stream.read_to_end(&mut rest).await.unwrap();
+                let (mut stream, _) = listener.accept().await.unwrap();
+                let mut said = [0; 5];
+                stream.read_exact(&mut said).await.unwrap();
+                said
+            });
+            let certificates = Certificates::read(
+                Some(files.clone()),
+                is_optional,
+                &address,
+                &Options::default(),
+            );
+            let calls = Connector::new(None, certificates.unwrap());
+            match calls.open(&address).await {
+                Ok(socket) => {
+                    assert!(is_optional);
+                    socket.write_all(b"there").await.unwrap();
+                    assert_eq!(&old.await.unwrap(), b"there");
+                }
+                Err(error) => {
+                    assert!(!is_optional, "{error}");
+                    assert_eq!(error.to_string(), "it does not speak TLS");
+                    old.abort();
+                }
+            }
+        }
+    }
+
+    /// The end does not wait for ever for a function that blocks, and what that brings later is closed.
+    #[tokio::test]
+    async fn a_call_that_blocks_is_left_alone() {
+        let (go_on, wait) = channel::<()>();
+        let (near, far) = UnixStream::pair().unwrap();
+        let given = Mutex::new((wait, Some(near)));
+        let calls = Connector::new(
+            Some(Dial::new(move |_| {
+                let mut given = given.lock().unwrap();
+                given.0.recv().unwrap();
+                Ok(given.1.take().unwrap().into())
+            })),
+            None,
+        );
+        let answer = calls.call(calls.dial.clone().unwrap(), String::new());
+        calls.end(Duration::from_millis(1));
+        drop((answer, calls));
+        go_on.send(()).unwrap();
+        let end = tokio::task::spawn_blocking(move || io::Read::read(&mut &far, &mut [0]));
+        assert_eq!(end.await.unwrap().unwrap(), 0);
+    }
+}

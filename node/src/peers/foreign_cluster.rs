@@ -1,0 +1,81 @@
+//! Checks a caller from another cluster that takes this node for one of its members.
+//!
+//! A greeting alone proves nothing. So the node calls back, with the usual check of certificates, and asks for the caller's members.
+//! The replica decides what follows from them.
+
+use std::io;
+
+use bytes::{BufMut, BytesMut};
+use ferrolite_consensus::ClusterId;
+use ferrolite_socket::Socket;
+use ferrolite_wire::{
+    NodeInfo, NodesFormat, Progress, Request, Response, Role, Version, decode_response,
+    take_message,
+};
+use tokio::time::timeout;
+
+use super::{Connector, GREETING_TIMEOUT};
+use crate::replica::event::{Claim, Event};
+use crate::replica::handle::Handle;
+
+/// The largest list of members that is read.
+const MAX_ANSWER_BYTES: u64 = 1 << 20;
+
+/// Reports to the replica how the caller's cluster lists this node, if this node's own cluster is new.
+pub(super) async fn investigate(
+    handle: &Handle,
+    calls: &Connector,
+    cluster: ClusterId,
+    address: &str,
+) {
+    if !handle.status.borrow().is_new_cluster {
+        return;
+    }
+    let asked = async {
+        let socket = calls.open(address).await?;
+        if socket.certificates().is_empty() && *handle.store.users_changed.borrow() > 0 {
+            return Err(io::Error::other(
+                "this cluster has users, and the caller has no certificate",
+            ));
+        }
+        members(&socket).await
+    };
+    match timeout(GREETING_TIMEOUT, asked)
+        .await
+        .unwrap_or_else(|late| Err(late.into()))
+    {
+        Ok(members) => {
+            if let Some(own) = members.into_iter().find(|member| member.id == handle.id) {
+                let is_voter = own.role == Role::Voter;
+                handle.send(Event::Claimed(Claim {
+                    cluster,
+                    address: own.address,
+                    is_voter,
+                }));
+            }
+        }
+        Err(error) => log::debug!(address, error:%; "cannot verify a caller from another cluster"),
+    }
+}
+
+async fn members(socket: &Socket) -> io::Result<Vec<NodeInfo>> {
+    let mut bytes = BytesMut::new();
+    bytes.put_slice(&Version::One.encode());
+    let request = Request::Cluster {
+        format: NodesFormat::V1,
+    };
+    request.encode(&mut bytes).map_err(io::Error::other)?;
+    socket.write_all(&bytes.split()).await?;
+    loop {
+        let progress = take_message(&mut bytes, MAX_ANSWER_BYTES).map_err(io::Error::other)?;
+        if let Progress::Message(header, body) = progress {
+            return match decode_response(header, body).map_err(io::Error::other)? {
+                Response::Nodes { nodes, .. } => Ok(nodes),
+                _ => Err(io::Error::other("it did not list its members")),
+            };
+        }
+        if socket.read(&mut bytes).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+}

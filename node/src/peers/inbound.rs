@@ -1,0 +1,186 @@
+//! The connections that peers have made to this node, on which only they speak.
+//!
+//! A peer's new connection replaces its previous one when the first message arrives. The greeting is too early for that: a peer may
+//! make [several attempts](super::outbound) at once, and uses only one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use ferrolite_consensus::NodeId;
+use ferrolite_socket::Socket;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+use tokio::time::{Instant, timeout};
+
+use super::framing::{MAX_FRAME_BYTES, holds_frame, put_frame, read_frame_within};
+use super::handshake::{Hello, Identity};
+use super::{Addresses, Connector, GREETING_TIMEOUT, foreign_cluster};
+use crate::buffers::Buffers;
+use crate::messages::{LEAVES_ROLE, PageMessage, PeerMessage, RESPONDS};
+use crate::replica::event::{Connection, Event};
+use crate::replica::handle::Handle;
+
+/// The largest greeting. Until it is checked, the sender may be anyone.
+const GREETING_BYTES: u32 = 4 << 10;
+/// Bytes that are read from a peer at once, if its messages are small; a large one is read straight to where it is kept.
+const READ_BYTES: usize = 16 << 10;
+/// After this many small messages in a row, memory for large ones is let go of.
+const SMALL_MESSAGES: u32 = 256;
+const SMALL_BYTES: usize = 64 << 10;
+/// How long a peer is not read from while the replica has enough to do.
+const BEHIND_PAUSE: Duration = Duration::from_millis(1);
+/// How often the progress of a message that arrives slowly is reported, so that neither side takes the connection for silent.
+const RECEIVING_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Somebody who has connected, and says to be a peer.
+pub(crate) struct Inbound {
+    /// Who it is, by its CONNECT.
+    pub(crate) announced: (NodeId, String),
+    /// Why it cannot be one, by what was seen of it so far.
+    pub(crate) refusal: Option<String>,
+    /// What has come after CONNECT already.
+    pub(crate) received: BytesMut,
+    pub(crate) socket: Socket,
+}
+
+/// Takes messages from a peer that has connected.
+pub(crate) async fn accept(
+    identity: Arc<Identity>,
+    handle: Handle,
+    addresses: Arc<Addresses>,
+    calls: Arc<Connector>,
+    visitor: Inbound,
+) {
+    let (from, address) = visitor.announced;
+    let buffers = Buffers::new();
+    let received = std::io::Cursor::new(visitor.received.freeze());
+    let stream = AsyncReadExt::chain(received, visitor.socket);
+    let mut reader = BufReader::with_capacity(READ_BYTES, stream);
+    let greeting = read_frame_within(&mut reader, &buffers, GREETING_BYTES, || {});
+    let hello = match timeout(GREETING_TIMEOUT, greeting).await {
+        Ok(Ok(bytes)) => Hello::decode(bytes),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_) => Err("no greeting came in time".to_owned()),
+    };
+    let admitted = hello.as_ref().ok().filter(|_| visitor.refusal.is_none());
+    let claimant = admitted.filter(|hello| hello.claims(&identity));
+    let claimant = claimant.map(|hello| hello.cluster);
+    let checked = match visitor.refusal {
+        Some(reason) => Err(reason),
+        None => hello.and_then(|hello| hello.check(&identity, from).map(|()| hello)),
+    };
+    let mut answer = BytesMut::new();
+    let framed = match &checked {
+        Ok(_) => put_frame(&mut answer, &[1]),
+        Err(reason) => {
+            log::warn!(peer = from, address:%, reason:%; "refused a peer");
+            put_frame(&mut answer, &[&[0], reason.as_bytes()].concat())
+        }
+    };
+    let (_, socket) = reader.get_ref().get_ref();
+    let is_told = framed.is_ok() && socket.write_all(&answer).await.is_ok();
+    let Some(hello) = checked.ok().filter(|_| is_told) else {
+        if let Some(cluster) = claimant {
+            drop(reader);
+            foreign_cluster::investigate(&handle, &calls, cluster, &address).await;
+        }
+        return;
+    };
+    let member = {
+        let status = handle.status.borrow();
+        let members = status.configuration.as_ref();
+        members.and_then(|members| members.member(from)).cloned()
+    };
+    // Another data directory with a member's id must not displace the member.
+    let is_genuine = member
+        .as_ref()
+        .is_none_or(|member| member.accepts(hello.incarnation));
+    if is_genuine {
+        addresses.note(from, address.clone(), member.map(|member| member.address));
+    }
+    handle.store.note_peer(from, hello.files_done);
+    handle.freshness.note_peer(from, hello.abilities);
+    handle.see_to_names();
+    let introduction = || Event::PeerAt {
+        id: from,
+        incarnation: hello.incarnation,
+        address: address.clone(),
+        leaves_role: hello.abilities & LEAVES_ROLE != 0,
+    };
+    handle.send(introduction());
+    if !reader.fill_buf().await.is_ok_and(|first| !first.is_empty()) {
+        return;
+    }
+    let replaced = is_genuine.then(|| addresses.adopt(from));
+    if is_genuine && hello.abilities & RESPONDS == 0 {
+        handle
+            .driver
+            .post(Event::Connection(from, Connection::Greeted));
+    }
+    tokio::select! {
+        () = receive(&handle, from, reader, introduction) => {}
+        Some(_) = async { Some(replaced?.await) } => {
+            log::debug!(peer = from; "a peer has replaced its connection");
+        }
+    }
+    // Messages may have been posted and not handled yet.
+    handle.driver.drive();
+}
+
+/// Passes a peer's messages to the replica until the connection ends.
+async fn receive(
+    handle: &Handle,
+    from: NodeId,
+    mut reader: BufReader<impl AsyncRead + Unpin>,
+    introduction: impl Fn() -> Event,
+) {
+    let buffers = Buffers::new();
+    let mut small = 0;
+    loop {
+        // Messages that arrived together are handled together, as long as the replica keeps up.
+        if !holds_frame(reader.buffer()) || handle.driver.is_behind() {
+            handle.driver.drive();
+            while handle.driver.is_behind() {
+                tokio::time::sleep(BEHIND_PAUSE).await;
+            }
+        }
+        let mut reported_at = None;
+        let partial = || {
+            let now = Instant::now();
+            if now >= *reported_at.get_or_insert(now) + RECEIVING_INTERVAL {
+                reported_at = Some(now);
+                handle.send(Event::Connection(from, Connection::Receiving));
+            }
+        };
+        let frame = read_frame_within(&mut reader, &buffers, MAX_FRAME_BYTES, partial).await;
+        match &frame {
+            Ok(bytes) if bytes.len() < SMALL_BYTES => small += 1,
+            _ => small = 0,
+        }
+        if small == SMALL_MESSAGES {
+            small = 0;
+            buffers.shrink();
+        }
+        let message = match frame {
+            Ok(bytes) => PeerMessage::decode(from, bytes),
+            Err(error) => {
+                log::debug!(peer = from, error:%; "a peer's connection ended");
+                return;
+            }
+        };
+        match message {
+            Ok(message) => {
+                if matches!(message, PeerMessage::Page(PageMessage::Progress(_))) {
+                    // Rare, and sent by a node that hears from no leader: this node may lead now, and not have led when the
+                    // other connected.
+                    handle.driver.post(introduction());
+                }
+                handle.driver.post(Event::Peer { from, message });
+            }
+            Err(reason) => {
+                log::warn!(peer = from, reason; "dropped a connection: invalid message from a peer");
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! The connection from this node to one peer, on which only this node writes.
+//!
+//! # Attempts overlap
+//!
+//! During a partition an attempt to connect gets no answer, and the kernel retransmits at growing intervals. Waiting for it would delay
+//! recovery by seconds, while a short timeout would shut out a peer that is merely slow. So a new attempt starts at a fixed interval
+//! while the earlier ones continue, and the first to succeed is used. Each attempt resolves the peer's name again.
+
+use std::io::{Error, ErrorKind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{BufMut, BytesMut};
+use ferrolite_consensus::NodeId;
+use ferrolite_socket::Socket;
+use ferrolite_wire::{Request, Version};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::GREETING_TIMEOUT;
+use super::connector::{Connector, in_words};
+use super::framing::{put_frame, read_frame};
+use super::handshake::{Hello, Identity};
+use super::send_queue::Outgoing;
+use crate::buffers::Buffers;
+use crate::liveness::Redial;
+use crate::messages::{
+    CHECKS_HISTORY, KNOWS_HISTORY, KNOWS_NAMES, KNOWS_USERS, LEAVES_ROLE, RESPONDS,
+    SPEAKS_OF_FRESHNESS,
+};
+use crate::replica::event::{Connection, Event};
+use crate::replica::handle::Handle;
+
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+/// The longest time between two attempts while messages are waiting.
+const RETRY_INTERVAL: Duration = Duration::from_millis(400);
+/// The same while there is nothing to send.
+const IDLE_RETRY_INTERVAL: Duration = Duration::from_millis(1200);
+
+/// The connection to one peer, made again and again as long as it is a member.
+pub(super) struct Outbound {
+    pub(super) identity: Arc<Identity>,
+    pub(super) handle: Handle,
+    pub(super) to: NodeId,
+    pub(super) address: String,
+    pub(super) calls: Arc<Connector>,
+    pub(super) outgoing: Arc<Outgoing>,
+}
+
+impl Outbound {
+    pub(super) async fn run(self) {
+        let line = Arc::new(self);
+        let mut pause = FIRST_PAUSE;
+        let mut cause = None;
+        while let Some((socket, distrusted)) = line.dial(&mut pause, cause).await {
+            let tls = !socket.certificates().is_empty();
+            log::info!(peer = line.to, address:% = line.address, tls; "connected to a peer");
+            let connected_at = Instant::now();
+            let ended = line.attend(socket, distrusted).await;
+            // A peer that accepts connections and closes them at once is not dialled in a tight loop.
+            if connected_at.elapsed() >= RETRY_INTERVAL {
+                pause = FIRST_PAUSE;
+            }
+            match &ended {
+                Ok(Redial::Silent) => {
+                    log::info!(peer = line.to; "the connection to a peer is silent; reconnecting");
+                }
+                Ok(Redial::Greeted) => {
+                    log::debug!(peer = line.to; "a peer has reconnected; replacing the connection to it");
+                }
+                Err(error) => {
+                    log::info!(peer = line.to, error:%; "the connection to a peer broke");
+                    if !line.report_failure() {
+                        return;
+                    }
+                    sleep(pause).await;
+                    pause = (pause * 2).min(RETRY_INTERVAL);
+                }
+            }
+            cause = ended.ok();
+        }
+    }
+
+    /// Makes attempts until one succeeds. Returns `None` if the peer is not worth another.
+    async fn dial(
+        self: &Arc<Self>,
+        pause: &mut Duration,
+        mut cause: Option<Redial>,
+    ) -> Option<(Socket, impl Future<Output = ()> + use<>)> {
+        let mut attempts = JoinSet::new();
+        let mut logged = String::new();
+        let mut next = std::pin::pin!(sleep(Duration::ZERO));
+        let (mut begun_at, mut is_due) = (Instant::now(), true);
+        loop {
+            // The host's function is called once at a time for each member.
+            if is_due && (attempts.is_empty() || !self.calls.is_calling(&self.address)) {
+                let (line, responds) = (Arc::clone(self), cause == Some(Redial::Greeted));
+                attempts.spawn(async move { line.connect(responds).await });
+                begun_at = Instant::now();
+            }
+            if is_due {
+                next.as_mut().reset(Instant::now() + RETRY_INTERVAL);
+            }
+            is_due = tokio::select! {
+                biased;
+                Some(Ok(result)) = attempts.join_next() => match result {
+                    Ok(connection) => return Some(connection),
+                    Err(error) => {
+                        // Once for each reason, not once for each attempt.
+                        if logged != error {
+                            let address = &self.address;
+                            log::warn!(peer = self.to, address:%, error:%; "cannot connect to a peer");
+                            logged = error;
+                        }
+                        if !self.report_failure() {
+                            return None;
+                        }
+                        if attempts.is_empty() {
+                            next.as_mut().reset(Instant::now() + *pause);
+                            *pause = (*pause * 2).min(RETRY_INTERVAL);
+                        }
+                        false
+                    }
+                },
+                requested = self.outgoing.redial_requested() => {
+                    cause = Some(requested);
+                    true
+                }
+                () = &mut next => {
+                    if *pause == RETRY_INTERVAL {
+                        let wanted = self.outgoing.wanted();
+                        drop(tokio::time::timeout_at(begun_at + IDLE_RETRY_INTERVAL, wanted).await);
+                    }
+                    true
+                }
+            };
+        }
+    }
+
+    /// Drops the waiting messages, and reports their loss. Returns whether to try again, which is only done for members.
+    fn report_failure(&self) -> bool {
+        self.outgoing.disconnected();
+        self.handle.send(Event::Unreachable(self.to));
+        let status = self.handle.status.borrow();
+        let members = status.configuration.as_ref();
+        let is_member = members.is_none_or(|members| members.member(self.to).is_some());
+        if !is_member {
+            log::info!(peer = self.to; "this peer is not a member; it is dialled again when there is a message for it");
+        }
+        is_member
+    }
+
+    /// Returns the connection, and a future that completes when the peer's certificate is no longer trusted.
+    async fn connect(
+        &self,
+        responds: bool,
+    ) -> Result<(Socket, impl Future<Output = ()> + use<>), String> {
+        let opened = self.calls.open_with_distrust(&self.address).await;
+        let (socket, distrusted) = opened.map_err(|error| error.to_string())?;
+        let socket = timeout(GREETING_TIMEOUT, self.greet(socket, responds))
+            .await
+            .unwrap_or_else(|_| Err("it did not answer in time".to_owned()))?;
+        if let Some(certificates) = self.calls.certificates() {
+            certificates.observe(self.to, &socket.certificates());
+        }
+        Ok((socket, distrusted))
+    }
+
+    async fn greet(&self, mut socket: Socket, responds: bool) -> Result<Socket, String> {
+        // Whether it trusts this node shows here.
+        let said = |error| in_words(error).to_string();
+        let mut out = BytesMut::new();
+        out.put_slice(&Version::One.encode());
+        let connect = Request::Connect {
+            id: self.identity.id,
+            address: self.identity.address.clone(),
+        };
+        connect
+            .encode(&mut out)
+            .map_err(|error| error.to_string())?;
+        let role = if self.identity.leaves_role {
+            LEAVES_ROLE
+        } else {
+            0
+        };
+        let response = if responds { RESPONDS } else { 0 };
+        let hello = Hello {
+            abilities: SPEAKS_OF_FRESHNESS
+                | KNOWS_NAMES
+                | KNOWS_USERS
+                | KNOWS_HISTORY
+                | CHECKS_HISTORY
+                | role
+                | response,
+            cluster: *self.identity.cluster.borrow(),
+            from: self.identity.id,
+            to: self.to,
+            incarnation: self.identity.incarnation,
+            files_done: self.handle.store.mark.done(),
+        };
+        put_frame(&mut out, &hello.encode()).map_err(said)?;
+        socket.write_all(&out).await.map_err(said)?;
+        let answer = read_frame(&mut socket, &Buffers::new())
+            .await
+            .map_err(said)?;
+        match answer.split_first() {
+            Some((1, _)) => Ok(socket),
+            Some((0, reason)) => Err(format!("it refused: {}", String::from_utf8_lossy(reason))),
+            _ => Err("invalid answer to the greeting".to_owned()),
+        }
+    }
+
+    /// Serves the connection until it fails or the replica has it replaced.
+    async fn attend(
+        &self,
+        socket: Socket,
+        distrusted: impl Future<Output = ()>,
+    ) -> Result<Redial, Error> {
+        let socket = Arc::new(socket);
+        self.outgoing.connected(Arc::clone(&socket));
+        self.handle
+            .send(Event::Connection(self.to, Connection::Established));
+        let error = tokio::select! {
+            biased;
+            cause = self.outgoing.redial_requested() => return Ok(cause),
+            ended = self.outgoing.attend(&socket) => ended,
+            ended = closed(&socket) => ended,
+            () = distrusted => Error::other("its certificate is trusted no more"),
+        };
+        self.outgoing.take_redial().ok_or(error)
+    }
+}
+
+/// Waits until the peer has gone: it never writes on this connection.
+async fn closed(socket: &Socket) -> Error {
+    match socket.read(&mut BytesMut::new()).await {
+        Ok(0) => Error::new(ErrorKind::ConnectionReset, "closed by the peer"),
+        Ok(_) => Error::new(ErrorKind::InvalidData, "the peer wrote where it never does"),
+        Err(error) => in_words(error),
+    }
+}

@@ -1,0 +1,201 @@
+//! Hands events to the consensus, or to the part of the replica that they are for.
+
+use ferrolite_consensus::{Body, Event as Input, NodeId};
+
+use crate::databases::checkpoint::{Job, Outcome};
+use crate::messages::{PageMessage, PeerMessage};
+use crate::replica::event::Event;
+use crate::replica::{Replica, reply};
+use crate::storage::log_writer::Stored;
+use crate::storage::snapshot::ChunkWritten;
+
+impl Replica {
+    pub(in crate::replica) fn step(&mut self, now: u64, input: Input) {
+        self.raft.step(now, input);
+    }
+
+    pub(in crate::replica) fn handle(&mut self, now: u64, event: Event) {
+        match event {
+            Event::Peer { from, message } => self.peer_message(now, from, message),
+            Event::AskFreshness(number) => self.ask_freshness(number),
+            Event::Follow { name, wanted_by } => self.follow_database(name, wanted_by),
+            Event::CopySnapshot(copy) => {
+                if copy.id.is_none() {
+                    self.prepare_backup();
+                }
+                self.send_job(Job::CopySnapshot(copy));
+            }
+            Event::CloseSnapshot(id) => self.send_job(Job::CloseSnapshot(id)),
+            Event::PeerAt {
+                id,
+                incarnation,
+                address,
+                leaves_role,
+            } => self.introduced(now, id, incarnation, address, leaves_role),
+            Event::Meet(id) => self.meet(id),
+            Event::Unreachable(peer) => self.disconnected(now, peer),
+            Event::Connection(peer, change) => self.connection_changed(now, peer, change),
+            Event::Bootstrap(answer) => {
+                let _ = answer.send(self.bootstrap(now));
+            }
+            Event::Claimed(claim) => self.claimed(now, &claim),
+            Event::Submit(submission) => self.submit(now, submission),
+            Event::Import(part) => self.import(now, part),
+            Event::Delete { name, user, answer } => {
+                self.delete_database(now, name, user.as_deref(), answer);
+            }
+            Event::Confirm(answer) => self.confirm(now, answer),
+            Event::Change(change, answer) => self.queue_change(now, change, Some(answer)),
+            Event::Transfer(target, answer) => self.queue_transfer(now, target, answer),
+            // The round that follows continues the handover.
+            Event::Drained => {}
+            Event::Weight(weight) => self.set_weight(weight),
+            Event::Evict => self.send_job(Job::Evict),
+            Event::Disk(look) => self.looked_at_disk(now, look),
+            Event::Stored(stored) => self.stored(now, stored),
+            Event::Checkpointed(outcome) => self.checkpointed(now, outcome),
+            Event::EngineFailed { database, reason } => self.engine_failed(database, &reason),
+            Event::Stop => self.stopping = true,
+        }
+    }
+
+    fn peer_message(&mut self, now: u64, from: NodeId, message: PeerMessage) {
+        self.connections.received(now, from);
+        match message {
+            PeerMessage::Consensus(message) if self.is_unchecked_snapshot(&message) => {}
+            PeerMessage::Consensus(message) => {
+                self.node.store.counters.catch_up.note(&message.body);
+                if let Body::HeartbeatResponse { round, .. } = message.body {
+                    self.node.store.counters.round_trips.answered(from, round);
+                }
+                self.step(now, Input::Message(message));
+                self.check_history(now, from);
+            }
+            PeerMessage::History(message) => self.peer_history(now, from, message),
+            PeerMessage::Page(PageMessage::Question(page)) => self.send_job(Job::ReadPage {
+                to: from,
+                page,
+                applied: self.applied,
+            }),
+            PeerMessage::Page(PageMessage::Answer(page)) => {
+                self.send_job(Job::RepairPage { from, page });
+            }
+            PeerMessage::Page(PageMessage::Progress(done)) => {
+                self.node.store.note_peer(from, done);
+                self.roles.note_heard(now, from);
+            }
+            PeerMessage::Freshness(message) => self.peer_freshness(now, from, message),
+        }
+    }
+
+    fn stored(&mut self, now: u64, stored: Stored) {
+        self.note_stored(&stored);
+        match stored {
+            Stored::Appended { seq, index, term } => {
+                self.step(now, Input::Persisted { seq, index, term })
+            }
+            Stored::HardState { seq } => self.step(now, Input::HardStateSaved { seq }),
+            Stored::Purged { first } => {
+                self.drop_configurations(first);
+                self.step(now, Input::LogPurged { first });
+            }
+            Stored::Erased { first } => self.erasure.erased(now, first),
+            Stored::Reset { token } => {
+                self.files.log_reset_after = None;
+                self.node.journal.applied(self.applied);
+                self.admit_followers();
+                self.step(now, Input::SnapshotWritten { token });
+            }
+            Stored::Failed(reason) => self.halt(now, reason),
+        }
+    }
+
+    fn checkpointed(&mut self, now: u64, outcome: Outcome) {
+        match outcome {
+            Outcome::TakenOver { term } => self.taken_over(now, term),
+            Outcome::Redone { done, keep } | Outcome::Checkpointed { done, keep } => {
+                self.files.checkpoint_ended();
+                self.tell_peers(&PageMessage::Progress(done));
+                self.purge(now, done, keep);
+                // The next one may have become due meanwhile.
+                self.checkpoint_if_due();
+            }
+            Outcome::Retained { done, keep } => self.purge(now, done, keep),
+            Outcome::RedoneOne { name, token } => {
+                self.node.registry.release(&name);
+                let leadership = self.leadership.as_mut();
+                // Without the leadership it is answered already.
+                if let Some(answer) = leadership.and_then(|own| own.imports.remove(&token)) {
+                    reply(answer, Ok(()));
+                }
+            }
+            Outcome::Read(chunk) => match self.raft.snapshot_meta(chunk.id, chunk.index) {
+                Some(meta) => {
+                    self.note_sending(&chunk);
+                    self.step(
+                        now,
+                        Input::SnapshotRead {
+                            token: chunk.token,
+                            meta,
+                            offset: chunk.offset,
+                            data: chunk.data,
+                            done: chunk.done,
+                        },
+                    );
+                }
+                None => self.step(now, Input::SnapshotUnavailable { token: chunk.token }),
+            },
+            Outcome::Unavailable { token } => {
+                // A page that has rotted here may have changed everywhere else, so that no peer can give it back. If the log has a
+                // newer one, a checkpoint writes that.
+                if self.files.is_behind() {
+                    self.checkpoint();
+                }
+                self.step(now, Input::SnapshotUnavailable { token });
+            }
+            Outcome::Wanted(page) => self.tell_peers(&PageMessage::Question(page)),
+            Outcome::Given { to, pages } => {
+                let answers = pages.into_iter().map(PageMessage::Answer);
+                self.messages
+                    .extend(answers.map(|answer| (to, PeerMessage::Page(answer))));
+            }
+            Outcome::Written(written) => match written {
+                ChunkWritten::Kept { token } => self.step(now, Input::SnapshotWritten { token }),
+                ChunkWritten::Refused { token } => {
+                    // It may have been the last one, for which all was closed.
+                    self.admit_followers();
+                    self.step(now, Input::SnapshotRefused { token });
+                }
+                ChunkWritten::Ready { token, install } => self.reset_log(token, install),
+            },
+            Outcome::Failed(reason) => self.halt(now, reason),
+        }
+    }
+
+    /// Sends something to all other members that keep data.
+    fn tell_peers(&mut self, message: &PageMessage) {
+        let Some(configuration) = self.raft.configuration() else {
+            return;
+        };
+        let own = self.node.id;
+        let others = configuration
+            .replicating()
+            .map(|member| member.id)
+            .filter(|id| *id != own);
+        self.messages
+            .extend(others.map(|id| (id, PeerMessage::Page(message.clone()))));
+    }
+
+    /// The last thing: databases closed, everything committed in the files, both threads done.
+    pub(in crate::replica) fn close(mut self) {
+        self.lose_leadership();
+        self.end_following();
+        if self.halted.is_none() {
+            self.send_job(Job::Redo {
+                to: self.applied_in_log(),
+            });
+        }
+        // With their senders gone both threads finish what they have, and end.
+        drop(self);
+    }
+}

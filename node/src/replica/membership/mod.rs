@@ -1,0 +1,6 @@
+//! Cluster membership: bootstrap, configuration changes, automatic role assignment and leadership transfer.
+
+pub(super) mod bootstrap;
+pub(super) mod changes;
+pub(super) mod leader_transfer;
+pub(super) mod roles;

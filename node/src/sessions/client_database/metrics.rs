@@ -1,0 +1,147 @@
+//! What is counted of statements, and noted of transactions that may be open for long.
+//!
+//! A statement that is known to be small and is a transaction of its own is only counted: to note it would cost more than it tells.
+
+use std::sync::atomic::Ordering;
+
+use ferrolite_users::Level;
+use ferrolite_wire::{ErrorCode, Value};
+use tokio::time::Instant;
+
+use super::{ClientDatabase, SessionState};
+use crate::sessions::client_session::Effect;
+use crate::sessions::failure::Failure;
+use crate::sessions::result_set::ResultSet;
+use crate::sessions::statements::Cost;
+use crate::sessions::streaming::Client;
+use crate::sessions::text::Text;
+
+/// A statement that has begun.
+struct Begun {
+    at: Instant,
+    /// Whether it writes, or ends a transaction that has; not known of one that is new.
+    writes: Option<bool>,
+    is_noted: bool,
+}
+
+impl ClientDatabase {
+    /// Runs a statement for its effect, and returns what it did and where the text goes on.
+    pub(crate) async fn exec(
+        &mut self,
+        text: Text,
+        params: Vec<Value>,
+    ) -> Result<(Effect, usize), Failure> {
+        self.admit(&text).await?;
+        let begun = self.begins(&text)?;
+        let done = self.exec_uncounted(text.clone(), params).await;
+        self.ends(&begun, &text, done.as_ref().err());
+        done
+    }
+
+    /// Runs a statement for its rows. Batches go to `client` as they come, and the last one last.
+    pub(crate) async fn query(
+        &mut self,
+        text: Text,
+        params: Vec<Value>,
+        client: &mut impl super::BatchSink,
+    ) -> Result<(), Failure> {
+        self.admit(&text).await?;
+        let begun = self.begins(&text)?;
+        let done = self.query_uncounted(text.clone(), params, client).await;
+        self.ends(&begun, &text, done.as_ref().err());
+        done
+    }
+
+    /// Runs a statement, and gives `client` its result.
+    pub(crate) async fn answer(
+        &mut self,
+        text: Text,
+        params: Vec<Value>,
+        client: &mut impl Client<ResultSet>,
+    ) -> Result<(), Failure> {
+        self.admit(&text).await?;
+        let begun = self.begins(&text)?;
+        let answer = self.answer_uncounted(text.clone(), params, client);
+        let done = answer.await;
+        self.ends(&begun, &text, done.as_ref().err());
+        done
+    }
+
+    /// Whether a statement writes, if it is known, and whether it is known to be small.
+    fn knows(&self, text: &Text) -> (Option<bool>, bool) {
+        let statements = match &self.state {
+            SessionState::Open(session) => &session.statements,
+            SessionState::Parked(parked) => &parked.statements,
+            SessionState::Away => return (None, false),
+        };
+        let known = statements.get(text);
+        let writes = known.map(|known| known.statement.needs_write_lock());
+        (writes, known.is_some_and(|known| known.cost == Cost::Light))
+    }
+
+    fn has_write_lock(&self) -> bool {
+        matches!(&self.state, SessionState::Open(session) if session.sql.has_write_lock())
+    }
+
+    fn begins(&mut self, text: &Text) -> Result<Begun, Failure> {
+        let in_transaction = self.in_transaction();
+        if self.interrupts.ends(in_transaction) {
+            // With the session goes all that was not committed.
+            self.park();
+            let message = "somebody who may has ended this transaction; it was rolled back";
+            return Err(Failure::new(ErrorCode::INTERRUPT, message).closing());
+        }
+        let (writes, is_small) = self.knows(text);
+        let is_noted = in_transaction || !is_small;
+        if is_noted {
+            match text {
+                Text::Sql { sql, at } => self.client.begins(sql.get(*at..).unwrap_or_default()),
+                Text::Prepared(_) => self.client.begins(self.prepared_text(text)),
+            }
+        }
+        let writes = writes.map(|writes| writes || self.has_write_lock());
+        self.may_commit = self.level >= Level::Write && writes != Some(false);
+        Ok(Begun {
+            at: Instant::now(),
+            writes,
+            is_noted,
+        })
+    }
+
+    pub(super) fn prepared_text(&self, text: &Text) -> &str {
+        match &self.state {
+            SessionState::Open(session) => {
+                let known = session.statements.get(text);
+                known.map_or("", |known| &*known.sql)
+            }
+            _ => "",
+        }
+    }
+
+    fn ends(&mut self, begun: &Begun, text: &Text, failure: Option<&Failure>) {
+        self.may_commit = false;
+        self.return_ticket();
+        if begun.is_noted {
+            let in_transaction = self.in_transaction();
+            self.client.ends(in_transaction, self.has_write_lock());
+            self.interrupts.ends(in_transaction);
+        }
+        let writes = begun.writes.or_else(|| self.knows(text).0);
+        let counters = &self.handle.store.counters;
+        let counted = match writes {
+            Some(true) => &counters.writes,
+            _ => &counters.reads,
+        };
+        match failure.map(|failure| failure.code) {
+            None => counted.times.record(begun.at.elapsed()),
+            // It is for another node, and counted there.
+            Some(ErrorCode::IOERR_NOT_LEADER) => {}
+            Some(ErrorCode::IOERR_LEADERSHIP_LOST) => {
+                counted.unknown.fetch_add(1, Ordering::Relaxed);
+            }
+            Some(_) => {
+                counted.errors.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+    }
+}

@@ -1,0 +1,308 @@
+//! The session that runs writes for all others; when it does, and who waits for what, is told in [`shared`](super::queue).
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use ferrolite_sql::{Error, Session, Statement, Step, ValueRef, WriteLock};
+
+use super::queue::{Changed, Write};
+use crate::databases::live::LiveDatabase;
+use crate::replica::handle::Handle;
+use crate::sessions::failure::Failure;
+use crate::sessions::values::value_ref;
+use crate::thresholds::Thresholds;
+
+/// How often a statement is given back after it was heavy, before it is tried again.
+const GIVE_BACK: u32 = 64;
+/// Statements that are cached.
+const STATEMENTS: usize = 128;
+
+/// What is to be told about a write.
+#[derive(Debug)]
+pub(crate) enum Verdict {
+    /// It was run.
+    Done(Result<Changed, Error>),
+    /// Nothing of it was kept.
+    GivenBack,
+}
+
+/// A statement that is run for others.
+#[derive(Debug)]
+struct Kept {
+    sql: Arc<str>,
+    statement: Statement,
+    /// It was run before.
+    is_known: bool,
+    /// How often it is still given back, because it was heavy when it was last run.
+    give_back: u32,
+    /// What it did can be told from what the session says afterwards.
+    is_plain: bool,
+}
+
+/// What of the schema decides which writes may be shared.
+#[derive(Debug, Default)]
+struct Schema {
+    /// Which one it was when it was read.
+    version: Option<u64>,
+    /// Triggers or views ask what their session did before, or may end its transaction.
+    is_personal: bool,
+}
+
+/// See the [module](self).
+///
+/// It does not know its database, which keeps it between two writes: else neither would ever be dropped, and a node would keep
+/// the engine of every leadership that it has had.
+#[derive(Debug)]
+pub(crate) struct GroupCommitSession {
+    session: Session,
+    begin: Statement,
+    commit: Statement,
+    /// The one that was used last is the last.
+    statements: VecDeque<Kept>,
+    schema: Schema,
+    thresholds: Thresholds,
+}
+
+impl GroupCommitSession {
+    pub(in crate::sessions) fn new(
+        database: &LiveDatabase,
+        thresholds: Thresholds,
+    ) -> Result<Self, Failure> {
+        let session = database.sql.connect()?;
+        let control = |sql| {
+            let statement = session.prepare(sql)?;
+            statement.ok_or_else(|| Error::Refused(format!("{sql} is no statement")))
+        };
+        Ok(Self {
+            begin: control("BEGIN")?,
+            commit: control("COMMIT")?,
+            session,
+            statements: VecDeque::new(),
+            schema: Schema::default(),
+            thresholds,
+        })
+    }
+
+    /// Runs writes, in order, on a schema of this [version](super::queue::GroupCommit::schema). What they come to is on its way once it is [settled](Self::settle).
+    pub(in crate::sessions) fn run(
+        &mut self,
+        schema: u64,
+        lock: WriteLock,
+        writes: &[Write],
+    ) -> Vec<Verdict> {
+        self.session.take_write_lock(lock);
+        if let Err(error) = self.read_schema(schema) {
+            return writes
+                .iter()
+                .map(|_| Verdict::Done(Err(error.clone())))
+                .collect();
+        }
+        let mut verdicts = Vec::with_capacity(writes.len());
+        while let Some(rest) = writes.get(verdicts.len()..).filter(|rest| !rest.is_empty()) {
+            let together = rest.iter().take_while(|write| self.is_light(write)).count();
+            match rest.get(..together).filter(|_| together > 1) {
+                Some(together) => verdicts.extend(self.run_together(together)),
+                None => verdicts.extend(rest.first().map(|write| self.run_alone(write))),
+            }
+        }
+        verdicts
+    }
+
+    /// Whether the transaction is too large to be settled on a thread that others need.
+    pub(in crate::sessions) fn is_large(&self) -> bool {
+        self.session.database().view().staged_frames() > self.thresholds.inline_frames
+    }
+
+    /// Puts what was run on its way, and passes the write lock on. Says whether that was anything. The caller drives the replica.
+    /// `user` is whose writes they are, if they are all of one.
+    pub(in crate::sessions) fn settle(
+        &mut self,
+        handle: &Handle,
+        database: &Arc<LiveDatabase>,
+        user: Option<&Arc<str>>,
+    ) -> bool {
+        let mut submitted = false;
+        self.session.settle(|transaction| {
+            handle.submit(database, &transaction, user);
+            submitted = true;
+        });
+        submitted
+    }
+
+    /// Looks at the schema again if it may have changed, which shows in its `version`.
+    fn read_schema(&mut self, version: u64) -> Result<(), Error> {
+        if self.schema.version == Some(version) {
+            return Ok(());
+        }
+        let mut schema = Schema {
+            version: Some(version),
+            ..Schema::default()
+        };
+        let select = "SELECT lower(sql) FROM sqlite_schema WHERE type IN ('trigger', 'view')";
+        let statement = self.session.prepare(select)?;
+        let mut statement =
+            statement.ok_or_else(|| Error::Refused("the schema cannot be read".to_owned()))?;
+        self.session.set_allowance(None);
+        while self.session.step(&mut statement)? == Step::Row {
+            let Some(ValueRef::Text(sql)) = statement.row().next() else {
+                continue;
+            };
+            let words = ["last_insert_rowid", "changes", "raise"];
+            schema.is_personal |= words.iter().any(|word| sql.contains(word));
+        }
+        self.statements.clear();
+        self.schema = schema;
+        Ok(())
+    }
+
+    fn place_of(&self, sql: &str) -> Option<usize> {
+        self.statements.iter().rposition(|kept| *kept.sql == *sql)
+    }
+
+    /// Whether a write is known to take little.
+    fn is_light(&self, write: &Write) -> bool {
+        let known = self.place_of(&write.asked.sql);
+        let known = known.and_then(|place| self.statements.get(place));
+        known.is_some_and(|kept| kept.is_known && kept.give_back == 0 && kept.is_plain)
+    }
+
+    /// Takes the statement out of those that are kept, or prepares it.
+    fn take(&mut self, sql: &Arc<str>) -> Result<Kept, Error> {
+        if let Some(kept) = self
+            .place_of(sql)
+            .and_then(|place| self.statements.remove(place))
+        {
+            return Ok(kept);
+        }
+        let statement = self.session.prepare(sql)?;
+        let statement = statement.ok_or_else(|| Error::Refused("empty statement".to_owned()))?;
+        Ok(Kept {
+            sql: Arc::clone(sql),
+            is_plain: !self.schema.is_personal,
+            statement,
+            is_known: false,
+            give_back: 0,
+        })
+    }
+
+    fn put_back(&mut self, kept: Kept) {
+        if self.statements.len() >= STATEMENTS {
+            self.statements.pop_front();
+        }
+        self.statements.push_back(kept);
+    }
+
+    fn change(&mut self, kept: &mut Kept, write: &Write) -> Result<Changed, Error> {
+        self.session
+            .set_allowance(Some(self.thresholds.inline_instructions));
+        let before = kept.statement.instructions();
+        let total = self.session.total_changes();
+        let mut result = kept
+            .statement
+            .bind(write.asked.params.iter().map(value_ref));
+        while result.is_ok() {
+            match self.session.step(&mut kept.statement) {
+                Ok(Step::Row) => {}
+                Ok(Step::Done) => break,
+                Err(error) => result = Err(error),
+            }
+        }
+        if let Err(error) = kept.statement.reset()
+            && result.is_ok()
+        {
+            result = Err(error);
+        }
+        let took = kept.statement.instructions().saturating_sub(before);
+        let took = took.max(self.session.last_instructions());
+        // Not by the time that it took: a thread that is kept from its core for a moment says nothing about a statement.
+        kept.give_back = if took > self.thresholds.light_instructions
+            || result == Err(Error::AllowanceExceeded)
+        {
+            GIVE_BACK
+        } else {
+            0
+        };
+        kept.is_known = true;
+        if self.session.had_large_values()
+            && let Ok(Some(renewed)) = self.session.prepare(&kept.sql)
+        {
+            kept.statement = renewed;
+        }
+        result?;
+        let rows = self.session.changes();
+        let inserted = kept.statement.inserts() && rows > 0;
+        Ok(Changed {
+            rows,
+            rowid: inserted.then(|| self.session.last_insert_rowid()),
+            total: self.session.total_changes() - total,
+        })
+    }
+
+    /// Runs a write in a transaction by itself.
+    fn run_alone(&mut self, write: &Write) -> Verdict {
+        let mut kept = match self.take(&write.asked.sql) {
+            Ok(kept) => kept,
+            Err(error) => return Verdict::Done(Err(error)),
+        };
+        if kept.give_back > 0 || !kept.is_plain {
+            kept.give_back = kept.give_back.saturating_sub(1);
+            self.put_back(kept);
+            return Verdict::GivenBack;
+        }
+        let changed = self.change(&mut kept, write);
+        let verdict = match changed {
+            // Either the allowance is used up, or something was in the way: its session waits and tries again.
+            Err(Error::AllowanceExceeded | Error::Busy) => {
+                kept.give_back = GIVE_BACK;
+                Verdict::GivenBack
+            }
+            other => Verdict::Done(other),
+        };
+        self.put_back(kept);
+        verdict
+    }
+
+    /// Runs writes in one transaction.
+    fn run_together(&mut self, writes: &[Write]) -> Vec<Verdict> {
+        match self.try_together(writes) {
+            Ok(verdicts) => verdicts,
+            Err(error) => {
+                if self.session.in_transaction() {
+                    self.session.undo();
+                }
+                let verdict = || match &error {
+                    Error::Closed => Verdict::Done(Err(Error::Closed)),
+                    _ => Verdict::GivenBack,
+                };
+                writes.iter().map(|_| verdict()).collect()
+            }
+        }
+    }
+
+    fn try_together(&mut self, writes: &[Write]) -> Result<Vec<Verdict>, Error> {
+        control(&self.session, &mut self.begin)?;
+        let mut verdicts = Vec::with_capacity(writes.len());
+        for write in writes {
+            let mut kept = self.take(&write.asked.sql)?;
+            let changed = self.change(&mut kept, write);
+            self.put_back(kept);
+            match changed {
+                Err(Error::AllowanceExceeded) => verdicts.push(Verdict::GivenBack),
+                Err(error) if !self.session.in_transaction() || !error.is_of_statement() => {
+                    return Err(error);
+                }
+                changed => verdicts.push(Verdict::Done(changed)),
+            }
+        }
+        control(&self.session, &mut self.commit)?;
+        Ok(verdicts)
+    }
+}
+
+fn control(session: &Session, statement: &mut Statement) -> Result<(), Error> {
+    while session.step(statement)? == Step::Row {}
+    statement.reset()
+}
+
+#[cfg(test)]
+mod tests;

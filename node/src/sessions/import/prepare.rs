@@ -1,0 +1,171 @@
+//! What is done with an import once all its pages are there, while its client asks how far it is.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use ferrolite_sql::NEWEST_SCHEMA_FORMAT;
+use ferrolite_sql::convert::{self, Concessions, Target, Watch};
+use tokio::task::JoinHandle;
+
+use super::staging::{Kind, StagingFile, Verdict};
+use super::{Import, PARTS_UNDER_WAY, refused};
+use crate::sessions::export::off;
+use crate::sessions::failure::Failure;
+
+/// How long a client waits at most to hear how far it is.
+const ANSWER_AFTER: Duration = Duration::from_millis(500);
+/// How much of a converted database is read at a time.
+const READ_BYTES: usize = 1 << 20;
+
+/// An import that is being looked at, and made into what a cluster can have. It is given up with this.
+pub(crate) struct Preparing {
+    task: JoinHandle<Result<Import, Failure>>,
+    progress: Arc<Progress>,
+}
+
+/// How far it is. A conversion reads all pages of the old file, and then all of the new one go into the log.
+#[derive(Debug)]
+struct Progress {
+    watch: Watch,
+    /// Pages of the old file.
+    pages: u64,
+    /// How much of the new file is in the log, in pages of the old one.
+    logged: AtomicU64,
+}
+
+impl Preparing {
+    /// Begins, if all pages are there.
+    pub(crate) fn begin(import: Import, concessions: Concessions) -> Result<Self, Failure> {
+        import.expect_all()?;
+        let progress = Arc::new(Progress {
+            watch: Watch::default(),
+            pages: import.pages.into(),
+            logged: AtomicU64::new(0),
+        });
+        let watched = Arc::clone(&progress);
+        let task = tokio::spawn(import.prepare(concessions, watched));
+        Ok(Self { task, progress })
+    }
+
+    /// Waits a moment for the end. Otherwise says how much is done, and of how much.
+    pub(crate) async fn look(&mut self) -> Result<Result<Import, (u64, u64)>, Failure> {
+        match tokio::time::timeout(ANSWER_AFTER, &mut self.task).await {
+            Ok(ended) => Ok(Ok(ended.map_err(|_| failed())??)),
+            Err(_) => {
+                let Progress {
+                    watch,
+                    pages,
+                    logged,
+                } = &*self.progress;
+                let done = watch.pages().min(*pages) + logged.load(Ordering::Relaxed);
+                // The last step is the client's.
+                Ok(Err((done.min(pages * 2 - 1), pages * 2)))
+            }
+        }
+    }
+
+    pub(crate) async fn end(mut self) -> Result<Import, Failure> {
+        (&mut self.task).await.map_err(|_| failed())?
+    }
+}
+
+fn failed() -> Failure {
+    Failure::new(
+        ferrolite_wire::ErrorCode::INTERNAL,
+        "the node failed on this import; see its log",
+    )
+}
+
+impl Drop for Preparing {
+    fn drop(&mut self) {
+        self.progress.watch.give_up();
+        self.task.abort();
+    }
+}
+
+impl Import {
+    /// Looks at the file, and if it has to be another, makes that and puts it into the log in place of this one.
+    async fn prepare(
+        mut self,
+        concessions: Concessions,
+        progress: Arc<Progress>,
+    ) -> Result<Self, Failure> {
+        let kind = Kind {
+            page_size: self.cluster_page_size,
+            schema_format: self.schema_format,
+            is_foreign: self.writer.is_none(),
+        };
+        if self.aside.examine(kind, concessions.clone()).await? == Verdict::Fits {
+            self.is_ready = true;
+            return Ok(self);
+        }
+        self.abandon();
+        let new = self.convert(concessions, &progress).await?;
+        let kind = Kind {
+            schema_format: NEWEST_SCHEMA_FORMAT,
+            is_foreign: false,
+            ..kind
+        };
+        if new.examine(kind, Concessions::default()).await? == Verdict::Converts {
+            return Err(refused(
+                "it has something that this node can neither use nor convert; make a new file: sqlite3 FILE .dump | sqlite3 NEWFILE",
+            ));
+        }
+        self.log(&new, &progress).await?;
+        self.aside = new;
+        self.is_ready = true;
+        Ok(self)
+    }
+
+    async fn convert(
+        &self,
+        concessions: Concessions,
+        progress: &Arc<Progress>,
+    ) -> Result<StagingFile, Failure> {
+        let bytes = u64::from(self.pages) * self.page_size as u64 * 3;
+        let store = Arc::clone(&self.handle.store);
+        off(move || store.space.check(bytes)).await??;
+        let target = Target {
+            page_size: self.cluster_page_size,
+            schema_cookie: self.cookie,
+            schema_format: self.schema_format,
+        };
+        let (old, new) = (
+            self.aside.path().to_owned(),
+            StagingFile::create(&self.handle)?,
+        );
+        let progress = Arc::clone(progress);
+        // The new file belongs to the work, so that it is gone when nobody waits for that any more.
+        let convert = move || {
+            let found = convert::convert(&old, new.path(), &target, &concessions, &progress.watch);
+            found.map(|found| (new, found))
+        };
+        match off(convert).await?? {
+            (new, None) => Ok(new),
+            (_, Some(obstacle)) => Err(refused(&obstacle.to_string())),
+        }
+    }
+
+    /// Puts a database that is in a file into the log.
+    async fn log(&mut self, file: &StagingFile, progress: &Progress) -> Result<(), Failure> {
+        let page_size = self.cluster_page_size as usize;
+        let pages = file.len()? / page_size as u64;
+        self.begin_transaction()?;
+        self.next_page = 1;
+        self.pages = u32::try_from(pages).unwrap_or(u32::MAX);
+        let (mut at, end) = (0, pages * page_size as u64);
+        while at < end {
+            let left = usize::try_from(end - at).unwrap_or(usize::MAX);
+            let chunk = file.read(at, left.min(READ_BYTES)).await?;
+            for image in chunk.chunks_exact(page_size) {
+                self.push(image)?;
+            }
+            at += chunk.len() as u64;
+            let done = progress.pages * at / end;
+            progress.logged.store(done, Ordering::Relaxed);
+            self.wait(PARTS_UNDER_WAY).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,160 @@
+//! The pages of an import as a file, until it is known what they are.
+
+use std::fs::File;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ferrolite_pager::validate::{self, ForeignText, ForeignTexts};
+use ferrolite_sql::convert::{self, Concessions};
+use ferrolite_sql::foreign;
+
+use super::refused;
+use crate::error::Error;
+use crate::replica::handle::Handle;
+use crate::sessions::export::off;
+use crate::sessions::failure::Failure;
+
+/// A file that is gone with this.
+pub(super) struct StagingFile {
+    file: Arc<File>,
+    path: PathBuf,
+}
+
+/// What can be done with a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// It can be a cluster's as it is.
+    Fits,
+    /// One can be made of it, unless that finds something.
+    Converts,
+}
+
+/// What is known of the file besides what it says.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Kind {
+    /// Bytes of a page of the cluster.
+    pub(super) page_size: u32,
+    /// The schema format that it had.
+    pub(super) schema_format: u32,
+    /// Whether its pages are other ones than the cluster's.
+    pub(super) is_foreign: bool,
+}
+
+impl StagingFile {
+    pub(super) fn create(handle: &Handle) -> Result<Self, Error> {
+        let path = handle.store.new_import();
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&path)
+            .map_err(|error| Error::io(format!("creating {}", path.display()), error))?;
+        Ok(Self {
+            file: Arc::new(file),
+            path,
+        })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) async fn write(&self, pages: Bytes, at: u64) -> Result<(), Failure> {
+        let file = Arc::clone(&self.file);
+        off(move || file.write_all_at(&pages, at))
+            .await?
+            .map_err(|error| match Error::io("keeping an import aside", error) {
+                error if error.is_full() => Failure::full(0),
+                error => error.into(),
+            })
+    }
+
+    /// Reads `len` bytes from `at` on.
+    pub(super) async fn read(&self, at: u64, len: usize) -> Result<Vec<u8>, Failure> {
+        let file = Arc::clone(&self.file);
+        let read = move || {
+            let mut bytes = vec![0; len];
+            file.read_exact_at(&mut bytes, at).map(|()| bytes)
+        };
+        let read = off(read).await?;
+        read.map_err(|error| Error::io("reading a database that was converted", error).into())
+    }
+
+    /// Bytes of the file.
+    pub(super) fn len(&self) -> Result<u64, Error> {
+        let metadata = self.file.metadata();
+        let metadata = metadata
+            .map_err(|error| Error::io("looking at a database that was converted", error))?;
+        Ok(metadata.len())
+    }
+
+    /// Refuses what is damaged, and says what can be done with the rest.
+    pub(super) async fn examine(
+        &self,
+        kind: Kind,
+        concessions: Concessions,
+    ) -> Result<Verdict, Failure> {
+        let path = self.path.clone();
+        off(move || examine(&path, kind, &concessions)).await?
+    }
+}
+
+fn examine(path: &Path, kind: Kind, concessions: &Concessions) -> Result<Verdict, Failure> {
+    let (report, texts) = match validate::examine_texts(path) {
+        Ok(examined) => examined,
+        // Not with the path: the file is another one to its owner.
+        Err(ferrolite_pager::Error::NotADatabase { reason, .. }) => return Err(refused(&reason)),
+        Err(error) => return Err(Error::from(error).into()),
+    };
+    if let Some(first) = report.problems.first() {
+        return Err(refused(&format!(
+            "it is damaged: {first}; PRAGMA integrity_check lists what is wrong. To save what can be read, run: \
+             sqlite3 FILE .dump | sed 's/^ROLLBACK.*/COMMIT;/' | sqlite3 NEWFILE"
+        )));
+    }
+    if !concessions.lossy && texts.count > 0 {
+        return Err(refused(&not_utf8(&texts)));
+    }
+    if kind.is_foreign || *concessions != Concessions::default() || convert::is_needed(path)? {
+        return Ok(Verdict::Converts);
+    }
+    // What the engine cannot do with the file as it is may be possible with one that is made of it.
+    match foreign::examine(path, kind.page_size, kind.schema_format)? {
+        Some(_) => Ok(Verdict::Converts),
+        None => Ok(Verdict::Fits),
+    }
+}
+
+fn not_utf8(texts: &ForeignTexts) -> String {
+    let place = |text: &ForeignText| {
+        let row = text.row_id;
+        let row = row.map_or_else(String::new, |row| format!(", row {row}"));
+        format!("table {}{row}, column {}", text.table, text.column + 1)
+    };
+    let named: Vec<String> = texts.named.iter().map(place).collect();
+    let others = match texts.count.saturating_sub(named.len() as u64) {
+        0 => String::new(),
+        others => format!("; and {others} more"),
+    };
+    format!(
+        "texts that are not in UTF-8 are in {}{others}. If they are in Latin-1, run: \
+         sqlite3 FILE .dump | iconv -f LATIN1 -t UTF-8 | sqlite3 NEWFILE; or import the file with --lossy, which puts U+FFFD in the place \
+         of what is no text",
+        named.join("; "),
+    )
+}
+
+impl Drop for StagingFile {
+    fn drop(&mut self) {
+        if let Err(error) = std::fs::remove_file(&self.path) {
+            log::warn!(
+                error:%,
+                path:% = self.path.display();
+                "cannot remove what is left of an import"
+            );
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Files that come as a row of bytes, whose length nobody has told.
+//!
+//! They are gathered aside before the import begins, so that nobody waits for the write lock as long as their owner takes to send them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use ferrolite_sql::convert::Concessions;
+
+use super::staging::StagingFile;
+use super::{Announced, Import, Preparing, refused};
+use crate::replica::handle::Handle;
+use crate::sessions::export::off;
+use crate::sessions::failure::Failure;
+
+/// So many bytes are written and read at a time.
+const PART_BYTES: usize = 1 << 20;
+/// Of the header.
+const HEADER_BYTES: usize = 100;
+
+/// See the [module](self). What came is gone with this.
+pub(crate) struct Uploaded {
+    handle: Handle,
+    aside: StagingFile,
+    written: u64,
+    waiting: BytesMut,
+}
+
+impl Uploaded {
+    pub(crate) fn new(handle: &Handle) -> Result<Self, Failure> {
+        Ok(Self {
+            handle: handle.clone(),
+            aside: StagingFile::create(handle)?,
+            written: 0,
+            waiting: BytesMut::new(),
+        })
+    }
+
+    /// Takes the next bytes.
+    pub(crate) async fn push(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.waiting.extend_from_slice(bytes);
+        if self.waiting.len() < PART_BYTES {
+            return Ok(());
+        }
+        self.write().await
+    }
+
+    async fn write(&mut self) -> Result<(), Failure> {
+        let part = self.waiting.split().freeze();
+        let (store, bytes) = (Arc::clone(&self.handle.store), part.len() as u64);
+        off(move || store.space.check(bytes)).await??;
+        self.aside.write(part, self.written).await?;
+        self.written += bytes;
+        Ok(())
+    }
+
+    /// Replaces the database `name` by what came, on the leader. `user` is who does that.
+    pub(crate) async fn import(
+        mut self,
+        name: &str,
+        user: Option<Arc<str>>,
+        busy_timeout: Duration,
+    ) -> Result<(), Failure> {
+        self.write().await?;
+        if self.written < HEADER_BYTES as u64 {
+            return Err(refused("it is no SQLite database"));
+        }
+        let header = self.aside.read(0, HEADER_BYTES).await?;
+        let announced = announced(&header, self.written);
+        let announced = announced.ok_or_else(|| refused("it is cut off, or no SQLite database"))?;
+        let mut import = Import::begin(&self.handle, name, announced, busy_timeout).await?;
+        let page_size = usize::try_from(announced.page_size).unwrap_or(usize::MAX);
+        let (mut page, at_once) = (0, PART_BYTES as u64 / announced.page_size);
+        while page < announced.pages {
+            let count = at_once.min(announced.pages - page);
+            let len = usize::try_from(count).unwrap_or(0) * page_size;
+            let pages = self.aside.read(page * announced.page_size, len).await?;
+            import.take(page + 1, &pages).await?;
+            page += count;
+        }
+        // The import has a copy of its own.
+        drop(self);
+        let import = Preparing::begin(import, Concessions::default())?;
+        import.end().await?.commit(user).await
+    }
+}
+
+/// What a header says of its file, which has `len` bytes.
+fn announced(header: &[u8], len: u64) -> Option<Announced> {
+    let page_size = header.get(16..).and_then(<[u8]>::first_chunk::<2>)?;
+    let page_size = match u16::from_be_bytes(*page_size) {
+        1 => 65536,
+        size => u64::from(size),
+    };
+    let field = |at: usize| {
+        let field = header.get(at..).and_then(<[u8]>::first_chunk::<4>)?;
+        Some(u32::from_be_bytes(*field))
+    };
+    let in_file = len.checked_div(page_size)?;
+    // Old programs write no number of pages, or leave one that was true before.
+    let is_true = field(24) == field(92);
+    let told = field(28).filter(|pages| *pages > 0 && is_true);
+    let pages = told.map_or(in_file, u64::from);
+    (pages <= in_file).then_some(Announced {
+        page_size,
+        pages,
+        replaces: true,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+    use super::*;
+
+    /// The number of pages is the header's where that is true, else the file's; a file that is cut off is none.
+    #[test]
+    fn pages_of_a_file() {
+        let mut header = [0; HEADER_BYTES];
+        header[16..18].copy_from_slice(&4096_u16.to_be_bytes());
+        let pages = |header: &[u8], len| announced(header, len).map(|file| file.pages);
+        assert_eq!(pages(&header, 3 * 4096 + 1), Some(3));
+        header[31] = 2;
+        assert_eq!(pages(&header, 3 * 4096), Some(2));
+        assert_eq!(pages(&header, 4096), None);
+        header[27] = 1;
+        assert_eq!(pages(&header, 4096), Some(1));
+        header[16..18].fill(0);
+        assert_eq!(pages(&header, 4096), None);
+    }
+}

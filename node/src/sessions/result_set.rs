@@ -1,0 +1,173 @@
+//! Results as values, with all that is known of their statement: its columns and their types, and what it has done.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ferrolite_sql::{Columns, Error, Statement, Step, ValueRef};
+use ferrolite_wire::Value;
+
+use super::client_session::{ClientSession, Effect};
+use super::params::LARGE_BYTES;
+use super::statements::CachedStatement;
+use super::streaming::{RowFormat, Sink};
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) enum ResultSet {}
+
+/// What is known of a statement when it begins to run.
+#[derive(Debug, Clone)]
+pub(crate) struct Head {
+    pub(crate) columns: Arc<Columns>,
+    /// Whether it needs no right to write.
+    pub(crate) only_reads: bool,
+}
+
+/// What a statement has done.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Done {
+    /// How many rows it has changed itself, and the rowid that was inserted last in its session.
+    pub(crate) effect: Effect,
+    /// How many parameters it has.
+    pub(crate) parameters: usize,
+    /// Where the text goes on after it.
+    pub(crate) end: usize,
+}
+
+/// Some of a result.
+#[derive(Debug, Default)]
+pub(crate) struct Part {
+    /// In the first.
+    pub(crate) head: Option<Head>,
+    /// Rows, one after the other.
+    pub(crate) values: Vec<Value>,
+    /// In the last.
+    pub(crate) done: Option<Done>,
+    /// How much memory the values take.
+    bytes: usize,
+}
+
+impl Head {
+    pub(super) fn of(statement: &mut Statement) -> Self {
+        Self {
+            columns: statement.columns(),
+            only_reads: !statement.needs_write_lock(),
+        }
+    }
+
+    /// That of a write without rows.
+    pub(super) fn of_write() -> Self {
+        Self {
+            columns: Arc::new(Columns {
+                names: Vec::new(),
+                declared: Vec::new(),
+                tables: Vec::new(),
+            }),
+            only_reads: false,
+        }
+    }
+}
+
+impl Part {
+    /// The whole result of a statement that has no rows.
+    pub(super) fn of_effect(head: Head, done: Done) -> Self {
+        Self {
+            head: Some(head),
+            done: Some(done),
+            ..Self::default()
+        }
+    }
+
+    /// The whole result of a statement that the engine does not know. It may have a column with one value.
+    pub(super) fn of_setting(shown: Option<(&str, Value)>, end: usize) -> Self {
+        let (name, value) = shown.unzip();
+        let head = Head {
+            columns: Arc::new(Columns {
+                names: name.map(str::to_owned).into_iter().collect(),
+                declared: value.iter().map(|_| None).collect(),
+                tables: value.iter().map(|_| None).collect(),
+            }),
+            only_reads: true,
+        };
+        let done = Done {
+            effect: Effect::default(),
+            parameters: 0,
+            end,
+        };
+        Self {
+            values: value.into_iter().collect(),
+            ..Self::of_effect(head, done)
+        }
+    }
+
+    fn push(&mut self, value: ValueRef<'_>) -> usize {
+        let value = match value {
+            ValueRef::Null => Value::Null,
+            ValueRef::Integer(integer) => Value::Integer(integer),
+            ValueRef::Real(real) => Value::Float(real),
+            ValueRef::Text(text) => Value::Text(text.to_owned()),
+            ValueRef::Blob(bytes) => Value::Blob(Bytes::copy_from_slice(bytes)),
+        };
+        let content = value.as_ref().content_len();
+        self.bytes += size_of::<Value>() + content;
+        self.values.push(value);
+        content
+    }
+}
+
+impl RowFormat for ResultSet {
+    type Part = Part;
+
+    fn make(
+        session: &mut ClientSession,
+        cached: &mut CachedStatement,
+        sink: &mut impl Sink<Self>,
+    ) -> Result<Part, Error> {
+        let rowid = session.sql.last_insert_rowid();
+        let changes = session.sql.total_changes();
+        // The columns are known for certain once it runs.
+        let mut step = session.sql.step(&mut cached.statement)?;
+        let mut part = Part {
+            head: Some(Head::of(&mut cached.statement)),
+            ..Part::default()
+        };
+        while step == Step::Row {
+            for value in cached.statement.row() {
+                cached.had_large_rows |= part.push(value) > LARGE_BYTES;
+            }
+            if part.bytes > session.thresholds.batch_bytes {
+                sink.take(std::mem::take(&mut part))?;
+            }
+            step = session.sql.step(&mut cached.statement)?;
+        }
+        let statement = &cached.statement;
+        let mut effect = session.counters.known();
+        if may_change_rows(statement) {
+            effect = session.counters.after(&session.sql, statement, rowid);
+            if session.sql.total_changes() == changes {
+                effect.rows_affected = 0;
+            }
+        }
+        part.done = Some(Done {
+            effect,
+            parameters: statement.parameter_count(),
+            end: statement.tail(),
+        });
+        Ok(part)
+    }
+
+    fn bytes(part: &Part) -> usize {
+        part.bytes
+    }
+
+    fn shows(part: &Part) -> bool {
+        // That there are no rows tells something as well.
+        let head = part.head.as_ref();
+        head.is_some_and(|head| !head.columns.names.is_empty())
+    }
+}
+
+/// Whether a statement is an INSERT, UPDATE or DELETE, or a query that writes what it needs on its way.
+fn may_change_rows(statement: &Statement) -> bool {
+    statement.needs_write_lock() && statement.is_ordinary() && !statement.is_transaction_control()
+}

@@ -1,0 +1,266 @@
+//! The data of a dqlite or cowsql server, taken over as that of a new cluster.
+//!
+//! The databases are made into what a cluster has, like those of an import, and go into a log after the founder. So what comes of it is
+//! an ordinary data directory, and the node starts on it as after a crash. Nothing in the old directory is changed, and the new one may
+//! lie in the same place.
+//!
+//! Everything is written aside. When it is complete it gets a name that says so, and is moved to its place part by part, the file that
+//! makes it a data directory last. A crash before that name begins again, one after it goes on.
+//!
+//! **Several servers** cannot each take over what they have: they would found as many clusters. Nor can they go on with their logs and
+//! votes as one, entry by entry: the old directories stay, and what is converted a second time would vote again. So a node by itself
+//! refuses what has several members, and somebody decides whose data goes on.
+
+use std::fs::File;
+use std::io::{BufReader, Read};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use ferrolite_consensus::{EntryKind, Index, Role, bootstrap};
+use ferrolite_dqlite_files::{self as dqlite, Database};
+use ferrolite_pager::validate;
+use ferrolite_sql::convert::{Concessions, Target, Watch, convert};
+use ferrolite_sql::{NEWEST_SCHEMA_FORMAT, foreign, schema_cookie, schema_format};
+use ferrolite_wal::Record;
+use ferrolite_wal::backend::{Backend, DirBackend};
+use ferrolite_wal::frames::PartWriter;
+
+use crate::environment::Environment;
+use crate::error::Error;
+use crate::options::Options;
+use crate::storage;
+use crate::storage::identity::is_data_directory;
+use crate::storage::recovered_members::{self, DATA, move_into, remove};
+use crate::storage::store::Store;
+
+/// What is being made.
+const UNFINISHED: &str = "takeover.new";
+/// What only has to be moved.
+const FINISHED: &str = "takeover";
+/// The term of the first entries.
+const TERM: u64 = 1;
+
+/// A node's wish to have what a dqlite server had.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct DqliteMigration {
+    /// The server's directory. If there is none, files of dqlite may still lie in the node's own.
+    pub(crate) from: Option<PathBuf>,
+    /// Whether the cluster had other servers, which are not to take over what they have.
+    pub(crate) alone: bool,
+}
+
+/// Makes a node's data directory what it has to be before the node opens it: it takes over what a dqlite server has left, and goes on
+/// with what was left for [several nodes](successors). `joins` tells that the node gets its data from others. Returns the
+/// role that the node waits for, if it is to get its data from a founder, and does not found a cluster then.
+pub(crate) fn prepare(
+    directory: &Path,
+    (id, address): (u64, &str),
+    wish: &DqliteMigration,
+    joins: bool,
+    options: &Options,
+) -> Result<Option<Role>, Error> {
+    finish(directory)?;
+    let successors = recovered_members::named(directory)?;
+    let decided = successors.map(|members| recovered_members::is_founder(&members, id));
+    if decided.unwrap_or(!joins) && !is_data_directory(directory) {
+        let from = wish.from.as_deref().unwrap_or(directory);
+        if let Some(old) = left(from)? {
+            if old.members().len() > 1 && !wish.alone && decided.is_none() {
+                return Err(several(&old));
+            }
+            take_over(&old, directory, (id, address), options)?;
+        }
+    }
+    recovered_members::claim(directory, id)
+}
+
+/// The directory of a dqlite server that has belonged to a cluster, if there is one.
+fn left(from: &Path) -> Result<Option<dqlite::Directory>, Error> {
+    let Some(old) = dqlite::Directory::open(from)? else {
+        return Ok(None);
+    };
+    match old.cut_off() {
+        _ if !old.members().is_empty() => Ok(Some(old)),
+        Some(place) => Err(refused(
+            from,
+            format!(
+                "nothing can be read from {place} on, where its data begins. If it never had any, remove its files"
+            ),
+        )),
+        None => Ok(None),
+    }
+}
+
+fn several(old: &dqlite::Directory) -> Error {
+    let members = old.members().iter();
+    let members: Vec<_> = members
+        .map(|m| format!("{} at {}", m.id, m.address))
+        .collect();
+    let directory = old.path().display();
+    let reason = format!(
+        "it was one of {count} servers ({members}), which would found as many clusters. Find the one whose last entry has the highest term, \
+         and among those the highest number (ferrolite import-dqlite {directory} --list). If it belongs to a program such as LXD, have that \
+         name the members anew there (lxd cluster edit, incus admin cluster edit, dqlite_node_recover_ext), and copy its directory to the \
+         others. If not, start one node with an empty directory and --bootstrap, and the others with empty directories and --join. Then load \
+         that server's databases: ferrolite import-dqlite {directory} --servers HOST:PORT",
+        count = members.len(),
+        members = members.join(", "),
+    );
+    refused(old.path(), reason)
+}
+
+fn refused(from: &Path, reason: String) -> Error {
+    Error::NotTakenOver {
+        from: from.to_owned(),
+        reason,
+    }
+}
+
+/// Makes `directory` that of a node which has founded a cluster, with the databases of a dqlite server.
+fn take_over(
+    old: &dqlite::Directory,
+    directory: &Path,
+    founder: (u64, &str),
+    options: &Options,
+) -> Result<(), Error> {
+    let root = DirBackend::open(directory)?;
+    let place = directory.join(UNFINISHED);
+    // What an earlier attempt has left.
+    remove(&place)?;
+    let made = make(old, &place, founder, options);
+    let databases = match made {
+        Ok(databases) => databases,
+        Err(error) => {
+            remove(&place)?;
+            return Err(error);
+        }
+    };
+    root.rename(UNFINISHED, FINISHED)
+        .and_then(|()| root.sync())
+        .map_err(|error| Error::io("taking over a dqlite server", error))?;
+    drop(root);
+    finish(directory)?;
+    log::info!(
+        "this directory was a dqlite server's: its databases ({}) are this node's now. The old files in {} stay as they were, and \
+         are not used any more",
+        databases.join(", "),
+        old.path().display()
+    );
+    Ok(())
+}
+
+/// Makes the whole directory at `place`. Returns the names of the databases.
+fn make(
+    old: &dqlite::Directory,
+    place: &Path,
+    (id, address): (u64, &str),
+    options: &Options,
+) -> Result<Vec<String>, Error> {
+    let (store, _) = storage::open(Environment::system(place)?, id, options)?;
+    store.found_cluster(id, address, bootstrap)?;
+    let files = place.join("dqlite");
+    let unable = |error| Error::io(format!("making {}", files.display()), error);
+    let created = std::fs::DirBuilder::new().mode(0o700).create(&files);
+    created.map_err(unable)?;
+    let mut last = 1;
+    let mut names = Vec::new();
+    for database in old.write_databases(&files)? {
+        let new = database.path.with_extension("new");
+        adapt(&database, &new, old.path(), options.page_size)?;
+        std::fs::remove_file(&database.path).map_err(unable)?;
+        last = log_database(&store, &database.name, &new, last)?;
+        std::fs::remove_file(&new).map_err(unable)?;
+        names.push(database.name);
+    }
+    store.log.sync()?;
+    Ok(names)
+}
+
+/// Makes the file `new`, which a cluster can have, of a database.
+fn adapt(database: &Database, new: &Path, from: &Path, page_size: u32) -> Result<(), Error> {
+    let Database { name, path, .. } = database;
+    let refuse = |why: String| {
+        refused(
+            from,
+            format!(
+                "its database {name} cannot be a cluster's: {why}. ferrolite import-dqlite loads the others, and has options for this one"
+            ),
+        )
+    };
+    ferrolite_pager::file_name(name)?;
+    let (report, texts) = validate::examine_texts(path.as_path())?;
+    if let Some(first) = report.problems.first() {
+        return Err(refuse(format!("it is damaged: {first}")));
+    }
+    if texts.count > 0 {
+        return Err(refuse(format!(
+            "{} of its texts are not in UTF-8",
+            texts.count
+        )));
+    }
+    let first = first_page(path)?;
+    let target = Target {
+        page_size,
+        schema_cookie: schema_cookie(&first).unwrap_or(0),
+        schema_format: schema_format(&first),
+    };
+    let obstacle = convert(
+        path,
+        new,
+        &target,
+        &Concessions::default(),
+        &Watch::default(),
+    )?;
+    let obstacle = match obstacle {
+        None => foreign::examine(new, page_size, NEWEST_SCHEMA_FORMAT)?,
+        found => found,
+    };
+    obstacle.map_or(Ok(()), |obstacle| Err(refuse(obstacle.to_string())))
+}
+
+fn first_page(path: &Path) -> Result<Vec<u8>, Error> {
+    let mut page = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(512).read_to_end(&mut page));
+    read.map_err(|error| Error::io(format!("reading {}", path.display()), error))?;
+    Ok(page)
+}
+
+/// Appends a database as one transaction after the entry `last`. Returns the last entry then.
+fn log_database(store: &Store, name: &str, path: &Path, last: Index) -> Result<Index, Error> {
+    let unable = |error| Error::io(format!("reading {}", path.display()), error);
+    let mut index = last;
+    let mut append = |payload| {
+        index += 1;
+        store.log.append(&[Record {
+            index,
+            term: TERM,
+            kind: EntryKind::Normal.to_byte(),
+            payload,
+        }])
+    };
+    let mut writer = PartWriter::new(name, store.page_size, store.next_transaction())?;
+    let file = File::open(path).map_err(unable)?;
+    let pages = file.metadata().map_err(unable)?.len() / u64::from(store.page_size);
+    let pages = u32::try_from(pages).unwrap_or(u32::MAX);
+    let mut file = BufReader::with_capacity(1 << 20, file);
+    let mut page = vec![0; store.page_size as usize];
+    for number in 1..=pages {
+        file.read_exact(&mut page).map_err(unable)?;
+        if let (_, Some(part)) = writer.push(number, &page)? {
+            append(part)?;
+        }
+    }
+    append(writer.finish(pages))?;
+    Ok(index)
+}
+
+/// Moves a directory that is complete to its place, if there is one.
+pub(super) fn finish(directory: &Path) -> Result<(), Error> {
+    let made = directory.join(FINISHED);
+    if is_data_directory(&made) {
+        for name in DATA {
+            move_into(&made, directory, name)?;
+        }
+    }
+    remove(&made)
+}

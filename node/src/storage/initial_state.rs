@@ -1,0 +1,127 @@
+//! What a node knows of the past when it starts, for the consensus: read from the log, or made by founding a cluster.
+
+use ferrolite_consensus as consensus;
+use ferrolite_consensus::{
+    Configuration, Entry, EntryKind, HardState, Member, Position, Recovered, Role,
+};
+use ferrolite_wal::Record;
+
+use crate::environment::Random;
+use crate::error::Error;
+use crate::storage::deletion::is_deletion_entry;
+use crate::storage::membership;
+use crate::storage::store::Store;
+
+/// What the consensus needs to know about the past.
+#[derive(Debug)]
+pub(crate) struct InitialState {
+    pub(crate) recovered: Recovered,
+    /// The last entry that the files hold and that deletes a database, if the log may have something of that.
+    pub(crate) deletion: Option<u64>,
+}
+
+impl InitialState {
+    /// Whether the node has never belonged to a cluster. An interrupted bootstrap may have left its first entry.
+    pub(crate) fn is_fresh(&self) -> bool {
+        self.recovered.hard_state.cluster == 0 && self.recovered.last_index <= 1
+    }
+
+    pub(crate) fn cluster(&self) -> u128 {
+        self.recovered.hard_state.cluster
+    }
+}
+
+impl Store {
+    /// What the consensus needs to know of the log.
+    pub(super) fn past(&self, hard_state: HardState) -> Result<InitialState, Error> {
+        let (boundary_index, boundary_term) = self.log.base();
+        let mut recovered = Recovered::empty();
+        recovered.hard_state = hard_state;
+        recovered.boundary = Position::new(boundary_index, boundary_term);
+        recovered.last_index = boundary_index;
+        let known = membership::load(self.directory())?;
+        recovered.configuration = known
+            .into_iter()
+            .rev()
+            .find(|(index, _)| *index <= boundary_index);
+        recovered.applied = self.mark.done();
+        recovered.damaged_from = self.log.damaged().first().map(|damage| damage.first);
+        let last = self.log.last_index();
+        let end = recovered
+            .damaged_from
+            .unwrap_or(u64::MAX)
+            .min(last.saturating_add(1));
+        let (done, mut deletion) = (recovered.applied, None);
+        self.scan(boundary_index.saturating_add(1), end, |entry| {
+            recovered.push(&entry)?;
+            let is_normal = entry.kind == EntryKind::Normal;
+            if entry.index <= done && is_normal && is_deletion_entry(&entry.payload)? {
+                deletion = Some(entry.index);
+            }
+            Ok(())
+        })?;
+        let first = self.log.first_index();
+        let deletion = deletion.filter(|index| *index > first || self.log.has_remains());
+        if recovered.damaged_from.is_some() {
+            recovered.last_index = last.max(recovered.last_index);
+            recovered.terms = terms(&self.log.term_runs(), recovered.hard_state.term);
+        }
+        if self.has_lost_end() {
+            recovered.lose_end();
+        }
+        Ok(InitialState {
+            recovered,
+            deletion,
+        })
+    }
+
+    /// Makes this node the founder and only member of a new cluster.
+    pub(crate) fn found_cluster(
+        &self,
+        id: u64,
+        address: &str,
+        bootstrap: impl Fn(u128, &Configuration) -> (HardState, Entry),
+    ) -> Result<InitialState, Error> {
+        let member = Member::new(id, Role::Voter, address).with_incarnation(self.incarnation());
+        let configuration = Configuration::new(vec![member]).map_err(consensus::Error::from)?;
+        let cluster = random_cluster(self.random())?;
+        let (state, first) = bootstrap(cluster, &configuration);
+        // The entry first: a crash in between leaves a directory without a cluster, which founds one again.
+        self.log.append(&[Record {
+            index: first.index,
+            term: first.term,
+            kind: first.kind.to_byte(),
+            payload: first.payload.clone(),
+        }])?;
+        self.log.sync()?;
+        self.save_hard_state(&state)?;
+        Ok(InitialState {
+            recovered: Recovered::from_entries(state, &[first], 0)?,
+            deletion: None,
+        })
+    }
+}
+
+/// A number for a new cluster.
+pub(crate) fn random_cluster(random: &dyn Random) -> Result<u128, Error> {
+    Ok(u128::from(random.next()?) << 64 | u128::from(random.next()?.max(1)))
+}
+
+/// The log's terms as the consensus wants them: damaged entries whose term is not known have the highest that they can have,
+/// that of the next ones, or `last`.
+fn terms(runs: &[ferrolite_wal::TermRun], last: u64) -> Vec<consensus::TermRun> {
+    let mut terms: Vec<consensus::TermRun> = Vec::new();
+    let mut next = last;
+    for run in runs.iter().rev() {
+        next = if run.term == 0 { next } else { run.term };
+        match terms.last_mut() {
+            Some(later) if later.term == next => later.first = run.first_index,
+            _ => terms.push(consensus::TermRun {
+                first: run.first_index,
+                term: next,
+            }),
+        }
+    }
+    terms.reverse();
+    terms
+}

@@ -1,0 +1,338 @@
+//! The last images of pages that went into the log, kept in memory for a while.
+//!
+//! Two need them, and both soon after. The replica writes the next change of a page as the
+//! [difference](ferrolite_wal::frames#differences) against its last image. And the engine's other connections read the page,
+//! which without this would be put together again out of a chain of differences for each of them.
+//!
+//! Memory is for the pages that are written again and again. Of the others, rows here and there in a large table, only the
+//! place is remembered, for as long as a difference may reach back to it. Before such a page is written, its last image is
+//! [read back](PageImageCache::recall) from the log, while the replica does something else.
+//!
+//! An image is known by the place in the log that it stands at, and by nothing else: so it does not matter whether it is
+//! still the page's newest, or whether the database has been closed or replaced meanwhile. Only when the log itself may
+//! have become another, because leadership was lost, are they forgotten.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use ferrolite_consensus::Index;
+use ferrolite_wal::frames::Base;
+use ferrolite_wal::view::FramePlace;
+
+/// Memory for images, of all databases together.
+const MAX_BYTES: usize = 2 << 20;
+/// Maximum further pages of which only the place is known. More than that, written whole, are as much log as differences can
+/// refer back over.
+const MAX_PLACES: usize = 16_384;
+
+/// An image of a page, and where the log has it.
+#[derive(Debug, Clone)]
+pub(crate) struct Logged {
+    pub(crate) place: FramePlace,
+    /// How many differences it stands on in the log.
+    pub(crate) depth: u8,
+    /// The entry with the whole image that these stand on.
+    pub(crate) root: Index,
+    pub(crate) image: Bytes,
+}
+
+impl Logged {
+    /// The image as the base of a difference.
+    pub(crate) fn base(&self) -> Base<'_> {
+        Base {
+            place: self.place,
+            depth: self.depth,
+            root: self.root,
+            image: &self.image,
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Kept {
+    /// With an empty image, if only the place is known.
+    logged: Logged,
+    /// Its place in [`State::order`], or in [`State::places`].
+    used: u64,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    databases: HashMap<Arc<str>, HashMap<u32, Kept>>,
+    /// The pages by when they were written or changed last, which is when they are worth something.
+    order: BTreeMap<u64, (Arc<str>, u32)>,
+    /// The same for pages of which only the place is known.
+    places: BTreeMap<u64, (Arc<str>, u32)>,
+    next: u64,
+    bytes: usize,
+    /// No difference refers to an entry before this one.
+    anchor: Index,
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct PageImageCache {
+    state: Mutex<State>,
+    max_bytes: usize,
+}
+
+impl Default for PageImageCache {
+    fn default() -> Self {
+        Self::within(MAX_BYTES)
+    }
+}
+
+impl State {
+    /// Keeps an image, in place of the one before.
+    fn put(&mut self, name: &Arc<str>, page_no: u32, logged: Logged) {
+        debug_assert!(
+            logged.root <= logged.place.index,
+            "an image stands on a later entry than its own"
+        );
+        let used = self.next;
+        self.next += 1;
+        self.bytes += logged.image.len();
+        self.order.insert(used, (Arc::clone(name), page_no));
+        let pages = self.databases.entry(Arc::clone(name)).or_default();
+        let index = logged.place.index;
+        if let Some(before) = pages.insert(page_no, Kept { logged, used }) {
+            debug_assert!(
+                before.logged.place.index <= index,
+                "an older image takes the place of a newer one"
+            );
+            self.bytes -= before.logged.image.len();
+            self.order.remove(&before.used);
+            self.places.remove(&before.used);
+        }
+    }
+
+    /// Those that nobody has written for longest give way, the images first.
+    fn shrink(&mut self, max_bytes: usize) {
+        while self.bytes > max_bytes
+            && let Some((used, (name, page_no))) = self.order.pop_first()
+        {
+            let pages = self.databases.get_mut(&name);
+            if let Some(kept) = pages.and_then(|pages| pages.get_mut(&page_no)) {
+                self.bytes -= kept.logged.image.len();
+                kept.logged.image = Bytes::new();
+                if kept.logged.root >= self.anchor {
+                    self.places.insert(used, (name, page_no));
+                } else {
+                    self.forget(&name, page_no);
+                }
+            }
+        }
+        while self.places.len() > MAX_PLACES
+            && let Some((_, (name, page_no))) = self.places.pop_first()
+        {
+            self.forget(&name, page_no);
+        }
+    }
+
+    fn forget(&mut self, name: &Arc<str>, page_no: u32) {
+        if let Some(pages) = self.databases.get_mut(name) {
+            pages.remove(&page_no);
+            if pages.is_empty() {
+                self.databases.remove(name);
+            }
+        }
+    }
+}
+
+impl PageImageCache {
+    /// With this much memory for images.
+    pub(crate) fn within(max_bytes: usize) -> Self {
+        Self {
+            state: Mutex::default(),
+            max_bytes,
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Each change below is complete before the guard is dropped.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The last image of a page, if it is here.
+    pub(crate) fn last(&self, database: &str, page_no: u32) -> Option<Logged> {
+        let state = self.state();
+        let kept = state.databases.get(database)?.get(&page_no)?;
+        (!kept.logged.image.is_empty()).then(|| kept.logged.clone())
+    }
+
+    /// Has the last image of a page here, if its place is known: `read` finds it there.
+    pub(crate) fn recall(
+        &self,
+        database: &str,
+        page_no: u32,
+        read: impl FnOnce(FramePlace) -> Option<Bytes>,
+    ) {
+        let known = |state: &State| {
+            let kept = state.databases.get(database)?.get(&page_no)?;
+            kept.logged.image.is_empty().then(|| kept.logged.clone())
+        };
+        let Some(logged) = known(&self.state()) else {
+            return;
+        };
+        let Some(image) = read(logged.place) else {
+            return;
+        };
+        let mut state = self.state();
+        // It may have been written again meanwhile, or forgotten.
+        if known(&state).is_some_and(|now| now.place == logged.place)
+            && let Some((name, _)) = state.databases.get_key_value(database)
+        {
+            let name = Arc::clone(name);
+            state.put(&name, page_no, Logged { image, ..logged });
+            state.shrink(self.max_bytes);
+        }
+    }
+
+    /// Entry `index` is to be an anchor: what is known by its place alone serves no more.
+    pub(crate) fn begin_anew(&self, index: Index) {
+        let mut state = self.state();
+        state.anchor = index;
+        for (name, page_no) in std::mem::take(&mut state.places).into_values() {
+            state.forget(&name, page_no);
+        }
+    }
+
+    /// The image that the log has at `place`, if it is here.
+    pub(crate) fn at(&self, database: &str, page_no: u32, place: FramePlace) -> Option<Bytes> {
+        let state = self.state();
+        let kept = state.databases.get(database)?.get(&page_no)?;
+        let is_here = kept.logged.place == place && !kept.logged.image.is_empty();
+        is_here.then(|| kept.logged.image.clone())
+    }
+
+    /// Keeps an image, in place of the one before. Those that nobody has written for longest give way.
+    pub(crate) fn put(&self, database: &str, page_no: u32, logged: Logged) {
+        let mut state = self.state();
+        let state = &mut *state;
+        let name = match state.databases.get_key_value(database) {
+            Some((name, _)) => Arc::clone(name),
+            None => Arc::from(database),
+        };
+        state.put(&name, page_no, logged);
+        state.shrink(self.max_bytes);
+    }
+
+    /// Forgets all: what the log has at these places may be something else from now on.
+    pub(crate) fn clear(&self) {
+        *self.state() = State::default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+    use super::*;
+
+    const PAGE: usize = 4096;
+
+    fn logged(index: Index, fill: u8) -> Logged {
+        let place = FramePlace {
+            index,
+            offset: 60,
+            len: 9,
+            encoding: 0,
+        };
+        Logged {
+            place,
+            depth: 0,
+            root: index,
+            image: Bytes::from(vec![fill; PAGE]),
+        }
+    }
+
+    /// The last image of each page is known, under its own place only; memory is bounded, and the oldest goes first.
+    #[test]
+    fn the_last_images() {
+        let images = PageImageCache::default();
+        let (first, second) = (logged(1, 1), logged(2, 2));
+        images.put("a", 7, first.clone());
+        images.put("b", 7, second.clone());
+        assert_eq!(images.last("a", 7).unwrap().place, first.place);
+        assert!(images.last("a", 8).is_none() && images.last("c", 7).is_none());
+        images.put("a", 7, second.clone());
+        assert!(images.at("a", 7, first.place).is_none());
+        assert_eq!(images.at("a", 7, second.place), Some(second.image));
+
+        let fit = u32::try_from(MAX_BYTES / PAGE).unwrap();
+        for page_no in 1..=2 * fit {
+            images.put("many", page_no, logged(u64::from(page_no), 3));
+            // Written again and again.
+            images.put("hot", 1, logged(u64::from(page_no), 4));
+            assert!(images.state().bytes <= MAX_BYTES);
+        }
+        assert!(images.last("a", 7).is_none() && images.last("many", fit + 1).is_none());
+        assert!(
+            images
+                .at("many", fit + 1, logged(u64::from(fit) + 1, 3).place)
+                .is_none()
+        );
+        assert!(images.last("many", fit + 2).is_some() && images.last("hot", 1).is_some());
+        assert_eq!(images.state().order.len(), MAX_BYTES / PAGE);
+        images.begin_anew(Index::MAX);
+        assert_eq!(
+            images.state().databases.len(),
+            2,
+            "names of databases without pages are kept"
+        );
+        images.clear();
+        assert!(images.last("hot", 1).is_none());
+        assert_eq!(images.state().bytes, 0);
+    }
+
+    /// The image of a page that has not been written for a while is had again from its place, for as long as it may serve.
+    #[test]
+    fn images_are_recalled() {
+        let images = PageImageCache::within(2 * PAGE);
+        for page_no in 1..=4 {
+            images.put("a", page_no, logged(page_no.into(), 1));
+        }
+        assert!(images.last("a", 1).is_none() && images.last("a", 4).is_some());
+        let read = |place: FramePlace| {
+            assert_eq!(place, logged(1, 0).place);
+            Some(logged(1, 1).image)
+        };
+        images.recall("a", 1, |_| None);
+        assert!(images.last("a", 1).is_none());
+        images.recall("a", 1, read);
+        let last = images.last("a", 1).unwrap();
+        assert_eq!((last.root, last.image), (1, logged(1, 1).image));
+        images.recall("a", 1, |_| panic!("it is here"));
+        images.recall("a", 9, |_| panic!("it never was"));
+
+        // Written again while its old image is being read.
+        images.recall("a", 2, |_| {
+            images.put("a", 2, logged(9, 9));
+            Some(logged(2, 2).image)
+        });
+        assert_eq!(images.last("a", 2).unwrap().image, logged(9, 9).image);
+
+        assert!(!images.state().places.is_empty());
+        images.begin_anew(10);
+        images.recall("a", 3, |_| panic!("nothing reaches back to it"));
+        let state = images.state();
+        assert_eq!((state.order.len(), state.bytes), (2, 2 * PAGE));
+        assert_eq!(state.databases["a"].len(), 2);
+        drop(state);
+        // What is in memory still can be read; it serves no more once it is not.
+        images.put("a", 10, logged(10, 1));
+        assert!(images.state().places.is_empty());
+    }
+
+    /// Places have a bound, too.
+    #[test]
+    fn places_are_bounded() {
+        let images = PageImageCache::within(PAGE);
+        for page_no in 1..=20_000 {
+            images.put("a", page_no, logged(page_no.into(), 1));
+        }
+        let state = images.state();
+        assert_eq!(state.places.len(), MAX_PLACES);
+        assert_eq!(state.databases["a"].len(), MAX_PLACES + 1);
+    }
+}

@@ -1,0 +1,244 @@
+//! The users, read from their database whenever that has changed.
+
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use ferrolite_consensus::Index;
+use ferrolite_users::schema::{DATABASE, READ};
+use ferrolite_users::{Directory, Key, Level};
+use ferrolite_wire::{ErrorCode, Value};
+
+use super::{Known, Users};
+use crate::sessions::client_database::ClientDatabase;
+use crate::sessions::failure::Failure;
+use crate::sessions::internal_queries::query;
+use crate::sessions::staleness::Staleness;
+
+/// How long it may take until the database can be read from.
+const OPENING: Duration = Duration::from_secs(5);
+/// From one attempt to the next.
+const PAUSE: Duration = Duration::from_millis(200);
+/// How long a node that is started looks for its cluster before it says that it has no users.
+const FINDING: Duration = Duration::from_secs(10);
+
+impl Users {
+    /// Keeps up with changes of the users, for as long as the node runs.
+    pub(crate) async fn keep(self: Arc<Self>) {
+        tokio::join!(self.follow(), self.warn());
+    }
+
+    async fn follow(&self) {
+        let mut changed = self.handle.store.users_changed.subscribe();
+        let mut said = String::new();
+        loop {
+            let last = *changed.borrow_and_update();
+            let is_known = {
+                let known = self.known.borrow();
+                known.directory.is_some() && known.changed >= last
+            };
+            if !is_known && let Err(failure) = self.renew().await {
+                // Once for each reason, not once for each attempt. A node that has to catch up cannot read anything yet.
+                if said != failure.message && failure.code != ErrorCode::BUSY {
+                    log::warn!(reason = failure.message; "the cluster's users cannot be read; those that were known go on");
+                    said = failure.message;
+                }
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            }
+            if changed.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Reads the users now.
+    pub(crate) async fn renew(&self) -> Result<(), Failure> {
+        let _reading = self.reading.lock().await;
+        let changed = *self.handle.store.users_changed.borrow();
+        let mut directory = self.read(changed).await?;
+        directory.accept_audiences(self.audiences.clone());
+        let directory = Some(directory);
+        self.known
+            .send_replace(Arc::new(Known { directory, changed }));
+        let mut remembered = self
+            .remembered
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        remembered.forget();
+        Ok(())
+    }
+
+    /// Reads them on any node, with a leader or without, and sees what the log has up to the entry `from`.
+    async fn read(&self, from: Index) -> Result<Directory, Failure> {
+        let mut database = ClientDatabase::new(
+            DATABASE.to_owned(),
+            Level::Read,
+            self.handle.clone(),
+            OPENING,
+            Arc::default(),
+            Some(Staleness::Unlimited),
+        );
+        match database.open_stale().await {
+            Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => {
+                return Ok(Directory::default());
+            }
+            opened => opened?,
+        }
+        // Where others read from it as well, it is open already, and may not have the last entries yet.
+        let attached = database.session()?.attached.as_ref();
+        if let Some(mut progress) = attached.map(|attached| attached.progress()) {
+            let arrived = progress.wait_for(|applied| *applied >= from);
+            let arrived = tokio::time::timeout(OPENING, arrived).await;
+            if !matches!(arrived, Ok(Ok(_))) {
+                return Err(Failure::new(ErrorCode::BUSY, "their database was closed"));
+            }
+        }
+        // Somebody may have opened it, and made nothing there.
+        let tables = "SELECT 1 FROM sqlite_schema WHERE type = 'table' LIMIT 1";
+        if query(&mut database, tables, Vec::new()).await?.is_empty() {
+            return Ok(Directory::default());
+        }
+        Ok(directory(query(&mut database, READ, Vec::new()).await?))
+    }
+
+    /// Says once what is open to everybody, if others than this machine reach the node.
+    async fn warn(&self) {
+        let Some(address) = &self.exposed else {
+            return;
+        };
+        let mut status = self.handle.status.clone();
+        let found = status.wait_for(|status| status.leader.is_some());
+        // A node that is to join does not know the users of its cluster yet.
+        drop(tokio::time::timeout(FINDING, found).await);
+        let known = self.known().await;
+        let has_users = known
+            .directory
+            .as_ref()
+            .is_none_or(|known| !known.is_empty());
+        if self.demands_certificates {
+            return;
+        }
+        if has_users {
+            log::warn!(
+                "passwords and data can be read on their way to {address}: make certificates with `ferrolite certificate DIR`, and start \
+                 nodes with them (--tls-cert, --tls-key, --tls-ca)"
+            );
+        } else {
+            log::warn!(
+                "whoever reaches {address} may read and change everything, for neither users nor certificates are asked for: make a first \
+                 user with `ferrolite user add NAME --admin`"
+            );
+        }
+    }
+}
+
+/// The users, as their rows say. A row that makes no sense gives nobody anything.
+fn directory(mut rows: Vec<Vec<Value>>) -> Directory {
+    let mut directory = Directory::default();
+    // What somebody may do is noted with the user.
+    let is_user = |row: &[Value]| matches!(row, [Value::Text(table), ..] if table == "user");
+    rows.sort_by_key(|row| !is_user(row));
+    let mut unread = 0;
+    for row in rows {
+        unread += u32::from(take(&mut directory, row).is_none());
+    }
+    if unread > 0 {
+        log::warn!(rows = unread; "some of the cluster's users, rights, tokens or keys make no sense, and are left out");
+    }
+    directory
+}
+
+/// Takes account of a row, if it makes sense.
+fn take(directory: &mut Directory, row: Vec<Value>) -> Option<()> {
+    let [table, name, second, third] = <[Value; 4]>::try_from(row).ok()?;
+    let text = |value| match value {
+        Value::Text(text) => Some(text),
+        _ => None,
+    };
+    match text(table)?.as_str() {
+        "user" => match text(name) {
+            Some(name) => directory.add_user(name, text(second)),
+            None => {
+                directory.note_damage();
+                return None;
+            }
+        },
+        "allowed" => {
+            let level = Level::of_name(&text(third)?)?;
+            directory.allow(&text(name)?, text(second)?, level);
+        }
+        "token" => {
+            let Value::Blob(hash) = second else {
+                return None;
+            };
+            let until = match third {
+                Value::Null => None,
+                Value::Integer(until) => Some(u64::try_from(until).unwrap_or(0)),
+                _ => return None,
+            };
+            directory.add_token(<[u8; 32]>::try_from(&*hash).ok()?, text(name)?, until);
+        }
+        _ => {
+            let key = match &second {
+                Value::Blob(bytes) => Key::of(bytes),
+                _ => None,
+            };
+            match key {
+                Some(key) => directory.add_key(key),
+                None => {
+                    directory.note_damage();
+                    return None;
+                }
+            }
+        }
+    }
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    fn text(text: &str) -> Value {
+        Value::Text(text.to_owned())
+    }
+
+    /// Protects: whatever stands in the tables is no way in; and where users or keys stand that nobody can read, the cluster is not
+    /// open to everybody.
+    #[test]
+    fn rows_that_make_no_sense() {
+        assert!(directory(Vec::new()).is_empty());
+        let blob = |bytes: &'static [u8]| Value::Blob(Bytes::from_static(bytes));
+        for (row, is_closed) in [
+            ([text("user"), Value::Null, Value::Null, Value::Null], true),
+            (
+                [text("public_key"), text("k"), blob(&[0; 32]), Value::Null],
+                true,
+            ),
+            (
+                [text("public_key"), text("k"), text("k"), Value::Null],
+                true,
+            ),
+            // Their user was removed.
+            (
+                [text("allowed"), text("eve"), text("*"), text("admin")],
+                false,
+            ),
+            (
+                [text("token"), text("eve"), blob(&[1; 32]), Value::Null],
+                false,
+            ),
+            (
+                [text("token"), text("eve"), blob(b"short"), Value::Null],
+                false,
+            ),
+        ] {
+            let directory = directory(vec![row.to_vec()]);
+            assert_eq!(directory.is_empty(), !is_closed, "{row:?}");
+            let rights = directory.rights(&ferrolite_users::Person::Stranger, "shop", 0);
+            assert_eq!(rights, ferrolite_users::Rights::default(), "{row:?}");
+        }
+    }
+}

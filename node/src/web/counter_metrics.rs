@@ -1,0 +1,164 @@
+//! What this node has counted, for Prometheus.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use ferrolite_http::{Family, Kind, Sample};
+
+use super::metrics::{float, sample, seconds};
+use super::overview::{History, damaged_pages};
+use crate::metrics::{Reading, Statements};
+use crate::replica::handle::Handle;
+
+/// The first bucket has all that took less than 2⁶ µs, the last one that has a bound all up to 2²³ µs, which is 8.4 s.
+const FIRST: usize = 6;
+const LAST: usize = 23;
+
+/// Times as Prometheus has them.
+fn histogram(labels: &[(&'static str, String)], reading: &Reading) -> Vec<Sample> {
+    let bound = |doublings: usize| Duration::from_micros(1 << doublings).as_secs_f64();
+    let first: u64 = (1..=FIRST).map(|n| reading.doubling(n)).sum();
+    let others = (FIRST + 1..=LAST).map(|n| (bound(n), reading.doubling(n)));
+    let buckets: Vec<_> = [(bound(FIRST), first)].into_iter().chain(others).collect();
+    let bounded: u64 = buckets.iter().map(|(_, count)| count).sum();
+    let sum = Duration::from_micros(reading.sum_micros).as_secs_f64();
+    Sample::histogram(
+        labels,
+        &buckets,
+        reading.count().saturating_sub(bounded),
+        sum,
+    )
+}
+
+fn outcomes(kind: &'static str, statements: &Statements) -> [Sample; 3] {
+    let now = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+    [
+        ("ok", statements.times.read().count()),
+        ("error", now(&statements.errors)),
+        ("unknown", now(&statements.unknown)),
+    ]
+    .map(|(outcome, count)| Sample {
+        suffix: "",
+        labels: vec![("kind", kind.to_owned()), ("outcome", outcome.to_owned())],
+        value: float(count),
+    })
+}
+
+/// All of it.
+pub(super) fn families(handle: &Handle, history: &History) -> Vec<Family> {
+    let counters = &handle.store.counters;
+    let kinds = [("read", &counters.reads), ("write", &counters.writes)];
+    let of = |name, help, kind, samples| Family {
+        name,
+        help,
+        kind,
+        samples,
+    };
+    let trips = counters.round_trips.all().into_iter();
+    let times = kinds.iter().flat_map(|(kind, statements)| {
+        histogram(&[("kind", (*kind).to_owned())], &statements.times.read())
+    });
+    let mut families = vec![
+        of(
+            "ferrolite_statements_total",
+            "Statements by kind and outcome.",
+            Kind::Counter,
+            kinds
+                .iter()
+                .flat_map(|(kind, statements)| outcomes(kind, statements))
+                .collect(),
+        ),
+        of(
+            "ferrolite_statement_duration_seconds",
+            "How long statements took that have succeeded, until their answer could leave.",
+            Kind::Histogram,
+            times.collect(),
+        ),
+        of(
+            "ferrolite_log_sync_duration_seconds",
+            "How long the disk took to make the log durable.",
+            Kind::Histogram,
+            histogram(&[], &counters.syncs.read()),
+        ),
+        of(
+            "ferrolite_peer_round_trip_seconds",
+            "The way to another node and back, as the leader has it.",
+            Kind::Gauge,
+            trips
+                .map(|(to, took)| sample("to", to.to_string(), took.as_secs_f64()))
+                .collect(),
+        ),
+        Family::single(
+            "ferrolite_leader_changes_total",
+            "How often another node began to lead, as this one has seen it.",
+            Kind::Counter,
+            float(history.leader_changes()),
+        ),
+        Family::single(
+            "ferrolite_damaged_pages_total",
+            "Pages that had changed on the disk.",
+            Kind::Counter,
+            float(damaged_pages(handle)),
+        ),
+        Family::single(
+            "ferrolite_repaired_pages_total",
+            "How many of them were put back.",
+            Kind::Counter,
+            float(counters.repaired_pages.load(Ordering::Relaxed)),
+        ),
+    ];
+    families.push(of(
+        "ferrolite_connections",
+        "Clients that are connected.",
+        Kind::Gauge,
+        [("dqlite", &counters.dqlite), ("http", &counters.http)]
+            .map(|(protocol, present)| {
+                sample("protocol", protocol.to_owned(), float(present.count()))
+            })
+            .into(),
+    ));
+    if let Some(at) = counters.copied_at() {
+        families.push(Family::single(
+            "ferrolite_backup_last_success_timestamp_seconds",
+            "When somebody last got a whole copy of a database, in seconds since 1970.",
+            Kind::Gauge,
+            seconds(at),
+        ));
+    }
+    if let Some((_, reserve)) = handle.store.space.whole() {
+        families.push(Family::single(
+            "ferrolite_disk_reserve_bytes",
+            "With less than this free on the disk, writes are refused.",
+            Kind::Gauge,
+            float(reserve),
+        ));
+    }
+    families
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::Histogram;
+
+    /// Every duration is in a bucket, the shortest in the first and the longest above all of them.
+    #[test]
+    fn buckets() {
+        let times = Histogram::default();
+        for micros in [1, 63, 64, 1000, 60_000_000] {
+            times.record(Duration::from_micros(micros));
+        }
+        let samples = histogram(&[], &times.read());
+        let value = |suffix, bound: &str| {
+            let is_it = |sample: &&Sample| {
+                sample.suffix == suffix && sample.labels.iter().all(|(_, value)| value == bound)
+            };
+            samples.iter().find(is_it).map(|sample| sample.value)
+        };
+        assert_eq!(value("_bucket", "0.000064"), Some(2.0));
+        assert_eq!(value("_bucket", "0.000128"), Some(3.0));
+        assert_eq!(value("_bucket", "8.388608"), Some(4.0));
+        assert_eq!(value("_bucket", "+Inf"), Some(5.0));
+        assert_eq!(value("_count", ""), Some(5.0));
+    }
+}

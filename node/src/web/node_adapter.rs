@@ -1,0 +1,250 @@
+//! The node, as its HTTP side sees it.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use ferrolite_consensus::{Change, Role as Given, State};
+use ferrolite_http::{
+    Check, Chunks, Credentials, Failure, Family, Follower, Following, Forwarded, Leader, Node,
+    Permit, Reads, Refusal, Report, Rights, Role, Status, Upload,
+};
+
+use super::gate::Visitor;
+use super::overview::History;
+use super::pool::Pool;
+use super::session::{WebSession, told};
+use super::{
+    Parts, backup, changes, counter_metrics, files, metrics, permit, process, readiness, webhook,
+};
+use crate::gateway::Context;
+use crate::peers::Watched;
+use crate::replica::event;
+use crate::replica::handle::Handle;
+
+/// See the [module](self).
+pub(super) struct NodeAdapter {
+    parts: Parts,
+    pool: Arc<Pool>,
+    started: SystemTime,
+    history: Arc<History>,
+}
+
+impl NodeAdapter {
+    pub(super) fn new(parts: Parts, history: Arc<History>) -> Self {
+        Self {
+            parts,
+            pool: Arc::default(),
+            started: SystemTime::now(),
+            history,
+        }
+    }
+
+    fn context(&self) -> &Context {
+        &self.parts.context
+    }
+
+    fn handle(&self) -> &Handle {
+        &self.parts.context.handle
+    }
+
+    fn address_of(&self, member: u64) -> io::Result<String> {
+        let status = self.handle().status.borrow();
+        let known = status.configuration.as_ref();
+        let known = known.and_then(|members| members.member(member));
+        let known = known.map(|member| member.address.as_str());
+        let address = self.parts.addresses.find(member, known);
+        address.ok_or_else(|| io::Error::other(format!("no address is known of node {member}")))
+    }
+}
+
+/// Who leads, as far as `status` tells.
+fn leader(status: &event::Status, own: u64) -> Leader {
+    match &status.leader {
+        _ if status.serves => Leader::Here,
+        Some((leader, _)) if *leader != own => Leader::At(*leader),
+        _ => Leader::Unknown,
+    }
+}
+
+fn role(given: Given) -> Role {
+    match given {
+        Given::Voter => Role::Voter,
+        Given::Standby => Role::Standby,
+        Given::Spare => Role::Spare,
+    }
+}
+
+impl Node for NodeAdapter {
+    type Session = WebSession;
+    type Stream = Watched;
+    type Caller = Visitor;
+
+    async fn rights(&self, visitor: &Visitor, who: &Credentials, database: &str) -> Rights {
+        self.rights_and_name(visitor, who, None, database).await.0
+    }
+
+    async fn rights_and_name(
+        &self,
+        visitor: &Visitor,
+        who: &Credentials,
+        passed_on: Option<&str>,
+        database: &str,
+    ) -> (Rights, Option<Arc<str>>) {
+        let (users, claim) = (&self.context().users, permit::claim(who));
+        let found = users.rights_and_name(&visitor.caller, &claim, passed_on, database);
+        let (rights, name) = found.await;
+        (permit::rights(rights), name)
+    }
+
+    async fn authorize(
+        &self,
+        visitor: &Visitor,
+        who: &Credentials,
+        forwarded: Forwarded<'_>,
+        database: &str,
+    ) -> Permit {
+        permit::issue(&self.context().users, visitor, who, forwarded, database).await
+    }
+
+    async fn open_for(
+        &self,
+        permit: &Permit,
+        database: &str,
+        reads: Reads,
+    ) -> Result<WebSession, Failure> {
+        WebSession::open(self.context(), &self.pool, permit, database, reads).await
+    }
+
+    /// Without a permit nothing can be opened.
+    async fn open(&self, database: &str, reads: Reads) -> Result<WebSession, Failure> {
+        self.open_for(&Permit::default(), database, reads).await
+    }
+
+    async fn leader(&self, is_wanted: impl Fn(Leader) -> bool + Send + Sync) -> Leader {
+        let own = self.handle().id;
+        let mut status = self.handle().status.clone();
+        let known = status.wait_for(|status| is_wanted(leader(status, own)));
+        known
+            .await
+            .map_or(Leader::Unknown, |status| leader(&status, own))
+    }
+
+    fn status(&self) -> Status {
+        let handle = self.handle();
+        let status = handle.status();
+        let members = status.configuration.iter();
+        let members = members.flat_map(|configuration| configuration.members());
+        let members = members.map(|member| (member.id, member.address.clone(), role(member.role)));
+        let (store, address) = (&handle.store, &self.parts.identity.address);
+        let scheme = match self.context().certificates {
+            Some(_) => "https",
+            None => "http",
+        };
+        Status {
+            id: handle.id,
+            address: address.clone(),
+            url: format!("{scheme}://{address}"),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            started: self.started,
+            leader: status.leader,
+            is_candidate: matches!(status.metrics.state, State::PreCandidate | State::Candidate),
+            term: status.term,
+            first: store.log.first_index(),
+            last: status.last,
+            committed: status.committed,
+            applied: status.applied,
+            members: members.collect(),
+            directory: store.space.directory().display().to_string(),
+            directory_bytes: metrics::log_bytes(store) + metrics::databases_bytes(handle),
+        }
+    }
+
+    async fn dial(&self, member: u64) -> io::Result<Watched> {
+        let address = self.address_of(member)?;
+        self.parts.calls.open_watched(&address).await
+    }
+
+    async fn remove(&self, member: u64) -> Result<(), Failure> {
+        let removed = self.handle().change(Change::Remove { id: member }).await;
+        removed.map_err(|error| told(error.into()))
+    }
+
+    async fn transfer(&self, to: Option<u64>) -> Result<(), Failure> {
+        if to == Some(self.handle().id) {
+            return Ok(());
+        }
+        let transferred = self.handle().transfer(to).await;
+        transferred.map_err(|error| told(error.into()))
+    }
+
+    async fn export(
+        &self,
+        database: &str,
+        reads: Reads,
+        file: &mut impl Chunks,
+    ) -> Result<(), Failure> {
+        files::export(self.context(), database, reads, file).await
+    }
+
+    async fn changes(
+        &self,
+        database: &str,
+        following: Following,
+        follower: &mut impl Follower,
+    ) -> Result<(), Failure> {
+        changes::tell(self.handle(), database, following, follower).await
+    }
+
+    async fn import(&self, database: &str, file: &mut Upload) -> Result<(), Refusal> {
+        self.import_for(database, file, None).await
+    }
+
+    async fn import_for(
+        &self,
+        database: &str,
+        file: &mut Upload,
+        user: Option<Arc<str>>,
+    ) -> Result<(), Refusal> {
+        files::import(self.context(), database, file, user).await
+    }
+
+    fn checks(&self) -> Vec<Check> {
+        readiness::checks(self.handle())
+    }
+
+    fn metrics(&self) -> Vec<Family> {
+        let mut families = metrics::families(self.context(), self.started);
+        families.extend(counter_metrics::families(self.handle(), &self.history));
+        families.extend(process::families());
+        families.extend(webhook::families(self.handle()));
+        let backup = self.context().backup.as_ref();
+        families.extend(
+            backup
+                .iter()
+                .flat_map(|it| backup::families(it, self.handle())),
+        );
+        families
+    }
+
+    async fn readable(
+        &self,
+        visitor: &Visitor,
+        who: &Credentials,
+        databases: BTreeSet<String>,
+    ) -> BTreeSet<String> {
+        let users = &self.context().users;
+        users
+            .readable(&visitor.caller, &permit::claim(who), databases)
+            .await
+    }
+
+    fn report(&self) -> Report {
+        self.history.report(self.context(), self.status())
+    }
+
+    async fn end_transaction(&self, id: u64) -> bool {
+        self.handle().store.counters.transactions.end(id)
+    }
+}
