@@ -5,9 +5,10 @@
 //! again, and that costs as much as copying the bytes does. So they come back here instead. What is kept has a bound, and goes
 //! when there is no use for it: [`Buffers::shrink`].
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 /// So many are kept for later.
 const MOST_KEPT: usize = 8;
@@ -25,14 +26,10 @@ impl Buffers {
         Arc::default()
     }
 
-    fn free(&self) -> std::sync::MutexGuard<'_, Vec<Vec<u8>>> {
-        self.free.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// An empty buffer with room for `len` bytes, and not for more than twice as many: who keeps a part of it keeps all.
     pub(crate) fn take(&self, len: usize) -> Vec<u8> {
         let fits = |buffer: &Vec<u8>| (len..=2 * len).contains(&buffer.capacity());
-        let mut free = self.free();
+        let mut free = self.free.lock();
         match free.iter().rposition(fits) {
             Some(at) => free.swap_remove(at),
             None => Vec::with_capacity(len),
@@ -52,7 +49,7 @@ impl Buffers {
 
     /// Gives back to the system what is not in use.
     pub(crate) fn shrink(&self) {
-        self.free().clear();
+        self.free.lock().clear();
     }
 }
 
@@ -73,7 +70,7 @@ impl Drop for Loan {
     fn drop(&mut self) {
         let mut buffer = std::mem::take(&mut self.bytes);
         buffer.clear();
-        let mut free = self.home.free();
+        let mut free = self.home.free.lock();
         if free.len() >= MOST_KEPT {
             free.remove(0);
         }
@@ -108,9 +105,9 @@ mod tests {
             .map(|_| buffers.lend(buffers.take(1 << 20)))
             .collect();
         drop(many);
-        assert_eq!(buffers.free().len(), MOST_KEPT);
+        assert_eq!(buffers.free.lock().len(), MOST_KEPT);
         buffers.shrink();
-        assert!(buffers.free().is_empty());
+        assert!(buffers.free.lock().is_empty());
     }
 
     /// What is small or huge is ordinary memory.
@@ -122,7 +119,7 @@ mod tests {
             assert!(buffer.capacity() >= len);
             buffer.resize(len, 1);
             assert_eq!(buffers.lend(buffer).len(), len);
-            assert!(buffers.free().is_empty());
+            assert!(buffers.free.lock().is_empty());
         }
     }
 }

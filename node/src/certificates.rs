@@ -8,8 +8,8 @@ mod node_names;
 use std::collections::HashMap;
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::available_parallelism;
 use std::time::{Duration, SystemTime};
 
@@ -18,6 +18,7 @@ use ferrolite_consensus::NodeId;
 use ferrolite_tls::rustls::pki_types::CertificateDer;
 use ferrolite_tls::{Credentials, Details, Files, alternative_names};
 use ferrolite_wire::Secret;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 use self::node_names::NodeNames;
@@ -151,11 +152,6 @@ impl Certificates {
         self.credentials.details().days_left(SystemTime::now())
     }
 
-    fn standing(&self) -> MutexGuard<'_, HashMap<u64, Connection>> {
-        // Nothing that could panic runs under this lock.
-        self.standing.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Calls `end` once the certificates that were `shown` on a connection are trusted no more. It was made to `address` by this node,
     /// or by somebody else to this node.
     pub(crate) fn look_after(
@@ -171,7 +167,7 @@ impl Certificates {
             end: Box::new(end),
         };
         let number = self.connections.fetch_add(1, Ordering::Relaxed);
-        self.standing().insert(number, connection);
+        self.standing.lock().insert(number, connection);
         Some(Standing {
             certificates: Arc::clone(self),
             number,
@@ -203,7 +199,7 @@ impl Certificates {
         let now = SystemTime::now();
         // Many have the same certificate.
         let mut known: HashMap<(Option<&[u8]>, Option<&str>), bool> = HashMap::new();
-        let standing = self.standing();
+        let standing = self.standing.lock();
         for connection in standing.values() {
             let (shown, address) = (&*connection.shown, connection.address.as_deref());
             let own = shown.first().map(|own| &**own);
@@ -242,10 +238,7 @@ impl Certificates {
     /// Reads the files again if they have changed.
     pub(crate) fn look(&self) {
         // The lock also keeps two reloads from overtaking each other.
-        let mut logged = self
-            .reload_error
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.reload_error.lock();
         let changed = self.credentials.refresh();
         let error = changed.as_ref().err().map(ToString::to_string);
         if let Some(error) = error.as_ref().filter(|_| *logged != error) {
@@ -263,7 +256,7 @@ impl Certificates {
 
 impl Drop for Standing {
     fn drop(&mut self) {
-        self.certificates.standing().remove(&self.number);
+        self.certificates.standing.lock().remove(&self.number);
     }
 }
 

@@ -5,13 +5,14 @@
 
 use std::fmt::Display;
 use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_backup::{
     Bucket, Cluster, Codec, Config, Frontier, History, Link, Piece, Snapshot, Time,
 };
 use ferrolite_consensus::{ClusterId, Index};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
 use super::compare::Fork;
@@ -94,11 +95,11 @@ pub(super) struct Chain {
 
 impl Leading {
     pub(super) fn chain(&self) -> MutexGuard<'_, Chain> {
-        self.chain.lock().unwrap_or_else(PoisonError::into_inner)
+        self.chain.lock()
     }
 
     pub(super) fn tail(&self) -> MutexGuard<'_, Tail> {
-        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tail.lock()
     }
 
     /// Whether a snapshot waits for entries to be uploaded and confirmed.

@@ -3,14 +3,13 @@
 //! Every log object names the data directory that wrote it. An object that names this directory, but goes beyond the record, was
 //! written by a copy of the directory. That reveals a clone or a restored disk even when the log no longer has the entries to compare.
 
-use std::sync::{Mutex, PoisonError};
-
 use bytes::{Buf, BufMut};
 use ferrolite_backup::{Cluster, History};
 use ferrolite_consensus::Index;
 use ferrolite_wal::Error;
 use ferrolite_wal::backend::Backend;
 use ferrolite_wal::slot::{SlotFile, SlotKind};
+use parking_lot::Mutex;
 
 const KIND: SlotKind = SlotKind {
     name: "backup-position",
@@ -60,7 +59,7 @@ impl UploadRecord {
         directory: &dyn Backend,
         cluster: Cluster,
     ) -> Result<Option<Uploaded>, Error> {
-        let _access = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let _access = self.0.lock();
         let recorded = SlotFile::open(directory, KIND)?;
         let recorded = recorded.and_then(|(_, payload)| Uploaded::decode(&payload));
         Ok(recorded.filter(|recorded| recorded.cluster == cluster))
@@ -68,7 +67,7 @@ impl UploadRecord {
 
     /// Records an upload durably, before it starts.
     pub(super) fn advance(&self, directory: &dyn Backend, upload: Uploaded) -> Result<(), Error> {
-        let _access = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let _access = self.0.lock();
         let opened = match SlotFile::open(directory, KIND) {
             Err(error) if error.is_damaged() => None,
             opened => opened?,

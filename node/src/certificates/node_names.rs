@@ -1,9 +1,9 @@
 //! The names that identify nodes: those that the operator has listed, and those on the certificates of members.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use ferrolite_consensus::NodeId;
+use parking_lot::Mutex;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -35,18 +35,14 @@ impl NodeNames {
 
     /// Records the name on the certificate that this node found at another node's address.
     pub(super) fn observe(&self, id: NodeId, name: String) {
-        self.observed().insert(id, name);
+        self.observed.lock().insert(id, name);
     }
 
     /// The nodes whose certificates had this name.
     pub(crate) fn holders(&self, name: &str) -> Vec<NodeId> {
-        let observed = self.observed();
+        let observed = self.observed.lock();
         let holders = observed.iter().filter(|(_, seen)| *seen == name);
         holders.map(|(id, _)| *id).collect()
-    }
-
-    fn observed(&self) -> MutexGuard<'_, HashMap<NodeId, String>> {
-        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -35,11 +35,12 @@ mod feed;
 mod redo;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ferrolite_consensus::Index;
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -81,7 +82,7 @@ impl FollowedDatabase {
 
     /// Calls `read` with that index, and applies no transaction meanwhile. Blocks.
     pub(crate) fn paused<T>(&self, read: impl FnOnce(Index) -> T) -> T {
-        let _feed = self.feed.lock().unwrap_or_else(PoisonError::into_inner);
+        let _feed = self.feed.lock();
         read(self.applied())
     }
 
@@ -95,12 +96,8 @@ impl FollowedDatabase {
         self.needed_from.load(Ordering::Acquire)
     }
 
-    fn usage(&self) -> MutexGuard<'_, Usage> {
-        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn is_idle(&self, limit: Duration) -> bool {
-        let usage = self.usage();
+        let usage = self.usage.lock();
         usage.sessions == 0 && usage.last.elapsed() >= limit
     }
 }
@@ -111,7 +108,7 @@ pub(crate) struct Attached(Arc<FollowedDatabase>);
 
 impl Attached {
     fn to(database: &Arc<FollowedDatabase>) -> Self {
-        database.usage().sessions += 1;
+        database.usage.lock().sessions += 1;
         Self(Arc::clone(database))
     }
 
@@ -122,7 +119,7 @@ impl Attached {
 
     /// The session does something.
     pub(crate) fn touch(&self) {
-        self.0.usage().last = Instant::now();
+        self.0.usage.lock().last = Instant::now();
     }
 }
 
@@ -136,7 +133,7 @@ impl std::ops::Deref for Attached {
 
 impl Drop for Attached {
     fn drop(&mut self) {
-        self.0.usage().sessions -= 1;
+        self.0.usage.lock().sessions -= 1;
     }
 }
 
@@ -181,11 +178,6 @@ impl FollowerReads {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Each change below is complete before the guard is dropped.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// How long a session may do nothing before it lets go of its database.
     pub(crate) fn idle(&self) -> Duration {
         self.idle
@@ -193,19 +185,19 @@ impl FollowerReads {
 
     /// From now on databases may be opened.
     pub(crate) fn admit(&self) {
-        self.state().admits = true;
+        self.state.lock().admits = true;
     }
 
     /// Closes all databases, and keeps them closed until the next [`admit`](Self::admit). Nothing reads from their files any
     /// more once this returns.
     pub(crate) fn close_all(&self) {
         let databases = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.admits = false;
             state.generation += 1;
             std::mem::take(&mut state.databases)
         };
-        *self.written.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.written.lock() = None;
         for database in databases.into_values() {
             database.live.close();
         }
@@ -213,24 +205,29 @@ impl FollowerReads {
 
     /// The generation of a database that is opened now; `None` if none may be opened.
     pub(crate) fn generation(&self) -> Option<u64> {
-        let state = self.state();
+        let state = self.state.lock();
         state.admits.then_some(state.generation)
     }
 
     /// A database that is open.
     pub(crate) fn get(&self, name: &str) -> Option<Attached> {
-        let state = self.state();
+        let state = self.state.lock();
         state.databases.get(name).map(Attached::to)
     }
 
     /// The databases that are open.
     pub(crate) fn all(&self) -> Vec<Arc<FollowedDatabase>> {
-        self.state().databases.values().map(Arc::clone).collect()
+        self.state
+            .lock()
+            .databases
+            .values()
+            .map(Arc::clone)
+            .collect()
     }
 
     /// The replica has applied the log up to `index`.
     pub(crate) fn applied(&self, index: Index) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.applied = index;
         if !state.databases.is_empty() {
             self.changed.notify_one();
@@ -239,14 +236,14 @@ impl FollowerReads {
 
     /// Ends the feed.
     pub(crate) fn end(&self) {
-        self.state().ends = true;
+        self.state.lock().ends = true;
         self.changed.notify_one();
     }
 
     fn insert(&self, generation: u64, database: FollowedDatabase) -> Result<Attached, Unopened> {
         let database = Arc::new(database);
         let attached = Attached::to(&database);
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if !state.admits || state.generation != generation {
             drop(state);
             database.live.close();
@@ -260,7 +257,7 @@ impl FollowerReads {
 
     /// Closes the database that has this engine, if it is open here.
     pub(crate) fn close_engine(&self, engine: &Arc<LiveDatabase>) {
-        let open = self.state().databases.get(&engine.name).cloned();
+        let open = self.state.lock().databases.get(&engine.name).cloned();
         if let Some(open) = open.filter(|open| Arc::ptr_eq(&open.live, engine)) {
             self.close(&open);
         }
@@ -269,7 +266,7 @@ impl FollowerReads {
     /// Closes one database.
     fn close(&self, database: &Arc<FollowedDatabase>) {
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             let name = &database.live.name;
             let is_open = state.databases.get(name);
             if is_open.is_some_and(|open| Arc::ptr_eq(open, database)) {
@@ -282,7 +279,7 @@ impl FollowerReads {
     /// Makes room for another database: closes the least recently used, or asks their sessions to release them.
     pub(crate) fn evict(&self, store: &Store, registry: &Registry) {
         let is_tight = store.capacity.is_tight();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let count = state.databases.len();
         let limit = store.capacity.engines();
         let limit = if is_tight {
@@ -303,7 +300,7 @@ impl FollowerReads {
                 break;
             }
             // No session can attach meanwhile: that takes the lock.
-            if database.usage().sessions == 0 {
+            if database.usage.lock().sessions == 0 {
                 unused.extend(state.databases.remove(&database.live.name));
                 excess -= 1;
             } else if database.live.usage.request_release() {
@@ -322,7 +319,7 @@ impl FollowerReads {
 
     fn close_idle(&self) {
         let idle: Vec<_> = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             let idle =
                 |_: &String, database: &mut Arc<FollowedDatabase>| database.is_idle(self.idle);
             state.databases.extract_if(.., idle).collect()
@@ -336,7 +333,7 @@ impl FollowerReads {
     /// Waits until there is something for the feed, or it is time to look who is idle: the open databases, and what they
     /// may be given. Nothing comes once the feed is to end.
     fn next(&self) -> Option<(Vec<Arc<FollowedDatabase>>, Index)> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let deadline = Instant::now() + IDLE_PAUSE;
         loop {
             if state.ends {
@@ -351,14 +348,11 @@ impl FollowerReads {
                 let databases = state.databases.values().map(Arc::clone);
                 return Some((databases.collect(), applied));
             }
-            state = if state.databases.is_empty() {
-                self.changed
-                    .wait(state)
-                    .unwrap_or_else(PoisonError::into_inner)
+            if state.databases.is_empty() {
+                self.changed.wait(&mut state);
             } else {
-                let waited = self.changed.wait_timeout(state, left);
-                waited.unwrap_or_else(PoisonError::into_inner).0
-            };
+                self.changed.wait_for(&mut state, left);
+            }
         }
     }
 }

@@ -13,10 +13,10 @@
 //! there are readers, and the leader answers, they do not wait for anything.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ferrolite_consensus::{Index, NodeId};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -83,11 +83,6 @@ impl Freshness {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Each change below is complete before the guard is dropped.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A moment before which nothing was ever known.
     pub(crate) fn began(&self) -> Instant {
         self.began
@@ -95,7 +90,7 @@ impl Freshness {
 
     /// A peer has connected, and said what it can do.
     pub(crate) fn note_peer(&self, peer: NodeId, abilities: u16) {
-        self.state().abilities.insert(peer, abilities);
+        self.state.lock().abilities.insert(peer, abilities);
     }
 
     /// Whether a peer understands questions.
@@ -105,7 +100,7 @@ impl Freshness {
 
     /// Whether a peer has said that it can do something.
     pub(crate) fn has_ability(&self, peer: NodeId, ability: u16) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         let abilities = state.abilities.get(&peer);
         abilities.is_some_and(|abilities| abilities & ability != 0)
     }
@@ -113,7 +108,7 @@ impl Freshness {
     /// What to do for a reader that needs to know of a moment after `since`. A question that was not answered
     /// within `patience` is taken for lost.
     pub(crate) fn question(&self, since: Instant, patience: Duration) -> Question {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let now = Instant::now();
         if let Some((_, last)) = state.asked.back() {
             let age = now.saturating_duration_since(*last);
@@ -135,7 +130,7 @@ impl Freshness {
 
     /// A leader has answered a question.
     pub(crate) fn answered(&self, number: u64, commit: Index) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let asked = state.asked.iter().position(|(asked, _)| *asked == number);
         let Some((_, at)) = asked.and_then(|place| state.asked.remove(place)) else {
             log::debug!(number; "an answer to what nobody has asked, or not lately");
@@ -148,7 +143,7 @@ impl Freshness {
 
     /// It is known without a question: nothing after `commit` was committed at the moment `at`.
     pub(crate) fn note(&self, at: Instant, commit: Index) {
-        self.state().note(at, commit);
+        self.state.lock().note(at, commit);
     }
 
     /// Sees each further answer.
@@ -158,7 +153,7 @@ impl Freshness {
 
     /// The moment that what was applied up to `applied` is at least as new as, if anything is known of that.
     pub(crate) fn as_of(&self, applied: Index) -> Option<Instant> {
-        let state = self.state();
+        let state = self.state.lock();
         let mut known = state.known.iter().rev();
         known
             .find(|(_, commit)| *commit <= applied)
@@ -167,7 +162,7 @@ impl Freshness {
 
     /// What has to be applied to be as new as the moment `since`, by the first answer that tells.
     pub(crate) fn needed(&self, since: Instant) -> Option<Index> {
-        let state = self.state();
+        let state = self.state.lock();
         let mut known = state.known.iter();
         known
             .find(|(at, _)| *at >= since)
@@ -244,12 +239,12 @@ mod tests {
         for _ in 0..2 * REMEMBERED {
             ask(&freshness, Instant::now());
         }
-        assert_eq!(freshness.state().asked.len(), REMEMBERED);
+        assert_eq!(freshness.state.lock().asked.len(), REMEMBERED);
         for number in 0..4 * REMEMBERED as u64 {
             freshness.answered(number, number);
         }
-        assert!(freshness.state().asked.is_empty());
-        assert_eq!(freshness.state().known.len(), REMEMBERED);
+        assert!(freshness.state.lock().asked.is_empty());
+        assert_eq!(freshness.state.lock().known.len(), REMEMBERED);
     }
 
     /// Only peers that announced support are asked.

@@ -23,9 +23,10 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use ferrolite_sql::{Database, Waiter, WriteLock};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 pub(crate) use self::commit_watermark::{CommitWatermark, Lost};
@@ -131,7 +132,7 @@ impl LiveDatabase {
     pub(crate) fn committed(&self, number: u64, last: Committed, first_index: u64, pages: u32) {
         self.pages.store(u64::from(pages), Ordering::Release);
         {
-            let mut unwritten = self.unwritten();
+            let mut unwritten = self.unwritten.lock();
             debug_assert!(
                 number <= self.observable() && last.frame > unwritten.committed.frame,
                 "transaction {number} was committed before its time"
@@ -148,18 +149,12 @@ impl LiveDatabase {
 
     /// How far the frames are committed now.
     pub(crate) fn committed_through(&self) -> Committed {
-        self.unwritten().committed
+        self.unwritten.lock().committed
     }
 
     /// Pages of the database after the last committed transaction; 0 if there was none since it was opened.
     pub(crate) fn pages(&self) -> u64 {
         self.pages.load(Ordering::Acquire)
-    }
-
-    fn unwritten(&self) -> MutexGuard<'_, Unwritten> {
-        self.unwritten
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether every transaction that was submitted is committed.
@@ -188,7 +183,7 @@ impl LiveDatabase {
     pub(crate) fn checkpoint(&self, frame: u64) -> Result<Option<u64>, ferrolite_sql::Error> {
         let done = self.sql.checkpoint(frame)?;
         let (last, needed) = {
-            let pending = &mut self.unwritten().pending;
+            let pending = &mut self.unwritten.lock().pending;
             let mut last = None;
             while let Some(written) = pending.pop_front_if(|pending| pending.last_frame <= done) {
                 last = Some(written);
@@ -211,7 +206,7 @@ impl LiveDatabase {
 
     /// The first log index that is needed because its pages are not all in the database file, as of the last checkpoint.
     pub(crate) fn needed_from(&self) -> Option<u64> {
-        let pending = &self.unwritten().pending;
+        let pending = &self.unwritten.lock().pending;
         pending.front().map(|pending| pending.first_index)
     }
 
@@ -228,7 +223,7 @@ impl LiveDatabase {
         );
         let over = self.sql.start_over(lock)?;
         if over {
-            let mut unwritten = self.unwritten();
+            let mut unwritten = self.unwritten.lock();
             unwritten.pending.clear();
             unwritten.committed.frame = 0;
         }

@@ -7,9 +7,10 @@ use std::io::{BufRead, BufReader};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use ferrolite_sql::{Host, Limits, Memory, Resources};
+use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 
 use crate::options::Options;
@@ -27,7 +28,7 @@ const STACK_BYTES: RangeInclusive<u64> = 16 << 20..=64 << 20;
 /// The resources of this process. All its nodes share them, and the last one to close releases their descriptor.
 fn resources() -> Arc<Resources> {
     static SHARED: Mutex<Weak<Resources>> = Mutex::new(Weak::new());
-    let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut shared = SHARED.lock();
     shared.upgrade().unwrap_or_else(|| {
         let resources = Resources::new(Machine::new());
         *shared = Arc::downgrade(&resources);

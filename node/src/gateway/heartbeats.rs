@@ -4,10 +4,11 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ferrolite_socket::Socket;
 use ferrolite_wire::heartbeat::{INTERVAL, MESSAGE};
+use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 /// See the [module](self). All other output of the connection goes through [`write_all`](Self::write_all).
@@ -37,13 +38,9 @@ impl Heartbeats {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sends a heartbeat unless the socket is in use or full. The first call turns heartbeats on.
     pub(super) fn send(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.last = Some(Instant::now());
         if state.is_writing {
             return;
@@ -61,7 +58,7 @@ impl Heartbeats {
 
     /// A part of a large request has arrived.
     pub(super) fn note_progress(&self) {
-        let last = self.state().last;
+        let last = self.state.lock().last;
         if last.is_some_and(|last| last.elapsed() >= INTERVAL) {
             self.send();
         }
@@ -69,7 +66,7 @@ impl Heartbeats {
 
     /// Sends heartbeats for as long as it is polled.
     pub(super) async fn run(&self, timer: &mut Timer) -> Infallible {
-        if self.state().last.is_none() {
+        if self.state.lock().last.is_none() {
             return pending().await;
         }
         let mut due = Instant::now() + INTERVAL;
@@ -88,7 +85,7 @@ impl Heartbeats {
     /// Writes whole messages, with no heartbeat in between.
     pub(super) async fn write_all(&self, messages: &[u8]) -> io::Result<()> {
         let unsent = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.is_writing = true;
             std::mem::take(&mut state.unsent)
         };
@@ -96,7 +93,7 @@ impl Heartbeats {
             self.socket.write_all(unsent).await?;
         }
         self.socket.write_all(messages).await?;
-        self.state().is_writing = false;
+        self.state.lock().is_writing = false;
         Ok(())
     }
 }

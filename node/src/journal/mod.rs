@@ -27,11 +27,12 @@ mod segment_set;
 pub(crate) mod webhook;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
 use ferrolite_consensus::{ClusterId, Index};
 use ferrolite_wal::frames::TransactionId;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use self::decoder::Decoder;
@@ -102,10 +103,6 @@ impl Journal {
         }))
     }
 
-    fn writer(&self) -> MutexGuard<'_, Writer> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The entry `index` has committed a transaction of [`SWITCH`].
     pub(crate) fn switched(&self, index: Index) {
         self.switched.store(index, Ordering::Release);
@@ -167,7 +164,7 @@ impl Journal {
     /// Takes in the entries up to `to`, `durably` if pages of them are about to reach the files. Says whether the log has them all.
     fn take(&self, store: &Store, to: Index, durably: bool) -> bool {
         let switched = self.switched.load(Ordering::Acquire);
-        let mut writer = self.writer();
+        let mut writer = self.writer.lock();
         if writer.is_held {
             return false;
         }
@@ -203,13 +200,13 @@ impl CheckpointObserver for Journal {
     }
 
     fn replacing_files(&self) {
-        let mut writer = self.writer();
+        let mut writer = self.writer.lock();
         writer.work = None;
         writer.is_held = true;
     }
 
     fn files_replaced(&self) {
-        let mut writer = self.writer();
+        let mut writer = self.writer.lock();
         writer.is_held = false;
         writer.idle_through = 0;
         // There may be a database now that says whose changes are kept, and the journal has not seen it.

@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_consensus::Index;
 use ferrolite_wal::backend::Backend;
 use ferrolite_wire::changes::{Changes, Position};
+use parking_lot::Mutex;
 
 use super::history::UNKNOWN;
 use super::segment::{Kind, Record, Segment, damaged, put};
@@ -109,13 +110,9 @@ impl SegmentSet {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Opens what an earlier process has left. An error if that cannot be used.
     pub(super) fn open(&self) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let mut numbers: Vec<u64> = Vec::new();
         for name in self.directory.list()? {
             numbers.extend(name.parse::<u64>());
@@ -157,36 +154,36 @@ impl SegmentSet {
 
     /// The databases whose changes are kept, and up to which entry they are; none if nothing is.
     pub(super) fn kept(&self) -> Option<(Vec<String>, Index)> {
-        let state = self.state();
+        let state = self.state.lock();
         let names = state.databases.keys().cloned().collect();
         (!state.segments.is_empty()).then_some((names, state.through))
     }
 
     /// Everything up to this entry is here.
     pub(super) fn through(&self) -> Index {
-        self.state().through
+        self.state.lock().through
     }
 
     /// From after which entry on changes of the database are here, if they are kept.
     pub(crate) fn first(&self, name: &str) -> Option<Index> {
-        self.state().first(name)
+        self.state.lock().first(name)
     }
 
     /// Records the fingerprint of the last entry that was appended.
     pub(super) fn note_fingerprint(&self, index: Index, fingerprint: u32) {
-        self.state().fingerprint = (index, fingerprint);
+        self.state.lock().fingerprint = (index, fingerprint);
     }
 
     /// The fingerprint that was noted last, if it is that of this entry.
     pub(super) fn last_fingerprint(&self, index: Index) -> Option<u32> {
-        let (noted, fingerprint) = self.state().fingerprint;
+        let (noted, fingerprint) = self.state.lock().fingerprint;
         (noted == index && fingerprint != UNKNOWN).then_some(fingerprint)
     }
 
     /// Searches the files for the fingerprint of an entry. Damage is reported when the changes after it are read.
     pub(super) fn stored_fingerprint(&self, index: Index) -> Option<u32> {
         let segment = {
-            let state = self.state();
+            let state = self.state.lock();
             Arc::clone(state.segments.values().rfind(|it| it.base <= index)?)
         };
         let mut at = Segment::begin();
@@ -202,7 +199,7 @@ impl SegmentSet {
 
     /// Removes everything, and begins anew after this entry.
     pub(super) fn clear(&self, through: Index) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let segments = std::mem::take(&mut state.segments);
         state.databases.clear();
         state.through = through;
@@ -236,13 +233,13 @@ impl SegmentSet {
         is_short: bool,
     ) -> io::Result<()> {
         if records.is_empty() {
-            self.state().through = through;
+            self.state.lock().through = through;
             return Ok(());
         }
         let segment = self.segment()?;
         segment.append(records)?;
         records.clear();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.through = through;
         state.is_within = is_within;
         self.drop_oldest(&mut state, is_short)
@@ -250,7 +247,7 @@ impl SegmentSet {
 
     /// The file to write to.
     fn segment(&self) -> io::Result<Arc<Segment>> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let now = (self.now)();
         let part = micros(self.limits.age) / u64::from(PARTS);
         let size = self.limits.bytes / u64::from(PARTS);
@@ -309,13 +306,13 @@ impl SegmentSet {
 
     /// Makes all that was written durable.
     pub(super) fn sync(&self) -> io::Result<()> {
-        let last = self.state().segments.values().next_back().cloned();
+        let last = self.state.lock().segments.values().next_back().cloned();
         last.map_or(Ok(()), |last| last.sync())
     }
 
     /// Notes that the changes of a database are kept from after an entry on, or not any more.
     pub(super) fn switch(&self, name: &str, since: Option<Index>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         match since {
             Some(since) => state.databases.insert(name.to_owned(), since),
             None => state.databases.remove(name),
@@ -326,7 +323,7 @@ impl SegmentSet {
     pub(super) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Stored>, Unread> {
         loop {
             let (number, segment, at, through, following) = {
-                let state = self.state();
+                let state = self.state.lock();
                 let first = state.first(name).ok_or(Unread::Off)?;
                 let whole = cursor.position.whole();
                 if whole < first {

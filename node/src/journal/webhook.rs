@@ -1,9 +1,9 @@
 //! The state of webhook delivery on this node, for `status` and the metrics. The [sender](crate::changes::webhook) updates it.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use ferrolite_consensus::{Index, NodeId};
+use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 
 /// A snapshot of webhook delivery. Counters begin at 0 when the node starts.
@@ -68,13 +68,9 @@ struct State {
 }
 
 impl Webhook {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The present state; none if this node has no webhook.
     pub(crate) fn snapshot(&self) -> Option<Delivery> {
-        let state = self.state();
+        let state = self.0.lock();
         let mut delivery = state.delivery.clone()?;
         if let Some(since) = state.behind_since {
             delivery.lag = delivery.lag.saturating_add(since.elapsed());
@@ -84,12 +80,12 @@ impl Webhook {
 
     /// Changes the state, which exists from the first call on.
     pub(crate) fn update(&self, change: impl FnOnce(&mut Delivery)) {
-        change(self.state().delivery.get_or_insert_default());
+        change(self.0.lock().delivery.get_or_insert_default());
     }
 
     /// Starts the lag at `age`, unless it is growing already. With `None`, delivery is up to date.
     pub(crate) fn set_behind(&self, age: Option<Duration>) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         if age.is_none() || state.behind_since.is_none() {
             state.behind_since = age.map(|_| Instant::now());
             state.delivery.get_or_insert_default().lag = age.unwrap_or_default();

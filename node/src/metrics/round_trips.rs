@@ -3,10 +3,10 @@
 //! An idle leader repeats a round of heartbeats, and a follower answers each round once. So only the first heartbeat of a round is timed.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ferrolite_consensus::NodeId;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// A node that has not answered for so long has no round-trip time.
@@ -27,13 +27,9 @@ struct Peer {
 }
 
 impl RoundTrips {
-    fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A heartbeat is sent. One round is timed at a time.
     pub(crate) fn asked(&self, peer: NodeId, round: u64) {
-        let mut peers = self.peers();
+        let mut peers = self.0.lock();
         let peer = peers.entry(peer).or_default();
         if peer.round.replace(round) == Some(round) {
             return;
@@ -45,7 +41,7 @@ impl RoundTrips {
 
     /// A heartbeat is answered. If that is a later one, the timed one was lost, which is no measurement.
     pub(crate) fn answered(&self, peer: NodeId, round: u64) {
-        let mut peers = self.peers();
+        let mut peers = self.0.lock();
         if let Some(peer) = peers.get_mut(&peer)
             && let Some((timed, sent)) = peer.timed.take_if(|(timed, _)| *timed <= round)
             && timed == round
@@ -58,7 +54,7 @@ impl RoundTrips {
 
     /// The average of each peer that is not silent.
     pub(crate) fn all(&self) -> Vec<(NodeId, Duration)> {
-        let peers = self.peers();
+        let peers = self.0.lock();
         let known = peers
             .iter()
             .filter_map(|(id, peer)| Some((*id, peer.average?)))
@@ -68,7 +64,7 @@ impl RoundTrips {
 
     /// This node is no longer the leader.
     pub(crate) fn forget(&self) {
-        self.peers().clear();
+        self.0.lock().clear();
     }
 }
 

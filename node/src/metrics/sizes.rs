@@ -1,19 +1,16 @@
 //! The sizes of databases whose latest transactions are still only in the log.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 /// For each database, the log index of its last applied transaction and its size in bytes after it. Zero means deleted.
 #[derive(Debug, Default)]
 pub(crate) struct Sizes(Mutex<BTreeMap<String, (u64, u64)>>);
 
 impl Sizes {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<String, (u64, u64)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn note(&self, database: &str, index: u64, bytes: u64) {
-        let mut all = self.all();
+        let mut all = self.0.lock();
         match all.get_mut(database) {
             Some(known) => *known = (index, bytes),
             None => drop(all.insert(database.to_owned(), (index, bytes))),
@@ -22,12 +19,12 @@ impl Sizes {
 
     /// Forgets the transactions that the database files hold, which are those up to `done`.
     pub(crate) fn forget(&self, done: u64) {
-        self.all().retain(|_, (index, _)| *index > done);
+        self.0.lock().retain(|_, (index, _)| *index > done);
     }
 
     /// Corrects the sizes of the database files, which hold the log up to `done`.
     pub(crate) fn correct(&self, done: u64, sizes: &mut BTreeMap<String, u64>) {
-        for (database, (index, bytes)) in self.all().iter() {
+        for (database, (index, bytes)) in self.0.lock().iter() {
             match bytes {
                 _ if *index <= done => None,
                 0 => sizes.remove(database),
@@ -65,6 +62,6 @@ mod tests {
             [("grown", 300), ("new", 50), ("replaced by a snapshot", 7)]
         );
         sizes.forget(9);
-        assert_eq!(sizes.all().len(), 1);
+        assert_eq!(sizes.0.lock().len(), 1);
     }
 }

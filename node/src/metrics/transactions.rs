@@ -5,8 +5,9 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The most that is kept of a statement, in bytes.
@@ -52,10 +53,6 @@ pub(crate) struct Open {
 }
 
 impl Transactions {
-    fn all(&self) -> MutexGuard<'_, Vec<Weak<Client>>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Somebody opens a database, whose transaction `end` ends.
     pub(crate) fn register(
         &self,
@@ -69,7 +66,7 @@ impl Transactions {
             open: Mutex::default(),
             end: Box::new(end),
         });
-        let mut all = self.all();
+        let mut all = self.all.lock();
         if all.len() == all.capacity() {
             all.retain(|known| known.strong_count() > 0);
         }
@@ -79,9 +76,9 @@ impl Transactions {
 
     /// Those that are open, the oldest first.
     pub(crate) fn open(&self) -> Vec<(Arc<Client>, Open)> {
-        let clients: Vec<_> = self.all().iter().filter_map(Weak::upgrade).collect();
+        let clients: Vec<_> = self.all.lock().iter().filter_map(Weak::upgrade).collect();
         let open = |client: Arc<Client>| {
-            let open = client.open().clone();
+            let open = client.open.lock().clone();
             Some((client, open?))
         };
         let mut open: Vec<_> = clients.into_iter().filter_map(open).collect();
@@ -106,13 +103,9 @@ impl Transactions {
 }
 
 impl Client {
-    fn open(&self) -> MutexGuard<'_, Option<Open>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A statement begins, in a transaction that is open or one of its own.
     pub(crate) fn begins(&self, sql: &str) {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         let (since, writes) = match &*open {
             Some(open) => (open.since, open.writes),
             None => (Instant::now(), false),
@@ -127,7 +120,7 @@ impl Client {
 
     /// A statement that may take long is about to run, with or without the write lock.
     pub(crate) fn runs_long(&self, sql: &str, writes: bool) {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         let open = open.get_or_insert_with(|| Open {
             since: Instant::now(),
             sql: beginning(sql),
@@ -139,12 +132,12 @@ impl Client {
 
     /// That statement has ended.
     pub(crate) fn long_run_ends(&self) {
-        self.open().take_if(|open| open.is_unexpected);
+        self.open.lock().take_if(|open| open.is_unexpected);
     }
 
     /// A statement has ended. If its transaction goes on, it may have the write lock by now.
     pub(crate) fn ends(&self, in_transaction: bool, writes: bool) {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         if !in_transaction {
             *open = None;
         } else if let Some(open) = &mut *open {

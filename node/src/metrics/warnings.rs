@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 use std::fmt::Write;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use log::kv::{Error, Key, Value, VisitSource};
 use log::{Level, Log, Metadata, Record};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// As many are kept.
@@ -17,7 +17,7 @@ const LONGEST: usize = 500;
 static LAST: Mutex<VecDeque<Warning>> = Mutex::new(VecDeque::new());
 
 fn last() -> MutexGuard<'static, VecDeque<Warning>> {
-    LAST.lock().unwrap_or_else(PoisonError::into_inner)
+    LAST.lock()
 }
 
 /// What was logged.

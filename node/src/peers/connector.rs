@@ -10,13 +10,14 @@ use std::convert::Infallible;
 use std::fmt;
 use std::io;
 use std::os::fd::OwnedFd;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ferrolite_socket::Socket;
 use ferrolite_tls::{explain, speaks_tls};
+use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -75,13 +76,6 @@ impl Connector {
             certificates,
             under_way: Mutex::new(under_way),
         }
-    }
-
-    fn under_way(&self) -> MutexGuard<'_, UnderWay> {
-        // Nothing that could panic runs under this lock.
-        self.under_way
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The node's certificates, if it has any.
@@ -155,7 +149,7 @@ impl Connector {
         dial: Dial,
         address: String,
     ) -> io::Result<oneshot::Receiver<io::Result<OwnedFd>>> {
-        let mut under_way = self.under_way();
+        let mut under_way = self.under_way.lock();
         let Some(alive) = under_way.alive.clone() else {
             return Err(io::Error::other("this node stops"));
         };
@@ -179,20 +173,20 @@ impl Connector {
 
     /// Whether the host's function is running for this address.
     pub(super) fn is_calling(&self, address: &str) -> bool {
-        let under_way = self.under_way();
+        let under_way = self.under_way.lock();
         let mut threads = under_way.threads.iter();
         threads.any(|(called, thread)| called == address && !thread.is_finished())
     }
 
     /// Makes no more calls.
     pub(crate) fn forbid(&self) {
-        self.under_way().alive = None;
+        self.under_way.lock().alive = None;
     }
 
     /// Makes no more calls, and waits for the end of those under way, for so long at most.
     pub(crate) fn end(&self, patience: Duration) {
         self.forbid();
-        let mut under_way = self.under_way();
+        let mut under_way = self.under_way.lock();
         let ended = under_way.all_done.recv_timeout(patience);
         for (_, thread) in std::mem::take(&mut under_way.threads) {
             if ended == Err(RecvTimeoutError::Timeout) && !thread.is_finished() {
@@ -239,7 +233,7 @@ mod tests {
         let near = Mutex::new(Some(near));
         let calls = Connector::new(
             Some(Dial::new(move |address| match address {
-                "1" => Ok(near.lock().unwrap().take().unwrap().into()),
+                "1" => Ok(near.lock().take().unwrap().into()),
                 "file" => Ok(std::fs::File::open("/dev/null")?.into()),
                 "panic" => panic!("as it was asked to"),
                 _ => Err(io::Error::other("nobody has that name")),
@@ -334,7 +328,7 @@ mod tests {
         let given = Mutex::new((wait, Some(near)));
         let calls = Connector::new(
             Some(Dial::new(move |_| {
-                let mut given = given.lock().unwrap();
+                let mut given = given.lock();
                 given.0.recv().unwrap();
                 Ok(given.1.take().unwrap().into())
             })),

@@ -24,11 +24,12 @@ mod streams;
 mod trust_watch;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_consensus::NodeId;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 pub(crate) use self::connector::{Connector, Dial};
@@ -62,15 +63,10 @@ struct Told {
 }
 
 impl Addresses {
-    fn told(&self) -> MutexGuard<'_, HashMap<NodeId, Told>> {
-        // Nothing that could panic runs under this lock.
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Makes the caller's connection the one from this peer. The receiver completes when a newer connection replaces it.
     fn adopt(&self, id: NodeId) -> oneshot::Receiver<()> {
         let (current, replaced) = oneshot::channel();
-        let mut accepted = self.accepted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut accepted = self.accepted.lock();
         accepted.retain(|_, connection| !connection.is_closed());
         accepted.insert(id, current);
         replaced
@@ -78,12 +74,12 @@ impl Addresses {
 
     /// A node is found at `address`, though the configuration says `known`, if it says anything.
     pub(crate) fn note(&self, id: NodeId, address: String, known: Option<String>) {
-        self.told().insert(id, Told { address, known });
+        self.told.lock().insert(id, Told { address, known });
     }
 
     /// Where a node is found, by the configuration's word and its own.
     pub(crate) fn find(&self, id: NodeId, known: Option<&str>) -> Option<String> {
-        let told = self.told();
+        let told = self.told.lock();
         let own = told.get(&id).filter(|told| match known {
             Some(known) => told.known.as_deref() == Some(known),
             None => true,

@@ -11,10 +11,11 @@
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_socket::Socket;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::liveness::Redial;
@@ -52,13 +53,9 @@ struct Queue {
 }
 
 impl Outgoing {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Puts a message into the queue, whose body is `head` and then `data`. Says whether there was room for it.
     pub(crate) fn push(&self, head: Bytes, data: Bytes) -> bool {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         let len = head.len() + data.len();
         if queue.waiting_bytes > 0 && queue.waiting_bytes + len > MAX_WAITING_BYTES {
             return false;
@@ -81,7 +78,7 @@ impl Outgoing {
 
     /// Writes what waits, as far as the socket takes it.
     pub(crate) fn flush(&self) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         if queue.socket.is_none() {
             self.wanted.notify_one();
         } else if queue.write() {
@@ -91,7 +88,7 @@ impl Outgoing {
 
     /// Abandons the connection, if there is one, and has the peer dialled at once. Messages from now on wait for the new connection.
     pub(crate) fn redial(&self, cause: Redial) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         if queue.socket.is_some() {
             *queue = Queue::default();
         }
@@ -102,7 +99,7 @@ impl Outgoing {
 
     /// Takes the pending request to [redial](Self::redial), if there is one.
     pub(crate) fn take_redial(&self) -> Option<Redial> {
-        self.queue().redial.take()
+        self.queue.lock().redial.take()
     }
 
     /// Waits for a request to [redial](Self::redial), and takes it.
@@ -123,7 +120,7 @@ impl Outgoing {
     /// There is a connection.
     pub(crate) fn connected(&self, socket: Arc<Socket>) {
         {
-            let mut queue = self.queue();
+            let mut queue = self.queue.lock();
             queue.socket = Some(socket);
             // This connection satisfies the request.
             queue.redial = None;
@@ -133,7 +130,7 @@ impl Outgoing {
 
     /// There is none any more; what waited is out of date.
     pub(crate) fn disconnected(&self) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         *queue = Queue {
             redial: queue.redial,
             ..Queue::default()
@@ -144,7 +141,7 @@ impl Outgoing {
     pub(crate) async fn attend(&self, socket: &Socket) -> io::Error {
         loop {
             self.stuck.notified().await;
-            if self.queue().socket.is_none() {
+            if self.queue.lock().socket.is_none() {
                 return io::ErrorKind::BrokenPipe.into();
             }
             if let Err(error) = socket.writable().await {

@@ -4,9 +4,10 @@
 //! up its own vote, it stops issuing tickets. It proceeds as soon as the last one is returned, and at the latest after [`GRACE_MS`].
 //! Sessions that have waited then find that the node is not the leader, and their statements have had no effect.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::event::Event;
@@ -36,13 +37,9 @@ struct State {
 }
 
 impl Drain {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// All open transactions have ended with their databases, even if their clients have not noticed yet.
     pub(super) fn void_tickets(&self) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.generation += 1;
         state.tickets = 0;
     }
@@ -57,7 +54,7 @@ pub(crate) struct Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        let mut state = self.node.drain.state();
+        let mut state = self.node.drain.0.lock();
         if state.generation != self.generation {
             return;
         }
@@ -75,14 +72,14 @@ struct Waiting<'a>(&'a Drain);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.state().waiting -= 1;
+        self.0.0.lock().waiting -= 1;
     }
 }
 
 impl Handle {
     /// Returns a ticket unless a handover is being prepared.
     pub(crate) fn try_ticket(&self) -> Option<Ticket> {
-        let mut state = self.drain.state();
+        let mut state = self.drain.0.lock();
         if state.is_draining {
             return None;
         }
@@ -96,7 +93,7 @@ impl Handle {
 
     /// Waits for a ticket. Returns `None` if the wait is cancelled.
     pub(crate) async fn wait_for_ticket(&self, is_cancelled: impl Fn() -> bool) -> Option<Ticket> {
-        self.drain.state().waiting += 1;
+        self.drain.0.lock().waiting += 1;
         let _waiting = Waiting(&self.drain);
         while !is_cancelled() {
             sleep(POLL_INTERVAL).await;
@@ -112,7 +109,7 @@ impl Handle {
     pub(super) async fn resume_waiting_sessions(&self) {
         let deadline = Instant::now() + RESUME_TIMEOUT;
         let is_pending = || {
-            let state = self.drain.state();
+            let state = self.drain.0.lock();
             state.waiting + state.tickets > 0
         };
         while is_pending() && Instant::now() < deadline {
@@ -125,7 +122,7 @@ impl Replica {
     /// Stops issuing tickets for a handover that has been prepared `since` then. Returns whether the handover may proceed.
     pub(super) fn drain(&mut self, now: u64, since: u64) -> bool {
         let tickets = {
-            let mut state = self.node.drain.state();
+            let mut state = self.node.drain.0.lock();
             state.is_draining = true;
             state.tickets
         };
@@ -159,6 +156,6 @@ impl Replica {
 
     pub(super) fn stop_draining(&mut self) {
         self.requests.is_draining = false;
-        self.node.drain.state().is_draining = false;
+        self.node.drain.0.lock().is_draining = false;
     }
 }

@@ -18,11 +18,12 @@ mod idle;
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, TryLockError};
+use std::sync::{Arc, MutexGuard, OnceLock, PoisonError, TryLockError};
 use std::thread::Thread;
 use std::time::Duration;
 
 use ferrolite_consensus::Event as Input;
+use parking_lot::Mutex;
 
 use super::Replica;
 use crate::databases::checkpoint::Outcome;
@@ -53,7 +54,8 @@ const LOOK_EARLIER_MS: u64 = 250;
 #[derive(Debug)]
 pub(crate) struct Driver {
     waiting: Mutex<VecDeque<Event>>,
-    state: Mutex<State>,
+    /// The standard mutex, because poisoning is used here: a panic under this lock stops the replica.
+    state: std::sync::Mutex<State>,
     clock: Arc<Lease>,
     /// The replica's own thread, once it runs.
     own: OnceLock<Own>,
@@ -103,7 +105,7 @@ impl Driver {
     pub(crate) fn new(clock: Arc<Lease>) -> Self {
         Self {
             waiting: Mutex::default(),
-            state: Mutex::new(State::Starting),
+            state: std::sync::Mutex::new(State::Starting),
             clock,
             own: OnceLock::new(),
             wakes_at: AtomicU64::new(0),
@@ -120,19 +122,14 @@ impl Driver {
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = State::Running(running);
     }
 
-    fn waiting(&self) -> MutexGuard<'_, VecDeque<Event>> {
-        // Nothing that could panic runs under this lock.
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Puts an event into the queue; the caller [drives](Self::drive) the replica, now or after a few more.
     pub(crate) fn post(&self, event: Event) {
-        self.waiting().push_back(event);
+        self.waiting.lock().push_back(event);
     }
 
     /// Whether so many events wait that callers should bring no more if they can help it.
     pub(crate) fn is_behind(&self) -> bool {
-        self.waiting().len() > MANY_EVENTS
+        self.waiting.lock().len() > MANY_EVENTS
     }
 
     /// [Puts](Self::post) an event into the queue, and drives the replica.
@@ -167,7 +164,7 @@ impl Driver {
             if is_due_earlier {
                 self.wake();
             }
-            if self.waiting().is_empty() {
+            if self.waiting.lock().is_empty() {
                 return;
             }
         }
@@ -210,7 +207,7 @@ impl Driver {
             };
             drop(state);
             let sleeps_lightly = between();
-            if self.waiting().is_empty() {
+            if self.waiting.lock().is_empty() {
                 let due = if sleeps_lightly {
                     due.min(Duration::from_millis(LIGHT_SLEEP_MS))
                 } else {
@@ -291,7 +288,7 @@ impl Driver {
     #[cfg(feature = "simulation")]
     pub(crate) fn cut(&self) {
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = State::Stopped;
-        self.waiting().clear();
+        self.waiting.lock().clear();
     }
 
     /// Gives the replica the time and what waits, and does what it wants done. Says whether there is still a replica, or
@@ -301,12 +298,12 @@ impl Driver {
             State::Running(running) => running,
             State::Starting => return true,
             State::Stopped => {
-                self.waiting().clear();
+                self.waiting.lock().clear();
                 return false;
             }
         };
         let events: Vec<Event> = {
-            let mut waiting = self.waiting();
+            let mut waiting = self.waiting.lock();
             let count = waiting.len().min(EVENTS_AT_ONCE);
             waiting.drain(..count).collect()
         };
@@ -324,7 +321,7 @@ impl Driver {
         if let State::Running(running) = std::mem::replace(state, State::Stopped) {
             running.replica.close();
         }
-        self.waiting().clear();
+        self.waiting.lock().clear();
         false
     }
 

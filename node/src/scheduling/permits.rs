@@ -22,10 +22,11 @@
 //! is begun, and the place of one that has ended or stepped aside is never given to one that would have to wait for a thread.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -142,7 +143,7 @@ impl WorkerPermits {
     /// A place, if one is free and nobody waits for it.
     pub(crate) fn try_enter(&self, purpose: Purpose) -> Option<Permit> {
         let row = self.row(purpose);
-        let mut state = row.state();
+        let mut state = row.state.lock();
         if state.free == 0 || state.begun >= row.most_begun || !state.waiting.is_empty() {
             return None;
         }
@@ -188,15 +189,11 @@ impl State {
 }
 
 impl Row {
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Nothing that could panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Joins the end of the queue.
     fn stand(&self, has_begun: bool) -> oneshot::Receiver<()> {
         let (granted, grant) = oneshot::channel();
-        self.state()
+        self.state
+            .lock()
             .waiting
             .push_back(Waiter { granted, has_begun });
         self.hand_out();
@@ -207,7 +204,7 @@ impl Row {
     fn hand_out(&self) {
         loop {
             let next = {
-                let mut state = self.state();
+                let mut state = self.state.lock();
                 if state.free == 0 {
                     return;
                 }
@@ -221,7 +218,7 @@ impl Row {
             let has_begun = next.has_begun;
             if next.granted.send(()).is_err() {
                 // It has left the queue.
-                let mut state = self.state();
+                let mut state = self.state.lock();
                 state.free += 1;
                 state.begun -= usize::from(!has_begun);
             }
@@ -240,7 +237,7 @@ impl Permit {
     /// Lets somebody else have it.
     fn leave(&mut self) {
         if self.since.take().is_some() {
-            self.row.state().free += 1;
+            self.row.state.lock().free += 1;
             self.row.hand_out();
         }
     }
@@ -254,7 +251,7 @@ impl Permit {
 
     fn make_way(&mut self) {
         let is_long = self.since.is_some_and(|since| since.elapsed() >= SLICE);
-        if is_long && !self.row.state().waiting.is_empty() {
+        if is_long && !self.row.state.lock().waiting.is_empty() {
             self.leave();
             self.come_back();
         }
@@ -264,7 +261,7 @@ impl Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         {
-            let mut state = self.row.state();
+            let mut state = self.row.state.lock();
             state.begun -= 1;
             state.free += usize::from(self.since.is_some());
         }
@@ -282,32 +279,28 @@ pub(crate) struct AtWork(Arc<Working>);
 
 impl Drop for AtWork {
     fn drop(&mut self) {
-        let place = self.0.place().take();
+        let place = self.0.0.lock().take();
         drop(place);
     }
 }
 
 impl Working {
-    fn place(&self) -> MutexGuard<'_, Option<Permit>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The session works in this place from now on.
     pub(crate) fn begin(self: &Arc<Self>, place: Permit) -> AtWork {
-        *self.place() = Some(place);
+        *self.0.lock() = Some(place);
         AtWork(Arc::clone(self))
     }
 
     /// To be called now and then by a statement that works: makes way if it has worked for long, and others wait. Blocks meanwhile.
     pub(crate) fn make_way(&self) {
-        if let Some(place) = &mut *self.place() {
+        if let Some(place) = &mut *self.0.lock() {
             place.make_way();
         }
     }
 
     /// Does what may wait for others, while somebody else has the place.
     pub(crate) fn aside<T>(&self, wait: impl FnOnce() -> T) -> T {
-        let mut place = self.place();
+        let mut place = self.0.lock();
         if let Some(place) = &mut *place {
             place.leave();
         }
@@ -376,7 +369,7 @@ mod tests {
         let next = working.aside(|| poll(waiting.as_mut()).map(drop));
         assert!(next.is_ready());
 
-        if let Some(place) = &mut *working.place() {
+        if let Some(place) = &mut *working.0.lock() {
             place.since = place.since.and_then(|since| since.checked_sub(SLICE));
         }
         let (seen, see) = std::sync::mpsc::channel();

@@ -5,10 +5,11 @@
 //! the statement is dropped; and to commit it needs the changed pages twice. So a large write gets a transaction around it, and
 //! its statement is dropped before that is committed: then there are three copies at any time, not six.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ferrolite_sql::{Error, Session, Statement};
 use ferrolite_wire::Value;
+use parking_lot::Mutex;
 
 use super::values::value_ref;
 
@@ -54,7 +55,7 @@ impl Params {
             Self::Small(values) => return statement.bind(values.iter().map(value_ref)),
             Self::Large(values) => values,
         };
-        let mut values = values.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut values = values.lock();
         let Some(kept) = values.as_ref() else {
             return Err(Error::Refused(
                 "the statement's large values are not there any more; send it again".to_owned(),

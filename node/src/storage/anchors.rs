@@ -4,11 +4,12 @@
 //! entry that is not in its database files yet; and so does the log of a node that is sent a snapshot. Only committed entries
 //! are asked about, so that no answer is ever undone.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ferrolite_consensus::{EntryKind, Index, Term};
 use ferrolite_wal::Log;
 use ferrolite_wal::frames::PartHeader;
+use parking_lot::Mutex;
 
 use crate::error::Error;
 
@@ -114,7 +115,7 @@ impl Anchors {
             // A snapshot is in place, and the log is about to be emptied.
             return Ok(None);
         }
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         for index in (base.saturating_add(1)..=done).rev() {
             if index == known.through && known.anchor > base {
                 known.through = done;

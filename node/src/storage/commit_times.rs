@@ -8,13 +8,13 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
 use ferrolite_backup::CLOCK_TOLERANCE;
 use ferrolite_consensus::Index;
 use ferrolite_wal::backend::Backend;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::storage::store::Store;
@@ -59,17 +59,13 @@ impl Default for CommitTimes {
 }
 
 impl CommitTimes {
-    fn notes(&self) -> MutexGuard<'_, VecDeque<Note>> {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Everything up to `index` is committed at the time `now`.
     pub(crate) fn note(&self, index: Index, now: u64) {
         self.push(index, now, Some(Instant::now()));
     }
 
     fn push(&self, index: Index, time: u64, instant: Option<Instant>) {
-        let mut notes = self.notes();
+        let mut notes = self.notes.lock();
         let (last, previous) = notes.back().map_or((0, 0), |last| (last.index, last.time));
         if last >= index {
             return;
@@ -94,7 +90,7 @@ impl CommitTimes {
     }
 
     fn find(&self, index: Index) -> Option<Note> {
-        let notes = self.notes();
+        let notes = self.notes.lock();
         let at = notes.partition_point(|note| note.index < index);
         notes.get(at).copied()
     }
@@ -149,7 +145,7 @@ impl CommitTimes {
     /// Writes some of the notes into the file, evenly spread, and the last one. That they are there after a crash is not promised.
     pub(crate) fn write(&self, directory: &dyn Backend) -> io::Result<()> {
         let bytes = {
-            let notes = self.notes();
+            let notes = self.notes.lock();
             let step = notes.len() / MOST_KEPT + 1;
             let kept = notes.iter().rev().step_by(step);
             let kept: Vec<_> = kept.map(|note| (note.index, note.time)).collect();
@@ -215,7 +211,7 @@ mod tests {
     fn kept_over_a_start() {
         let (disk, times) = (MemBackend::new(), CommitTimes::default());
         times.write(&disk).unwrap();
-        assert!(CommitTimes::read(&disk).notes().is_empty());
+        assert!(CommitTimes::read(&disk).notes.lock().is_empty());
         for index in 1..=5000 {
             times.note(index, index * 10);
         }
@@ -235,7 +231,7 @@ mod tests {
             let mut byte = [0];
             file.read_at(at, &mut byte).unwrap();
             file.write_at(at, &[byte[0] ^ 1]).unwrap();
-            assert!(CommitTimes::read(&disk).notes().is_empty(), "{at}");
+            assert!(CommitTimes::read(&disk).notes.lock().is_empty(), "{at}");
             file.write_at(at, &byte).unwrap();
         }
     }
@@ -281,7 +277,7 @@ mod tests {
         let many = 3 * MOST as u64;
         for index in 1..=many {
             times.note(index, index * 10);
-            assert!(times.notes().len() <= MOST);
+            assert!(times.notes.lock().len() <= MOST);
         }
         for index in many - MOST as u64 / 4..=many {
             assert_eq!(times.of(index), Some(index * 10));

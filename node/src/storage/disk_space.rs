@@ -18,11 +18,12 @@
 //! No thread watches the disk for this: a writer looks before it begins, if the last look is not recent.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ferrolite_wal::backend::Backend;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::environment::{Disk, Space};
@@ -124,17 +125,13 @@ impl DiskSpace {
         if !self.disk.is_there() {
             return Some(Look::Gone);
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         self.refresh(&mut state)?;
         Some(if state.is_short {
             Look::Short
         } else {
             Look::Enough
         })
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn refresh(&self, state: &mut State) -> Option<()> {
@@ -155,7 +152,7 @@ impl DiskSpace {
     }
 
     fn fresh_state(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let fresh = |at: Instant| at.elapsed() < STALE_AFTER;
         if !state.looked_at.is_some_and(fresh) {
             self.refresh(&mut state);
@@ -170,7 +167,7 @@ impl DiskSpace {
 
     /// How much is left, for the answer to a refused write.
     pub(crate) fn shortage(&self) -> Short {
-        self.state().short()
+        self.state.lock().short()
     }
 
     /// What the disk has, and how much of that no new write may take. Nothing, if the system does not say it.
@@ -181,7 +178,7 @@ impl DiskSpace {
 
     /// The same as of the last look, of which there is one a second. It does not ask the disk, which may hang.
     pub(crate) fn seen(&self) -> Option<(Space, u64)> {
-        let seen = *self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = *self.seen.lock();
         seen.map(|space| self.with_reserve(space))
     }
 
@@ -233,7 +230,7 @@ impl DiskSpace {
         if is_short != was_short {
             state.short_since = is_short.then(Instant::now);
         }
-        *self.seen.lock().unwrap_or_else(PoisonError::into_inner) = Some(space);
+        *self.seen.lock() = Some(space);
         state.is_unknown = false;
         state.free_bytes = space.free;
         state.last_bytes = reserve / LAST_SHARE;
@@ -274,7 +271,7 @@ mod tests {
     }
 
     fn is_short(room: &DiskSpace, total: u64, free: u64) -> bool {
-        let mut state = room.state.lock().unwrap();
+        let mut state = room.state.lock();
         room.note(&mut state, Space { total, free });
         state.is_short
     }
@@ -309,7 +306,7 @@ mod tests {
         assert!(is_short(&room, 1000 * MIB, MIB));
         assert!(room.shortage().may_pass);
         {
-            let mut state = room.state.lock().unwrap();
+            let mut state = room.state.lock();
             let since = state.short_since.unwrap();
             state.short_since = since.checked_sub(LETS_GO_WITHIN);
         }

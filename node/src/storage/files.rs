@@ -10,9 +10,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ferrolite_pager::{CheckpointMark, Directory, Error, PageFile};
+use parking_lot::Mutex;
 
 use crate::storage::capacity::Capacity;
 
@@ -60,13 +61,9 @@ impl Files {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The file of the database `name`, created if there is none. Its name is durable after the next [`sync`](Self::sync).
     pub(crate) fn get(&self, name: &str) -> Result<Arc<PageFile>, Error> {
-        self.open(&mut self.state(), name)
+        self.open(&mut self.state.lock(), name)
     }
 
     fn open(&self, state: &mut State, name: &str) -> Result<Arc<PageFile>, Error> {
@@ -99,7 +96,7 @@ impl Files {
     ) -> Result<(), Error> {
         let file = self.get(name)?;
         let written = write(&file);
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let unsynced = state.unsynced.entry(name.to_owned()).or_default();
         written.map_err(|error| Error::io("write pages to", file.path(), error))?;
         unsynced.pages.extend(pages);
@@ -114,9 +111,9 @@ impl Files {
                 return Ok(false);
             }
         }
-        if std::mem::take(&mut self.state().has_new_names) {
+        if std::mem::take(&mut self.state.lock().has_new_names) {
             let synced = self.directory.sync();
-            synced.inspect_err(|_| self.state().has_new_names = true)?;
+            synced.inspect_err(|_| self.state.lock().has_new_names = true)?;
         }
         Ok(true)
     }
@@ -124,7 +121,7 @@ impl Files {
     /// Syncs some files. Returns whether more are left.
     fn sync_batch(&self) -> Result<bool, Error> {
         let names: Vec<_> = {
-            let state = self.state();
+            let state = self.state.lock();
             let names = state.unsynced.keys().take(self.capacity.unused_files());
             names.cloned().collect()
         };
@@ -135,7 +132,7 @@ impl Files {
         };
         let files = files.collect::<Result<_, _>>()?;
         let synced = self.directory.in_parallel(files, sync);
-        let mut state = self.state();
+        let mut state = self.state.lock();
         for (name, synced) in names.iter().zip(synced) {
             synced?;
             state.unsynced.remove(name);
@@ -145,7 +142,7 @@ impl Files {
 
     /// The file of a database that is known.
     pub(crate) fn known(&self, name: &str) -> Result<Option<Arc<PageFile>>, Error> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if !state.open.contains_key(name) && !state.closed.contains(name) {
             return Ok(None);
         }
@@ -154,7 +151,7 @@ impl Files {
 
     /// The first database whose name is not before this one.
     pub(crate) fn first_from(&self, name: &str) -> Result<Option<(String, Arc<PageFile>)>, Error> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let from = (Bound::Included(name), Bound::Unbounded);
         let open = state.open.range::<str, _>(from).next();
         let closed = state.closed.range::<str, _>(from).next();
@@ -168,14 +165,14 @@ impl Files {
 
     /// The names of all databases that are known.
     pub(crate) fn names(&self) -> Vec<String> {
-        let state = self.state();
+        let state = self.state.lock();
         let open = state.open.keys().cloned();
         open.chain(state.closed.iter().cloned()).collect()
     }
 
     /// The files that are open, which include all that have corrupt pages.
     pub(crate) fn all_open(&self) -> Vec<(String, Arc<PageFile>)> {
-        let state = self.state();
+        let state = self.state.lock();
         let open = state.open.iter();
         open.map(|(name, file)| (name.clone(), Arc::clone(file)))
             .collect()
@@ -183,7 +180,7 @@ impl Files {
 
     /// Removes the file of a database, durably. It need not exist.
     pub(crate) fn remove(&self, name: &str) -> Result<(), Error> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.open.remove(name);
         state.closed.remove(name);
         state.unsynced.remove(name);
@@ -196,12 +193,12 @@ impl Files {
             true => 0,
             false => self.capacity.unused_files(),
         };
-        self.state().close_unused(limit);
+        self.state.lock().close_unused(limit);
     }
 
     /// Forgets all files, because they have been replaced.
     pub(crate) fn forget(&self) {
-        *self.state() = State::default();
+        *self.state.lock() = State::default();
     }
 }
 

@@ -13,12 +13,13 @@
 //! have become another, because leadership was lost, are they forgotten.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ferrolite_consensus::Index;
 use ferrolite_wal::frames::Base;
 use ferrolite_wal::view::FramePlace;
+use parking_lot::Mutex;
 
 /// Memory for images, of all databases together.
 const MAX_BYTES: usize = 2 << 20;
@@ -149,14 +150,9 @@ impl PageImageCache {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Each change below is complete before the guard is dropped.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The last image of a page, if it is here.
     pub(crate) fn last(&self, database: &str, page_no: u32) -> Option<Logged> {
-        let state = self.state();
+        let state = self.state.lock();
         let kept = state.databases.get(database)?.get(&page_no)?;
         (!kept.logged.image.is_empty()).then(|| kept.logged.clone())
     }
@@ -172,13 +168,13 @@ impl PageImageCache {
             let kept = state.databases.get(database)?.get(&page_no)?;
             kept.logged.image.is_empty().then(|| kept.logged.clone())
         };
-        let Some(logged) = known(&self.state()) else {
+        let Some(logged) = known(&self.state.lock()) else {
             return;
         };
         let Some(image) = read(logged.place) else {
             return;
         };
-        let mut state = self.state();
+        let mut state = self.state.lock();
         // It may have been written again meanwhile, or forgotten.
         if known(&state).is_some_and(|now| now.place == logged.place)
             && let Some((name, _)) = state.databases.get_key_value(database)
@@ -191,7 +187,7 @@ impl PageImageCache {
 
     /// Entry `index` is to be an anchor: what is known by its place alone serves no more.
     pub(crate) fn begin_anew(&self, index: Index) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.anchor = index;
         for (name, page_no) in std::mem::take(&mut state.places).into_values() {
             state.forget(&name, page_no);
@@ -200,7 +196,7 @@ impl PageImageCache {
 
     /// The image that the log has at `place`, if it is here.
     pub(crate) fn at(&self, database: &str, page_no: u32, place: FramePlace) -> Option<Bytes> {
-        let state = self.state();
+        let state = self.state.lock();
         let kept = state.databases.get(database)?.get(&page_no)?;
         let is_here = kept.logged.place == place && !kept.logged.image.is_empty();
         is_here.then(|| kept.logged.image.clone())
@@ -208,7 +204,7 @@ impl PageImageCache {
 
     /// Keeps an image, in place of the one before. Those that nobody has written for longest give way.
     pub(crate) fn put(&self, database: &str, page_no: u32, logged: Logged) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let state = &mut *state;
         let name = match state.databases.get_key_value(database) {
             Some((name, _)) => Arc::clone(name),
@@ -220,7 +216,7 @@ impl PageImageCache {
 
     /// Forgets all: what the log has at these places may be something else from now on.
     pub(crate) fn clear(&self) {
-        *self.state() = State::default();
+        *self.state.lock() = State::default();
     }
 }
 
@@ -264,7 +260,7 @@ mod tests {
             images.put("many", page_no, logged(u64::from(page_no), 3));
             // Written again and again.
             images.put("hot", 1, logged(u64::from(page_no), 4));
-            assert!(images.state().bytes <= MAX_BYTES);
+            assert!(images.state.lock().bytes <= MAX_BYTES);
         }
         assert!(images.last("a", 7).is_none() && images.last("many", fit + 1).is_none());
         assert!(
@@ -273,16 +269,16 @@ mod tests {
                 .is_none()
         );
         assert!(images.last("many", fit + 2).is_some() && images.last("hot", 1).is_some());
-        assert_eq!(images.state().order.len(), MAX_BYTES / PAGE);
+        assert_eq!(images.state.lock().order.len(), MAX_BYTES / PAGE);
         images.begin_anew(Index::MAX);
         assert_eq!(
-            images.state().databases.len(),
+            images.state.lock().databases.len(),
             2,
             "names of databases without pages are kept"
         );
         images.clear();
         assert!(images.last("hot", 1).is_none());
-        assert_eq!(images.state().bytes, 0);
+        assert_eq!(images.state.lock().bytes, 0);
     }
 
     /// The image of a page that has not been written for a while is had again from its place, for as long as it may serve.
@@ -312,16 +308,16 @@ mod tests {
         });
         assert_eq!(images.last("a", 2).unwrap().image, logged(9, 9).image);
 
-        assert!(!images.state().places.is_empty());
+        assert!(!images.state.lock().places.is_empty());
         images.begin_anew(10);
         images.recall("a", 3, |_| panic!("nothing reaches back to it"));
-        let state = images.state();
+        let state = images.state.lock();
         assert_eq!((state.order.len(), state.bytes), (2, 2 * PAGE));
         assert_eq!(state.databases["a"].len(), 2);
         drop(state);
         // What is in memory still can be read; it serves no more once it is not.
         images.put("a", 10, logged(10, 1));
-        assert!(images.state().places.is_empty());
+        assert!(images.state.lock().places.is_empty());
     }
 
     /// Places have a bound, too.
@@ -331,7 +327,7 @@ mod tests {
         for page_no in 1..=20_000 {
             images.put("a", page_no, logged(page_no.into(), 1));
         }
-        let state = images.state();
+        let state = images.state.lock();
         assert_eq!(state.places.len(), MAX_PLACES);
         assert_eq!(state.databases["a"].len(), MAX_PLACES + 1);
     }

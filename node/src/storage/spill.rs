@@ -3,9 +3,10 @@
 //! Most databases never need one, so it is created by the first write. It has no name, so nothing is left of it after a crash.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ferrolite_wal::backend::{Backend, BackendFile, is_out_of_descriptors};
+use parking_lot::Mutex;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -26,12 +27,11 @@ impl SpillFile {
     }
 
     fn existing(&self) -> Option<Arc<dyn BackendFile>> {
-        let file = self.file.lock();
-        file.unwrap_or_else(PoisonError::into_inner).clone()
+        self.file.lock().clone()
     }
 
     fn created(&self) -> io::Result<Arc<dyn BackendFile>> {
-        let mut slot = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.file.lock();
         if let Some(file) = &*slot {
             return Ok(Arc::clone(file));
         }

@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus as consensus;
@@ -27,6 +27,7 @@ use ferrolite_wal::frames::TransactionId;
 use ferrolite_wal::slot::SlotFile;
 use ferrolite_wal::view::WalView;
 use ferrolite_wal::{Log, LogOptions, Record};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::environment::descriptors::limit_for_databases;
@@ -364,10 +365,7 @@ impl Store {
         if let Some(witness) = self.witness.get() {
             witness.files_replaced();
         }
-        *self
-            .unexamined
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Some(newest);
+        *self.unexamined.lock() = Some(newest);
         self.open_all()
     }
 
@@ -433,10 +431,7 @@ impl Store {
 
     /// The index that the files have to reach before those of a snapshot can be [examined](Self::examine).
     pub(crate) fn unexamined(&self) -> Option<u64> {
-        *self
-            .unexamined
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        *self.unexamined.lock()
     }
 
     /// Looks whether the databases that a snapshot has brought are sound, if the files hold everything up to `done`.
@@ -447,10 +442,7 @@ impl Store {
         for name in self.files.names() {
             ferrolite_pager::validate::replica(self.file(&name)?.as_ref())?;
         }
-        *self
-            .unexamined
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = None;
+        *self.unexamined.lock() = None;
         log::info!("the databases of the snapshot are sound");
         Ok(())
     }
@@ -458,18 +450,12 @@ impl Store {
     /// Notes what a peer said of its database files.
     pub(crate) fn note_peer(&self, peer: u64, done: u64) {
         log::debug!(peer, done; "a peer said how far its files are");
-        self.peers_done
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(peer, done);
+        self.peers_done.lock().insert(peer, done);
     }
 
     /// How far a peer's database files are at least; 0 if that is not known.
     pub(crate) fn peer_done(&self, peer: u64) -> u64 {
-        let known = self
-            .peers_done
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let known = self.peers_done.lock();
         known.get(&peer).copied().unwrap_or(0)
     }
 

@@ -1,10 +1,10 @@
 //! Whether somebody is who they claim to be.
 
 use std::fmt;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolite_users::{Claim, Directory, Guesses, Person, Remembered, TooMany, password};
+use ferrolite_users::{Claim, Directory, Person, TooMany, password};
 
 use super::{Caller, Known, Users, now};
 use crate::environment::machine::available_memory_bytes;
@@ -36,16 +36,6 @@ impl fmt::Display for Refused {
 }
 
 impl Users {
-    fn remembered(&self) -> MutexGuard<'_, Remembered> {
-        self.remembered
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn guesses(&self) -> MutexGuard<'_, Guesses> {
-        self.guesses.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Who the caller is. It takes long if that was claimed wrongly before.
     pub(crate) async fn identify(&self, caller: &Caller, claim: &Claim) -> Result<Person, Refused> {
         if *claim == Claim::Nobody {
@@ -59,7 +49,7 @@ impl Users {
             // Where there are no users, everybody may be who they like.
             return Ok(caller.person());
         }
-        if let Some(person) = self.remembered().get(claim, Instant::now()) {
+        if let Some(person) = self.remembered.lock().get(claim, Instant::now()) {
             return Ok(person.clone());
         }
         match claim {
@@ -71,7 +61,9 @@ impl Users {
                 }
                 Err(error) => {
                     self.wait(caller, "").await?;
-                    self.guesses().wrong(caller.address, "", Instant::now());
+                    self.guesses
+                        .lock()
+                        .wrong(caller.address, "", Instant::now());
                     log::warn!(caller:%, reason:% = error; "a token is refused");
                     Err(Refused::Wrong)
                 }
@@ -96,7 +88,7 @@ impl Users {
         let place = loop {
             let place = self.hashing.admit(directory.password(name)).await;
             // All connections of a program may come at once: only the first of them has to be looked at.
-            if let Some(person) = self.remembered().get(claim, Instant::now()) {
+            if let Some(person) = self.remembered.lock().get(claim, Instant::now()) {
                 return Ok(person.clone());
             }
             if has_waited {
@@ -125,14 +117,16 @@ impl Users {
         match checking.await {
             // The permit is held until the outcome is recorded, so that the next check sees it.
             Ok((Some(password), _place)) => {
-                self.guesses().right(caller.address, name);
+                self.guesses.lock().right(caller.address, name);
                 let name = name.to_owned();
                 let person = Person::User { name, password };
                 self.remember(known, claim, &person);
                 Ok(person)
             }
             Ok((None, _place)) => {
-                self.guesses().wrong(caller.address, name, Instant::now());
+                self.guesses
+                    .lock()
+                    .wrong(caller.address, name, Instant::now());
                 let user: String = name.chars().take(SHOWN_CHARACTERS).collect();
                 log::warn!(user:?, caller:%; "a wrong name or password is refused");
                 Err(Refused::Wrong)
@@ -145,7 +139,10 @@ impl Users {
     }
 
     fn begin(&self, caller: &Caller, name: &str) -> Result<Duration, Refused> {
-        let begun = self.guesses().begin(caller.address, name, Instant::now());
+        let begun = self
+            .guesses
+            .lock()
+            .begin(caller.address, name, Instant::now());
         begun.map_err(|TooMany| Refused::TooMany)
     }
 
@@ -160,7 +157,7 @@ impl Users {
     /// Unless the users have changed since.
     fn remember(&self, of: &Arc<Known>, claim: &Claim, person: &Person) {
         // Who changes them replaces what is known first, and has this forgotten then.
-        let mut remembered = self.remembered();
+        let mut remembered = self.remembered.lock();
         if Arc::ptr_eq(of, &self.known.borrow()) {
             remembered.note(claim, person.clone(), Instant::now());
         }

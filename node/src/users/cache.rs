@@ -1,6 +1,6 @@
 //! The users, read from their database whenever that has changed.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_consensus::Index;
@@ -60,10 +60,7 @@ impl Users {
         let directory = Some(directory);
         self.known
             .send_replace(Arc::new(Known { directory, changed }));
-        let mut remembered = self
-            .remembered
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut remembered = self.remembered.lock();
         remembered.forget();
         Ok(())
     }

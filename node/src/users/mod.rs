@@ -19,11 +19,12 @@ mod nodes;
 mod public_addresses;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus::Index;
 use ferrolite_users::{Claim, Directory, Guesses, Level, Person, Remembered, Rights};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 pub(crate) use self::access::{Access, LOGIN_BYTES, LOGIN_TIMEOUT, Need, Subject};

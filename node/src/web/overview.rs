@@ -5,13 +5,13 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus::NodeId;
 use ferrolite_http::{
     Database, Disk, Load, Report, RoundTrip, Status, Times, Transaction, Warning,
 };
+use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::metrics;
@@ -80,10 +80,6 @@ impl History {
         Self(Mutex::default())
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Keeps it until the replica is gone.
     pub(super) async fn keep(&self, handle: &Handle) {
         let mut spans = tokio::time::interval(Duration::from_secs(Load::SECONDS));
@@ -97,14 +93,14 @@ impl History {
                         return;
                     }
                     let leader = status.borrow_and_update().leader.as_ref().map(|(id, _)| *id);
-                    self.state().note_leader(leader, Instant::now());
+                    self.0.lock().note_leader(leader, Instant::now());
                 }
                 _ = spans.tick() => {
                     let committed = {
                         let status = handle.status.borrow();
                         status.leads.then_some(status.committed)
                     };
-                    self.state().end_span(&handle.store.counters, committed);
+                    self.0.lock().end_span(&handle.store.counters, committed);
                 }
             }
         }
@@ -112,7 +108,7 @@ impl History {
 
     /// How often another node began to lead.
     pub(super) fn leader_changes(&self) -> u64 {
-        self.state().changes_ever
+        self.0.lock().changes_ever
     }
 
     /// What the node tells of itself, beyond its `status`.
@@ -130,7 +126,7 @@ impl History {
         );
         let round_trips = counters.round_trips.all().into_iter();
         let certificates = context.certificates.as_ref();
-        let state = self.state();
+        let state = self.0.lock();
         let (leader_seconds, leader_changes) = state.leadership(Instant::now());
         Report {
             leader_seconds,

@@ -4,10 +4,11 @@
 //! session that is as if it had just been opened waits here for the next client of its database, for a while. One that still has the
 //! engine's counters of earlier writes waits for the same user. A session is closed early if the node needs to close its database.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_http::Permit;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::sessions::client_database::ClientDatabase;
@@ -39,14 +40,9 @@ struct Waiting {
 }
 
 impl Pool {
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        // Nothing that could panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A session with the database `name`, for the holder of `permit`.
     pub(super) fn take(&self, name: &str, permit: &Permit) -> Option<Kept> {
-        let mut waiting = self.waiting();
+        let mut waiting = self.0.lock();
         let mut sessions = waiting.sessions.iter();
         let found = sessions.rposition(|(_, kept)| {
             kept.database.name == name
@@ -60,7 +56,7 @@ impl Pool {
 
     /// Keeps a session, if there is room.
     pub(super) fn keep(self: &Arc<Self>, kept: Kept) {
-        let mut waiting = self.waiting();
+        let mut waiting = self.0.lock();
         if waiting.sessions.len() >= MOST {
             drop(waiting);
             drop(kept);
@@ -91,7 +87,7 @@ impl Pool {
 
     /// Closes the sessions that have waited for too long, or whose database is to be closed. Returns whether none is left.
     fn let_go(&self) -> bool {
-        let mut waiting = self.waiting();
+        let mut waiting = self.0.lock();
         let is_due = |(since, kept): &mut (Instant, Kept)| {
             since.elapsed() >= PATIENCE || kept.database.should_release()
         };

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ferrolite_consensus::{Entry, EntryKind, Index};
 use ferrolite_sql::{Applier, Database, schema_cookie};
 use ferrolite_wal::frames::{self, Assembler, Frame, Part, PartHeader};
 use ferrolite_wal::view::FramePlace;
+use parking_lot::MutexGuard;
 
 use super::{FollowedDatabase, FollowerReads};
 use crate::databases::live::Committed;
@@ -236,7 +237,7 @@ fn feed(
         .iter()
         .filter(|database| database.applied() < to)
         .map(|database| {
-            let feed = database.feed.lock().unwrap_or_else(PoisonError::into_inner);
+            let feed = database.feed.lock();
             (database.live.name.as_str(), (database, feed))
         })
         .collect();

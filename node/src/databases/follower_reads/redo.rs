@@ -1,7 +1,7 @@
 //! Redo beside databases that are open for stale reads.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use ferrolite_consensus::Index;
 
@@ -32,10 +32,7 @@ pub(crate) fn redo(store: &Store, following: &FollowerReads, to: Index) -> Resul
         return Ok(done);
     }
     let names: BTreeSet<_> = open.iter().map(|open| open.live.name.clone()).collect();
-    let mut written = following
-        .written
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let mut written = following.written.lock();
     let before = written.take();
     let before = before.filter(|before| before.left_out.is_subset(&names));
     let from = before.map_or(done, |before| before.through.max(done));

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// How far the transactions of one database are committed, and who waits for that.
@@ -57,17 +57,13 @@ pub(crate) enum Lost {
 }
 
 impl CommitWatermark {
-    fn state(&self) -> MutexGuard<'_, LineState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits until transaction `number` is committed by a quorum.
     pub(crate) async fn wait(&self, number: u64) -> Result<(), Lost> {
         if self.committed.load(Ordering::Acquire) >= number {
             return Ok(());
         }
         let woken = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if self.committed.load(Ordering::Acquire) >= number {
                 return Ok(());
             }
@@ -80,7 +76,7 @@ impl CommitWatermark {
         };
         woken
             .await
-            .map_err(|_| self.state().lost(number).unwrap_or(Lost::Unknown))
+            .map_err(|_| self.state.lock().lost(number).unwrap_or(Lost::Unknown))
     }
 
     /// Whether transaction `number` is committed by a quorum.
@@ -92,7 +88,7 @@ impl CommitWatermark {
     pub(crate) fn advance(&self, number: u64) {
         let mut due = Vec::new();
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             debug_assert!(
                 self.committed.load(Ordering::Acquire) <= number
                     && state.refused_from.is_none_or(|refused| number < refused),
@@ -125,7 +121,7 @@ impl CommitWatermark {
 
     fn drop_waiting(&self, bound: impl FnOnce(&mut LineState) -> &mut Option<u64>, number: u64) {
         let lost = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             let bound = bound(&mut state);
             let from = bound.map_or(number, |before| before.min(number));
             *bound = Some(from);

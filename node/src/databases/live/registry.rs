@@ -4,10 +4,11 @@ mod eviction;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ferrolite_sql::Database;
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -78,20 +79,16 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
-    fn open(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// From now on databases may be opened.
     pub(crate) fn serve(&self) {
-        self.open().serving = true;
+        self.open.lock().serving = true;
     }
 
     /// Closes all databases, and keeps them closed until the next [`serve`](Self::serve). Those who wait
     /// for a commit go on waiting; returns the databases, so that the caller can tell them.
     pub(crate) fn close_all(&self) -> Vec<Arc<LiveDatabase>> {
         let databases = {
-            let mut open = self.open();
+            let mut open = self.open.lock();
             open.serving = false;
             open.blocked.clear();
             open.suspended.clear();
@@ -113,7 +110,7 @@ impl Registry {
     /// [released](Self::release).
     pub(crate) fn block(&self, name: &str) {
         let database = {
-            let mut open = self.open();
+            let mut open = self.open.lock();
             open.blocked.insert(name.to_owned());
             open.databases.remove(name)
         };
@@ -127,7 +124,7 @@ impl Registry {
     /// still needed if the deletion is never committed.
     pub(crate) fn condemn(&self, name: &str) {
         let database = {
-            let mut open = self.open();
+            let mut open = self.open.lock();
             open.blocked.insert(name.to_owned());
             open.databases.get(name).cloned()
         };
@@ -135,7 +132,7 @@ impl Registry {
             database.delete();
         }
         // A watch that begins after this finds the database closed.
-        let watched = self.open().deletions.remove(name);
+        let watched = self.open.lock().deletions.remove(name);
         if let Some(is_deleted) = watched.and_then(|watched| watched.upgrade()) {
             is_deleted.store(true, Ordering::Release);
         }
@@ -143,7 +140,7 @@ impl Registry {
 
     /// Watches for the next deletion of the database `name` by this node.
     pub(crate) fn watch_deletion(&self, name: &str) -> DeletionWatch {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         if let Some(shared) = open.deletions.get(name).and_then(Weak::upgrade) {
             return DeletionWatch(shared);
         }
@@ -161,7 +158,7 @@ impl Registry {
     /// Closes a database whose engine has failed, and keeps it closed until it is [released](Self::release). It counts as open until
     /// it is [removed](Self::remove_suspended), as with [`condemn`](Self::condemn). Returns false if it is not in use any more.
     pub(crate) fn suspend(&self, database: &Arc<LiveDatabase>) -> bool {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         let is_suspended = open.has(database) && open.blocked.insert(database.name.clone());
         if is_suspended {
             open.suspended.insert(database.name.clone());
@@ -173,22 +170,20 @@ impl Registry {
 
     /// Removes a [suspended](Self::suspend) database. Returns false if something else has removed it.
     pub(crate) fn remove_suspended(&self, database: &Arc<LiveDatabase>) -> bool {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         open.has(database) && open.databases.remove(&database.name).is_some()
     }
 
     /// Blocks while the database `name` is [suspended](Self::suspend), at most for `patience`.
     pub(crate) fn wait_for_reopening(&self, name: &str, patience: Duration) {
         let is_suspended = |open: &mut Open| open.suspended.contains(name);
-        drop(
-            self.released
-                .wait_timeout_while(self.open(), patience, is_suspended),
-        );
+        self.released
+            .wait_while_for(&mut self.open.lock(), is_suspended, patience);
     }
 
     /// The file of the database is complete again, or gone.
     pub(crate) fn release(&self, name: &str) {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         open.blocked.remove(name);
         open.suspended.remove(name);
         self.released.notify_all();
@@ -196,18 +191,23 @@ impl Registry {
 
     /// Whether a database is kept closed.
     pub(crate) fn is_blocked(&self, name: &str) -> bool {
-        self.open().blocked.contains(name)
+        self.open.lock().blocked.contains(name)
     }
 
     /// The databases that are open.
     pub(crate) fn all(&self) -> Vec<Arc<LiveDatabase>> {
-        self.open().databases.values().map(Arc::clone).collect()
+        self.open
+            .lock()
+            .databases
+            .values()
+            .map(Arc::clone)
+            .collect()
     }
 
     /// The databases that are open, for a checkpoint that is being queued. They can still be closed until the checkpointer
     /// [drops the references](super::Usage::checkpoint_done).
     pub(crate) fn for_checkpoint(&self) -> Vec<Arc<LiveDatabase>> {
-        let open = self.open();
+        let open = self.open.lock();
         let queued = open.databases.values().map(|database| {
             database.usage.checkpoints.fetch_add(1, Ordering::Relaxed);
             Arc::clone(database)
@@ -217,12 +217,12 @@ impl Registry {
 
     /// Whether the database `name` is open.
     pub(crate) fn is_open(&self, name: &str) -> bool {
-        self.open().databases.contains_key(name)
+        self.open.lock().databases.contains_key(name)
     }
 
     /// Some of the databases that nobody has used for so long.
     pub(crate) fn idle(&self, limit: Duration, count: usize) -> Vec<Arc<LiveDatabase>> {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         let Open {
             databases, idle, ..
         } = &mut *open;
@@ -247,7 +247,7 @@ impl Registry {
         database: &Arc<LiveDatabase>,
         last: impl FnOnce() -> Result<(), Error>,
     ) -> Result<bool, Error> {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         // The registry's own, and the caller's.
         let is_unused =
             references(database) == 2 && database.needed_from().is_none() && database.is_settled();
@@ -264,12 +264,12 @@ impl Registry {
     /// The database `name`, which is open, is to be [gone](Self::if_unused) soon after its last user, unless something is written in
     /// it.
     pub(crate) fn doubt(&self, name: &str) {
-        self.open().doubtful.insert(name.to_owned());
+        self.open.lock().doubtful.insert(name.to_owned());
     }
 
     /// The databases that may be there without having anything.
     pub(crate) fn doubtful(&self) -> Vec<String> {
-        self.open().doubtful.iter().cloned().collect()
+        self.open.lock().doubtful.iter().cloned().collect()
     }
 
     /// Closes a [doubtful](Self::doubtful) database, and has `remove` look at its file before anybody can open it again. As long as
@@ -279,7 +279,7 @@ impl Registry {
         name: &str,
         remove: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let mut open = self.open();
+        let mut open = self.open.lock();
         let is_in_use = match open.databases.get(name) {
             Some(database) if database.observable() > 0 => {
                 open.doubtful.remove(name);

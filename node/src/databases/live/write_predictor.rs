@@ -11,7 +11,8 @@
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 /// Transactions that are taken for writers after one that wrote, though they begin alike and only read.
 const CREDIT: u8 = 8;
@@ -45,7 +46,7 @@ struct Known {
 impl WritePredictor {
     /// Whether a transaction that begins so is expected to write; `None` where none has begun so lately.
     pub(crate) fn expect(&self, opening: Opening) -> Option<bool> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.lock();
         let credit = known.recent.get(&opening);
         let credit = credit.or_else(|| known.older.get(&opening))?;
         Some(*credit > 0)
@@ -53,7 +54,7 @@ impl WritePredictor {
 
     /// A transaction that began so has written, or wanted to, or has ended without.
     pub(crate) fn learn(&self, opening: Opening, wrote: bool) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         let credit = known.recent.get(&opening);
         let credit = credit.or_else(|| known.older.get(&opening));
         let credit = match credit {

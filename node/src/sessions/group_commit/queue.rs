@@ -27,12 +27,13 @@
 //! | that fails and ends the transaction, or whose transaction cannot be committed | answered with that error if it was alone; all others of that transaction are given back |
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ferrolite_sql::Error;
 use ferrolite_wire::Value;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::session::{GroupCommitSession, Verdict};
@@ -132,10 +133,6 @@ impl GroupCommit {
         database.companion().ok_or_else(Failure::engine_failed)
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A statement that may have changed the schema has ended, or is about to.
     pub(in crate::sessions) fn schema_changed(&self) {
         self.schemas.fetch_add(1, Ordering::AcqRel);
@@ -150,7 +147,7 @@ impl GroupCommit {
 /// How many clients wait to write to the database.
 pub(crate) fn waiting_writers(database: &LiveDatabase) -> usize {
     let (gathered, runners) = GroupCommit::of(database).map_or((0, 0), |shared| {
-        let queue = shared.queue();
+        let queue = shared.queue.lock();
         (queue.waiting.len(), usize::from(queue.running))
     });
     // The task that runs the gathered writes waits for the lock on their behalf.
@@ -191,7 +188,7 @@ fn join(
     asked: Asked,
 ) -> QueuedWrite {
     let (answer, answered) = oneshot::channel();
-    let mut queue = shared.queue();
+    let mut queue = shared.queue.lock();
     let number = queue.next_number;
     queue.next_number += 1;
     queue.waiting.push_back(Write {
@@ -254,7 +251,7 @@ fn user_of(writes: &[Write]) -> Option<Arc<str>> {
 impl QueuedWrite {
     /// Takes the write back. Says whether it was not begun.
     fn leave(&self) -> bool {
-        let mut queue = self.shared.queue();
+        let mut queue = self.shared.queue.lock();
         let waiting = &mut queue.waiting;
         let place = waiting.binary_search_by_key(&self.number, |write| write.number);
         place.is_ok_and(|place| waiting.remove(place).is_some())
@@ -292,7 +289,7 @@ impl Drop for Runner {
             self.handle
                 .engine_failed(&self.database, "a group commit panicked");
         }
-        let mut queue = self.shared.queue();
+        let mut queue = self.shared.queue.lock();
         queue.running = false;
         queue.waiting.clear();
     }
@@ -302,20 +299,20 @@ impl Runner {
     async fn run(mut self) {
         loop {
             let oldest = {
-                let queue = self.shared.queue();
+                let queue = self.shared.queue.lock();
                 queue.waiting.front().map(|write| write.number)
             };
             // Those of several users that have gathered are on their way together, though not in one transaction.
             let is_next = oldest.is_some_and(|oldest| oldest < self.gathered);
             if !is_next {
                 self.let_gather().await;
-                self.gathered = self.shared.queue().next_number;
+                self.gathered = self.shared.queue.lock().next_number;
             }
             if let Err(failure) = self.round().await {
                 self.refuse(&failure);
             }
             {
-                let mut queue = self.shared.queue();
+                let mut queue = self.shared.queue.lock();
                 if queue.waiting.is_empty() {
                     queue.running = false;
                     queue.session = self.session.take();
@@ -363,7 +360,11 @@ impl Runner {
             None => Box::new(GroupCommitSession::new(&self.database, thresholds)?),
         };
         let by_user = self.handle.tells_users(&self.database.name);
-        let writes = self.shared.queue().take(by_user, thresholds.group_writes);
+        let writes = self
+            .shared
+            .queue
+            .lock()
+            .take(by_user, thresholds.group_writes);
         let user = user_of(&writes);
         let occupied = self.handle.occupy();
         let verdicts = session.run(self.shared.schema(), lock, &writes);
@@ -423,7 +424,7 @@ impl Runner {
 
     /// Nothing can be run now: says so to all that wait.
     fn refuse(&self, failure: &Failure) {
-        let waiting = std::mem::take(&mut self.shared.queue().waiting);
+        let waiting = std::mem::take(&mut self.shared.queue.lock().waiting);
         for write in waiting {
             let _ = write.answer.send(Answer::Failed(failure.clone()));
         }

@@ -59,7 +59,10 @@ fn closed_files_survive_a_crash_after_the_sync() {
     let files = files_on(&disk);
     write_all(&files);
     assert!(!files.sync(|| true).unwrap());
-    assert_eq!(files.state().unsynced.len(), usize::from(COUNT) - UNUSED);
+    assert_eq!(
+        files.state.lock().unsynced.len(),
+        usize::from(COUNT) - UNUSED
+    );
     assert!(files.sync(|| false).unwrap());
     disk.crash(|_| false);
     let files = files_on(&disk);

@@ -144,7 +144,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "images of a log that may have become another are not forgotten",
         edits: &[statements(
             "node/src/storage/page_image_cache.rs",
-            "*self.state() = State::default();",
+            "*self.state.lock() = State::default();",
             "",
         )],
     },

@@ -3,10 +3,11 @@
 //! The checkpointer [closes](crate::databases::idle) the least recently used databases in batches. An opening that finds the bound
 //! exceeded by a whole batch waits for it. Databases that sessions cannot release stay open, and do not keep others from opening.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::MutexGuard;
 use tokio::sync::watch;
 
 use super::{LiveDatabase, Open, Registry, references};
@@ -72,7 +73,7 @@ impl Registry {
     /// Locks the registry once there is room for the database `name`, or waiting is useless.
     pub(super) fn admit(&self, name: &str, admission: &Admission<'_>) -> MutexGuard<'_, Open> {
         let deadline = Instant::now() + PATIENCE;
-        let mut open = self.open();
+        let mut open = self.open.lock();
         let arrived = open.passes.ended;
         while open.would_add(name) {
             let count = open.databases.len();
@@ -92,27 +93,26 @@ impl Registry {
                     std::thread::sleep(RELEASE_PAUSE);
                 }
                 (admission.request_pass)();
-                open = self.open();
+                open = self.open.lock();
             }
             if !waits {
                 break;
             }
             let is_pending = |open: &mut Open| open.passes.ended == ended && open.would_add(name);
-            let waited = self.released.wait_timeout_while(open, left, is_pending);
-            open = waited.unwrap_or_else(PoisonError::into_inner).0;
+            self.released.wait_while_for(&mut open, is_pending, left);
         }
         open
     }
 
     /// The number of open databases.
     pub(crate) fn count(&self) -> usize {
-        self.open().databases.len()
+        self.open.lock().databases.len()
     }
 
     /// The unused databases to close so that fewer than `limit` stay open, least recently used first. With `asks_sessions`, the
     /// release of those that sessions hold is requested instead.
     pub(crate) fn surplus(&self, limit: usize, asks_sessions: bool) -> Vec<Arc<LiveDatabase>> {
-        let open = self.open();
+        let open = self.open.lock();
         if open.databases.len() <= limit {
             return Vec::new();
         }
@@ -146,7 +146,7 @@ impl Registry {
 
     /// Ends a pass, which has closed this many databases.
     pub(crate) fn pass_ended(&self, closed: usize) {
-        let passes = &mut self.open().passes;
+        let passes = &mut self.open.lock().passes;
         passes.is_requested = false;
         passes.ended += 1;
         passes.fruitless = match closed {
