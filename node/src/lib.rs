@@ -70,6 +70,8 @@
 
 mod error;
 
+mod sys;
+
 mod options;
 
 mod thresholds;
@@ -116,7 +118,6 @@ mod node;
 pub mod simulation;
 
 pub use changes::webhook::WebhookConfig;
-pub use environment::descriptors::raise_descriptor_limit;
 pub use environment::machine::memory_limit;
 pub use error::Error;
 pub use ferrolite_tls::Files as Certificates;
@@ -124,6 +125,7 @@ pub use metrics::warnings::WarningRecorder;
 pub use node::{Listener, Node, NodeBuilder};
 pub use options::Options;
 pub use storage::{inspection, recovery};
+pub use sys::descriptors::raise_descriptor_limit;
 
 // Former names, kept for compatibility.
 #[doc(hidden)]

@@ -2,7 +2,6 @@
 //! that has been away.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -18,6 +17,7 @@ use crate::options::Options;
 use crate::storage;
 use crate::storage::snapshot::{ChunkWritten, Snapshots, Write, last_chunk};
 use crate::storage::store::Store;
+use crate::sys::fs::FileExt;
 
 /// The number of the node whose directory it would be.
 const NODE: u64 = 1;

@@ -4,12 +4,10 @@
 //! and the same answers of the disk, lead to the same messages and the same bytes. In a process all of it is the system's
 //! ([`Environment::system`]). A simulation gives many nodes in one thread its own.
 
-pub(crate) mod descriptors;
 pub(crate) mod machine;
 
 use std::fmt;
 use std::future::pending;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +18,7 @@ use ferrolite_wal::backend::{Backend, DirBackend};
 use tokio::time::Instant;
 
 use crate::error::Error;
+use crate::sys;
 
 /// The file that says whose data directory it is. Where it is gone, the directory was deleted.
 pub(crate) const IDENTITY_FILE: &str = "identity";
@@ -184,8 +183,7 @@ struct SystemDisk {
 
 impl SystemDisk {
     fn open(path: &Path) -> Result<Self, Error> {
-        let mut directory = std::fs::DirBuilder::new();
-        let created = directory.recursive(true).mode(0o700).create(path);
+        let created = sys::fs::private_directory().recursive(true).create(path);
         created.map_err(|error| {
             ferrolite_wal::Error::at("create", &path.display().to_string(), error)
         })?;
@@ -220,11 +218,8 @@ impl Disk for SystemDisk {
     }
 
     fn space(&self) -> std::io::Result<Space> {
-        let found = rustix::fs::statvfs(&self.path)?;
-        Ok(Space {
-            total: found.f_blocks.saturating_mul(found.f_frsize),
-            free: found.f_bavail.saturating_mul(found.f_frsize),
-        })
+        let (total, free) = sys::fs::space(&self.path)?;
+        Ok(Space { total, free })
     }
 }
 

@@ -2,13 +2,11 @@
 
 use std::io;
 use std::net::ToSocketAddrs;
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use ferrolite_tls::Files;
 use ferrolite_wire::Secret;
 
-use super::binding::Listener;
 use super::join::Joining;
 use super::{Node, single_voter};
 use crate::changes::webhook::{self, WebhookConfig};
@@ -17,6 +15,8 @@ use crate::error::Error;
 use crate::options::Options;
 use crate::peers::Dial;
 use crate::storage::dqlite_migration::DqliteMigration;
+use crate::sys::listener::Listener;
+use crate::sys::stream::OwnedFd;
 
 /// How a node is to start; see [`Node::builder`].
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! The port: who is at the door.
 //!
-//! Clients and peers come to one port, or to any other [socket](super::binding) that the node listens on, in clear text or with
+//! Clients and peers come to one port, or to any other [socket](crate::sys::listener) that the node listens on, in clear text or with
 //! [TLS](super::handshake). Who begins with a letter speaks HTTP. Others begin with a protocol version and a message: if that is
 //! CONNECT, a peer speaks; anything else is a client's first request. What begins in no such way is told so in a form that a
 //! person who mistook the port can read, and is shown out.
@@ -9,7 +9,7 @@
 //!
 //! # When there is no place
 //!
-//! A node serves so many connections, and keeps some [file descriptors](crate::environment::descriptors) for itself. Who comes beyond that is let
+//! A node serves so many connections, and keeps some [file descriptors](crate::sys::descriptors) for itself. Who comes beyond that is let
 //! in all the same, for a moment: it may be a peer, who is served in any case, or somebody who wants to know how the cluster
 //! is. A client who wants a database is told why it cannot have one, and goes. Few of them are in at one time.
 
@@ -30,12 +30,12 @@ use ferrolite_wire::{
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
-use super::binding::Acceptor;
 use super::handshake::{Accepted, Task, admit};
 use super::single_voter;
-use crate::environment::descriptors::{self, limit_reached_by};
 use crate::gateway::{self, Context};
 use crate::peers::{Addresses, Connector, Identity, Inbound};
+use crate::sys::descriptors::{self, limit_reached_by};
+use crate::sys::listener::Acceptor;
 use crate::users::Subject;
 use crate::web::{Gate, PROBE_BYTES, Web};
 

@@ -10,7 +10,6 @@
 //! never be held up; everything that talks to sockets runs in a runtime of the node's own, so that an application may
 //! embed nodes in whatever runtime it has.
 
-mod binding;
 mod builder;
 pub(crate) mod core;
 mod discovery;
@@ -32,7 +31,6 @@ use ferrolite_consensus::Role;
 use tokio::runtime::Runtime;
 use tokio::sync::{oneshot, watch};
 
-pub use self::binding::Listener;
 pub use self::builder::NodeBuilder;
 use self::join::Joining;
 use crate::backup::progress::Progress;
@@ -41,6 +39,7 @@ use crate::error::Error;
 use crate::peers::{Addresses, Connector};
 use crate::replica::event::{Event, Status};
 use crate::replica::handle::Handle;
+pub use crate::sys::listener::Listener;
 use crate::web::Web;
 
 /// A stopping node lets HTTP clients finish what they are at, until it has written nothing to any of them for so long.

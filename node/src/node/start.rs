@@ -8,7 +8,6 @@ use ferrolite_consensus::Role;
 use ferrolite_http::Browsers;
 use tokio::sync::watch;
 
-use super::binding::Listener;
 use super::builder::NodeBuilder;
 use super::core::{self, NodeCore};
 use super::listener::{self, ConnectionLimits, Protocols, Services};
@@ -27,6 +26,7 @@ use crate::peers::{Addresses, Connector, Identity, Peers};
 use crate::replica::work_queue::WorkQueue;
 use crate::storage::log_writer::LogWriter;
 use crate::storage::{dqlite_migration, recovered_members};
+use crate::sys::listener::Listener;
 use crate::users::Users;
 use crate::web::{self, Web};
 

@@ -9,7 +9,6 @@
 use std::convert::Infallible;
 use std::fmt;
 use std::io;
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
@@ -23,9 +22,9 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::GREETING_TIMEOUT;
-use super::streams::{adopt, hurry};
 use super::trust_watch::Watched;
 use crate::certificates::Certificates;
+use crate::sys::stream::{OwnedFd, adopt, hurry};
 
 type Function = dyn Fn(&str) -> io::Result<OwnedFd> + Send + Sync;
 

@@ -20,7 +20,6 @@ mod handshake;
 mod inbound;
 mod outbound;
 mod send_queue;
-mod streams;
 mod trust_watch;
 
 use std::collections::HashMap;
@@ -37,7 +36,6 @@ pub(crate) use self::handshake::Identity;
 pub(crate) use self::inbound::{Inbound, accept};
 use self::outbound::Outbound;
 use self::send_queue::Outgoing;
-pub(crate) use self::streams::{enroll, hurry};
 pub(crate) use self::trust_watch::Watched;
 use crate::liveness::Redial;
 use crate::messages::PeerMessage;

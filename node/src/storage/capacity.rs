@@ -3,8 +3,9 @@
 //! The bounds follow the memory and the descriptor limit of the process. The limit is read each time, because it can be changed
 //! while the node runs. Nothing about a simulated node depends on this machine.
 
-use crate::environment::{descriptors, machine};
+use crate::environment::machine;
 use crate::options::Options;
+use crate::sys::{descriptors, memory};
 
 /// Memory for the engines of open databases: this much, but at most a quarter of the node's memory.
 const ENGINES_BYTES: u64 = 128 << 20;
@@ -34,7 +35,7 @@ impl Capacity {
             if options.tiny_thresholds {
                 1
             } else if on_this_machine {
-                engines_for(machine::memory_limit(), machine::has_huge_pages())
+                engines_for(machine::memory_limit(), memory::has_huge_pages())
             } else {
                 engines_for(None, false)
             }

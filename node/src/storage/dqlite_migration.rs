@@ -13,7 +13,6 @@
 
 use std::fs::File;
 use std::io::{BufReader, Read};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use ferrolite_consensus::{EntryKind, Index, Role, bootstrap};
@@ -160,7 +159,7 @@ fn make(
     store.found_cluster(id, address, bootstrap)?;
     let files = place.join("dqlite");
     let unable = |error| Error::io(format!("making {}", files.display()), error);
-    let created = std::fs::DirBuilder::new().mode(0o700).create(&files);
+    let created = crate::sys::fs::private_directory().create(&files);
     created.map_err(unable)?;
     let mut last = 1;
     let mut names = Vec::new();

@@ -30,7 +30,6 @@ use ferrolite_wal::{Log, LogOptions, Record};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::environment::descriptors::limit_for_databases;
 use crate::environment::machine::statement_limits;
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
@@ -46,6 +45,7 @@ use crate::storage::identity::{self, identify, open_hard_state};
 use crate::storage::page_image_cache::PageImageCache;
 use crate::storage::pages::{LogPages, TransactionIds};
 use crate::storage::spill::SpillFile;
+use crate::sys::descriptors::limit_for_databases;
 use crate::thresholds::Thresholds;
 
 /// Where in the data directory the log is.

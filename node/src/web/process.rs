@@ -1,34 +1,29 @@
 //! What the system tells of this process, under the names that all dashboards know.
 
-use std::fs;
-
 use ferrolite_http::{Family, Kind};
 
-/// Linux tells of a process's time in these parts of a second, whatever its kernel uses.
-const TICKS: f64 = 100.0;
+use crate::sys::process;
 
 /// What can be told here: elsewhere than on Linux nothing.
 pub(super) fn families() -> Vec<Family> {
-    let read = |name| fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
-    let descriptors = fs::read_dir("/proc/self/fd").map(Iterator::count).ok();
     let told = [
         (
             "process_resident_memory_bytes",
             "Resident memory.",
             Kind::Gauge,
-            resident(&read("status")),
+            process::resident_bytes(),
         ),
         (
             "process_cpu_seconds_total",
             "Time of processors.",
             Kind::Counter,
-            processor(&read("stat")),
+            process::cpu_seconds(),
         ),
         (
             "process_open_fds",
             "File descriptors that are open.",
             Kind::Gauge,
-            descriptors
+            process::open_descriptors()
                 .and_then(|count| u32::try_from(count).ok())
                 .map(f64::from),
         ),
@@ -36,51 +31,10 @@ pub(super) fn families() -> Vec<Family> {
             "process_max_fds",
             "File descriptors that may be open.",
             Kind::Gauge,
-            limit(&read("limits")),
+            process::max_descriptors(),
         ),
     ];
     let told = told.into_iter();
     told.filter_map(|(name, help, kind, value)| Some(Family::single(name, help, kind, value?)))
         .collect()
-}
-
-fn resident(status: &str) -> Option<f64> {
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kibibytes: f64 = line.split_whitespace().next()?.parse().ok()?;
-    Some(kibibytes * 1024.0)
-}
-
-/// In the program's own name may be anything, also spaces and brackets.
-fn processor(stat: &str) -> Option<f64> {
-    let (_, fields) = stat.rsplit_once(')')?;
-    let mut times = fields.split_whitespace().skip(11);
-    let (user, system) = (times.next()?, times.next()?);
-    Some((user.parse::<f64>().ok()? + system.parse::<f64>().ok()?) / TICKS)
-}
-
-fn limit(limits: &str) -> Option<f64> {
-    let mut lines = limits.lines();
-    let line = lines.find_map(|line| line.strip_prefix("Max open files"))?;
-    line.split_whitespace().next()?.parse().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The files are read as the kernel writes them, whatever the program is called.
-    #[test]
-    fn as_the_kernel_writes() {
-        let stat = "7 (a) b) S 1 2 3 4 5 6 7 8 9 10 150 50 0 0 20 0 9 0 100 1 2";
-        assert_eq!(processor(stat), Some(2.0));
-        assert_eq!(
-            resident("Name:\tx\nVmRSS:\t    2048 kB\n"),
-            Some(2_097_152.0)
-        );
-        let limits = "Limit  Soft Limit  Hard Limit  Units\nMax open files            1024                 524288               files\n";
-        assert_eq!(limit(limits), Some(1024.0));
-        assert_eq!((processor(""), resident(""), limit("")), (None, None, None));
-    }
 }

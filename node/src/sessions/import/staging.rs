@@ -1,7 +1,6 @@
 //! The pages of an import as a file, until it is known what they are.
 
 use std::fs::File;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,6 +14,7 @@ use crate::error::Error;
 use crate::replica::handle::Handle;
 use crate::sessions::export::off;
 use crate::sessions::failure::Failure;
+use crate::sys::fs::{FileExt, private_file};
 
 /// A file that is gone with this.
 pub(super) struct StagingFile {
@@ -45,11 +45,10 @@ pub(super) struct Kind {
 impl StagingFile {
     pub(super) fn create(handle: &Handle) -> Result<Self, Error> {
         let path = handle.store.new_import();
-        let file = File::options()
+        let file = private_file()
             .read(true)
             .write(true)
             .create_new(true)
-            .mode(0o600)
             .open(&path)
             .map_err(|error| Error::io(format!("creating {}", path.display()), error))?;
         Ok(Self {

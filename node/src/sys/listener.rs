@@ -2,7 +2,7 @@
 //!
 //! A [`Listener`] is bound before there is a node, or was bound by somebody else, so where a node listens has nothing to do with
 //! the address by which others know it. TCP and Unix sockets differ here only: whoever takes a connection gets [a stream like any
-//! other](crate::peers::enroll).
+//! other](super::stream::enroll).
 
 use std::fs::Permissions;
 use std::io::{self, ErrorKind};
@@ -16,8 +16,8 @@ use listenfd::ListenFd;
 use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
+use super::stream::{enroll, hurry};
 use crate::error::Error;
-use crate::peers::{enroll, hurry};
 
 /// Connections that may wait to be taken; the system makes it what it allows.
 const BACKLOG: i32 = 4096;
@@ -75,7 +75,7 @@ impl Listener {
     }
 
     /// Listens on `HOST:PORT`, and on nothing else.
-    pub(super) fn tcp(on: &str) -> Result<Self, Error> {
+    pub(crate) fn tcp(on: &str) -> Result<Self, Error> {
         let found = on.to_socket_addrs().map_err(|error| match error.kind() {
             ErrorKind::InvalidInput => error,
             // A name that leads nowhere yet is no address of this machine.
@@ -169,13 +169,13 @@ impl Listener {
     }
 
     /// The port, if it has one.
-    pub(super) fn port(&self) -> Option<u16> {
+    pub(crate) fn port(&self) -> Option<u16> {
         let address: std::net::SocketAddr = self.address().parse().ok()?;
         Some(address.port())
     }
 
     /// Begins to wait for connections. To be called inside the runtime that does.
-    pub(super) fn open(self) -> io::Result<Acceptor> {
+    pub(crate) fn open(self) -> io::Result<Acceptor> {
         let socket = self.bound.socket.try_clone()?;
         let is_file = self.bound.is_unix && self.address().starts_with(FILE);
         let is_local = is_file || self.own_process_only;
@@ -196,7 +196,7 @@ impl Listener {
 }
 
 /// A [`Listener`] whose connections are waited for.
-pub(super) struct Acceptor {
+pub(crate) struct Acceptor {
     _bound: Arc<Bound>,
     accepting: Accepting,
     is_local: bool,
@@ -212,12 +212,12 @@ enum Accepting {
 
 impl Acceptor {
     /// Whether the system says who may connect: by the mode of a file, or because it is this process alone.
-    pub(super) fn is_local(&self) -> bool {
+    pub(crate) fn is_local(&self) -> bool {
         self.is_local
     }
 
     /// The next connection.
-    pub(super) async fn accept(&self) -> io::Result<TcpStream> {
+    pub(crate) async fn accept(&self) -> io::Result<TcpStream> {
         match &self.accepting {
             Accepting::Tcp(socket) => {
                 let (stream, _) = socket.accept().await?;

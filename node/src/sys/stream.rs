@@ -5,7 +5,7 @@
 //! [adopted](adopt) as one.
 
 use std::io;
-use std::os::fd::OwnedFd;
+pub(crate) use std::os::fd::OwnedFd;
 
 use socket2::{Socket, Type};
 use tokio::net::TcpStream;
