@@ -1,0 +1,113 @@
+//! Nothing looks up: a module of this crate uses only rooms below it, in the order that `src/lib.rs` lists them, and a crate only
+//! crates below it. So each can be read, tested and changed without those above.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The crates, from the bottom to the top.
+const CRATES: &[&str] = &[
+    "consensus",
+    "wal",
+    "pager",
+    "lib/sql-text",
+    "sql",
+    "lib/wire",
+    "lib/socket",
+    "lib/tls",
+    "lib/users",
+    "lib/client",
+    "lib/http",
+    "lib/backup",
+    "lib/dqlite-files",
+    "products/cli",
+    "node",
+    "products/program",
+    "products/c-library",
+];
+
+fn rust_files(directory: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            found.extend(rust_files(&path));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            found.push(path);
+        }
+    }
+    found
+}
+
+/// What a file is made of, without comments and tests: those may speak of anything.
+fn code(path: &Path) -> String {
+    let text = fs::read_to_string(path).unwrap();
+    let lines = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with("//"));
+    let lines: Vec<&str> = lines.take_while(|line| *line != "#[cfg(test)]").collect();
+    lines.join("\n")
+}
+
+/// The rooms that a text names after `crate::`.
+fn modules_in(code: &str) -> impl Iterator<Item = &str> {
+    code.split("crate::").skip(1).filter_map(|rest| {
+        let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')?;
+        rest.get(..end)
+    })
+}
+
+#[test]
+fn modules_use_only_lower_layers() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let root = fs::read_to_string(source.join("lib.rs")).unwrap();
+    let order: Vec<&str> = root
+        .lines()
+        .filter_map(|line| {
+            let line = line.strip_prefix("pub ").unwrap_or(line);
+            line.strip_prefix("mod ")?.strip_suffix(';')
+        })
+        .collect();
+    assert!((5..=30).contains(&order.len()), "{order:?}");
+    let layer = |module: &str| order.iter().position(|known| *known == module);
+    let mut seen = 0;
+    for path in rust_files(&source) {
+        let inside = path.strip_prefix(&source).unwrap();
+        let first = inside.components().next().unwrap().as_os_str();
+        let module = first.to_str().unwrap().trim_end_matches(".rs");
+        if module == "lib" || inside.ends_with("tests.rs") {
+            continue;
+        }
+        let own = layer(module).expect("a module that lib.rs does not list");
+        for used in modules_in(&code(&path)) {
+            let used_layer = layer(used).unwrap_or_else(|| panic!("{inside:?} uses {used}"));
+            assert!(
+                used_layer <= own,
+                "{inside:?} is in {module} and uses {used}, which is above it"
+            );
+            seen += 1;
+        }
+    }
+    assert!(seen > 100, "hardly any imports were found");
+}
+
+#[test]
+fn crates_use_only_lower_layers() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let mut seen = 0;
+    for (own, name) in CRATES.iter().enumerate() {
+        let manifest = fs::read_to_string(root.join(name).join("Cargo.toml")).unwrap();
+        let needs = manifest.split("[dev-dependencies]").next().unwrap();
+        for line in needs
+            .lines()
+            .filter_map(|line| line.strip_prefix("ferrolite-"))
+        {
+            let used = line.split(['.', ' ']).next().unwrap();
+            let layer = CRATES
+                .iter()
+                .position(|known| known.rsplit('/').next() == Some(used));
+            assert!(layer.is_some_and(|layer| layer < own), "{name} uses {used}");
+            seen += 1;
+        }
+    }
+    assert!(seen > 10, "hardly any dependencies were found");
+}
