@@ -143,7 +143,7 @@ impl Certificates {
     }
 
     /// Whether who comes from elsewhere has to speak TLS.
-    pub(crate) fn are_demanded(&self) -> bool {
+    pub(crate) fn are_required(&self) -> bool {
         !self.is_optional
     }
 
@@ -154,7 +154,7 @@ impl Certificates {
 
     /// Calls `end` once the certificates that were `shown` on a connection are trusted no more. It was made to `address` by this node,
     /// or by somebody else to this node.
-    pub(crate) fn look_after(
+    pub(crate) fn watch_connection(
         self: &Arc<Self>,
         shown: Vec<CertificateDer<'static>>,
         address: Option<String>,
@@ -184,7 +184,7 @@ impl Certificates {
         let told = Arc::new(Notify::new());
         let tell = Arc::clone(&told);
         let end = move || tell.notify_one();
-        let standing = self.look_after(shown.clone(), Some(address.to_owned()), end);
+        let standing = self.watch_connection(shown.clone(), Some(address.to_owned()), end);
         if self.generation() != generation && !self.credentials.trusts_server(&shown, address) {
             told.notify_one();
         }
@@ -261,7 +261,7 @@ impl Drop for Standing {
 }
 
 /// How this node connects to others as a client, which may log in: the best way first.
-pub(crate) fn ways_to_others(
+pub(crate) fn client_builders(
     certificates: Option<&Arc<Certificates>>,
     login: Option<&(String, Secret)>,
 ) -> Vec<Builder> {
@@ -277,7 +277,7 @@ pub(crate) fn ways_to_others(
         Some(revoked) => clear.clone().certificates_with_revocations(files, revoked),
         None => clear.clone().certificates(files),
     };
-    if certificates.are_demanded() {
+    if certificates.are_required() {
         vec![secure]
     } else {
         vec![secure.retry_deadline(TRY), clear]

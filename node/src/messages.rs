@@ -34,19 +34,19 @@ use ferrolite_consensus::{Index, Message, NodeId};
 use self::history::{HISTORY, HistoryMessage};
 
 /// An ability: the node answers questions about how far the cluster is.
-pub(crate) const SPEAKS_OF_FRESHNESS: u16 = 1;
+pub(crate) const SUPPORTS_FRESHNESS: u16 = 1;
 /// An ability: the leader may give the node the role that the cluster needs.
-pub(crate) const LEAVES_ROLE: u16 = 2;
+pub(crate) const AUTOMATIC_ROLE: u16 = 2;
 /// An ability: the node finds objects whose names have capitals, from any version.
-pub(crate) const KNOWS_NAMES: u16 = 4;
+pub(crate) const SUPPORTS_NAMES: u16 = 4;
 /// An ability: the node reads transactions that say which user has committed them.
-pub(crate) const KNOWS_USERS: u16 = 8;
+pub(crate) const SUPPORTS_USERS: u16 = 8;
 /// An ability: the node accepts feed positions with a history, and serves its change feed to the leader.
-pub(crate) const KNOWS_HISTORY: u16 = 256;
+pub(crate) const SUPPORTS_FEED_HISTORY: u16 = 256;
 /// Not an ability: the node has dialled in response to a greeting, so the receiver keeps its own connection.
-pub(crate) const RESPONDS: u16 = 16;
+pub(crate) const IS_RESPONSE: u16 = 16;
 /// An ability: the node understands [`history`] messages.
-pub(crate) const CHECKS_HISTORY: u16 = 32;
+pub(crate) const SUPPORTS_HISTORY_CHECK: u16 = 32;
 
 const PAGE: u8 = b'P';
 const PAGE_VERSION: u8 = 1;
@@ -60,7 +60,7 @@ const FRESHNESS_QUESTION: u8 = 0;
 const FRESHNESS_ANSWER: u8 = 1;
 const FRESHNESS_DOMAIN: u8 = 2;
 /// The number of the question for a node's failure domain. Others begin with the number of the process, and never come so far.
-const ASKS_DOMAIN: u64 = u64::MAX;
+const DOMAIN_QUERY: u64 = u64::MAX;
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq)]
@@ -109,15 +109,15 @@ impl PeerMessage {
 
 /// A page of a database.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct PageName {
+pub(crate) struct PageId {
     pub(crate) database: String,
     pub(crate) page_no: u32,
 }
 
 /// What a node has for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct GivenPage {
-    pub(crate) name: PageName,
+pub(crate) struct PageCopy {
+    pub(crate) name: PageId,
     /// The log index that wrote it, or a later one.
     pub(crate) index: u64,
     pub(crate) bytes: Bytes,
@@ -126,8 +126,8 @@ pub(crate) struct GivenPage {
 /// What peers say to each other about pages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum PageMessage {
-    Question(PageName),
-    Answer(GivenPage),
+    Question(PageId),
+    Answer(PageCopy),
     /// The sender's database files hold everything up to this log index.
     Progress(Index),
 }
@@ -175,7 +175,7 @@ impl PageMessage {
         }
         let page_no = bytes.try_get_u32_le().ok()?;
         match kind {
-            PAGE_QUESTION => Some(Self::Question(PageName {
+            PAGE_QUESTION => Some(Self::Question(PageId {
                 database: text(&bytes)?,
                 page_no,
             })),
@@ -184,8 +184,8 @@ impl PageMessage {
                 let len = usize::from(bytes.try_get_u16_le().ok()?);
                 let database = text(bytes.get(..len)?)?;
                 bytes.advance(len);
-                Some(Self::Answer(GivenPage {
-                    name: PageName { database, page_no },
+                Some(Self::Answer(PageCopy {
+                    name: PageId { database, page_no },
                     index,
                     bytes,
                 }))
@@ -225,7 +225,7 @@ impl FreshnessMessage {
             }
             Self::WhichDomain => {
                 out.put_u8(FRESHNESS_QUESTION);
-                out.put_u64_le(ASKS_DOMAIN);
+                out.put_u64_le(DOMAIN_QUERY);
             }
             Self::Domain(domain) => {
                 out.put_u8(FRESHNESS_DOMAIN);
@@ -244,7 +244,7 @@ impl FreshnessMessage {
         let kind = bytes.try_get_u8().ok()?;
         let number = bytes.try_get_u64_le().ok()?;
         let message = match kind {
-            FRESHNESS_QUESTION if number == ASKS_DOMAIN => Self::WhichDomain,
+            FRESHNESS_QUESTION if number == DOMAIN_QUERY => Self::WhichDomain,
             FRESHNESS_QUESTION => Self::Question { number },
             FRESHNESS_DOMAIN => Self::Domain(number),
             FRESHNESS_ANSWER => Self::Answer {
@@ -264,14 +264,14 @@ mod tests {
     use super::*;
 
     fn message() -> impl Strategy<Value = PageMessage> {
-        let name = (".{0,60}", any::<u32>())
-            .prop_map(|(database, page_no)| PageName { database, page_no });
+        let name =
+            (".{0,60}", any::<u32>()).prop_map(|(database, page_no)| PageId { database, page_no });
         let page = proptest::collection::vec(any::<u8>(), 0..600);
         prop_oneof![
             name.clone().prop_map(PageMessage::Question),
             any::<u64>().prop_map(PageMessage::Progress),
             (name, any::<u64>(), page).prop_map(|(name, index, bytes)| {
-                PageMessage::Answer(GivenPage {
+                PageMessage::Answer(PageCopy {
                     name,
                     index,
                     bytes: Bytes::from(bytes),

@@ -136,9 +136,9 @@ impl Histogram {
     }
 
     /// All that was counted so far.
-    pub(crate) fn read(&self) -> Reading {
+    pub(crate) fn read(&self) -> HistogramSnapshot {
         let buckets = self.buckets.iter();
-        Reading {
+        HistogramSnapshot {
             buckets: buckets.map(|count| count.load(Ordering::Relaxed)).collect(),
             sum_micros: self.sum_micros.load(Ordering::Relaxed),
         }
@@ -147,12 +147,12 @@ impl Histogram {
 
 /// What a [`Histogram`] had counted at some time.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Reading {
+pub(crate) struct HistogramSnapshot {
     buckets: Vec<u64>,
     pub(crate) sum_micros: u64,
 }
 
-impl Reading {
+impl HistogramSnapshot {
     /// What was counted after `earlier`.
     pub(crate) fn since(&self, earlier: &Self) -> Self {
         let before = earlier.buckets.iter().copied().chain(std::iter::repeat(0));

@@ -18,7 +18,7 @@ const MOST_REASONS: usize = 32;
 
 /// What a node has done for the backup since it was started.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Doing {
+pub(crate) struct BackupStatus {
     /// This node leads, so it is the one that ships.
     pub(crate) ships: bool,
     /// Everything up to this entry is outside, but for what only the next snapshot can bring.
@@ -51,7 +51,7 @@ pub(crate) struct Doing {
 pub(crate) struct Progress {
     /// Where the backup goes.
     pub(crate) place: String,
-    doing: watch::Sender<Doing>,
+    doing: watch::Sender<BackupStatus>,
     /// Nothing is to wait for more.
     hurries: AtomicBool,
     /// Rings when that begins.
@@ -68,11 +68,11 @@ impl Progress {
         }
     }
 
-    pub(crate) fn doing(&self) -> Doing {
+    pub(crate) fn doing(&self) -> BackupStatus {
         self.doing.borrow().clone()
     }
 
-    pub(super) fn change(&self, change: impl FnOnce(&mut Doing)) {
+    pub(super) fn change(&self, change: impl FnOnce(&mut BackupStatus)) {
         self.doing.send_modify(|doing| {
             change(doing);
             let is_incomplete = doing.ships && !doing.is_whole;
@@ -91,7 +91,7 @@ impl Progress {
         self.bell.notify_one();
         let committed = handle.committed();
         let is_settled =
-            |doing: &Doing| !doing.ships || (doing.is_whole && doing.through >= committed);
+            |doing: &BackupStatus| !doing.ships || (doing.is_whole && doing.through >= committed);
         // The sender is here.
         drop(self.doing.subscribe().wait_for(is_settled).await);
     }

@@ -20,7 +20,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::{Batch, Feed, Filter, Subscription};
-use crate::messages::KNOWS_HISTORY;
+use crate::messages::SUPPORTS_FEED_HISTORY;
 use crate::peers::{Addresses, Connector, Inbound, Watched};
 use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
@@ -93,7 +93,9 @@ impl Remote {
         let mut remote = Self {
             stream: opened.map_err(|_| broken("timed out"))?.map_err(broken)?,
             received: BytesMut::new(),
-            has_history: handle.freshness.has_ability(member, KNOWS_HISTORY),
+            has_history: handle
+                .freshness
+                .has_capability(member, SUPPORTS_FEED_HISTORY),
         };
         let mut out = BytesMut::from(&Version::One.encode()[..]);
         if remote.has_history {

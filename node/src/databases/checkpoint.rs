@@ -28,7 +28,7 @@ use crate::databases::follower_reads::{self, Follow, FollowerReads};
 use crate::databases::idle::Idle;
 use crate::databases::live::{LiveDatabase, Registry};
 use crate::error::Error;
-use crate::messages::{GivenPage, PageName};
+use crate::messages::{PageCopy, PageId};
 use crate::storage::repair;
 use crate::storage::scrub::Scrub;
 use crate::storage::snapshot::{self, ChunkRead, ChunkWritten};
@@ -71,11 +71,11 @@ pub(crate) enum Job {
     /// Read a page of this node's files, for a peer whose own has rotted.
     ReadPage {
         to: NodeId,
-        page: PageName,
+        page: PageId,
         applied: Index,
     },
     /// Put back a page of this node that a peer has sent.
-    RepairPage { from: NodeId, page: GivenPage },
+    RepairPage { from: NodeId, page: PageCopy },
 }
 
 /// Result of a [`Job`].
@@ -98,9 +98,9 @@ pub(crate) enum Outcome {
     /// A chunk from the leader.
     Written(ChunkWritten),
     /// A page has rotted, and this node's log does not have it: peers are to be asked.
-    Wanted(PageName),
+    Wanted(PageId),
     /// Copies of a page for a peer, from the log and the file.
-    Given { to: NodeId, pages: Vec<GivenPage> },
+    Given { to: NodeId, pages: Vec<PageCopy> },
     /// The files cannot be written any more.
     Failed(String),
 }
@@ -140,7 +140,7 @@ impl Checkpointer {
     /// The thread: works until the replica is gone, or the files cannot be written any more.
     pub(crate) fn run(mut self, replica: &impl Completions<Outcome>) {
         loop {
-            match self.jobs.recv_timeout(self.tidies_in()) {
+            match self.jobs.recv_timeout(self.maintenance_due_in()) {
                 Ok(job) => self.job = Some(job),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {
@@ -244,7 +244,7 @@ impl Checkpointer {
     }
 
     /// How long until the next regular task: a look for rot, or for databases that nobody uses.
-    pub(crate) fn tidies_in(&self) -> Duration {
+    pub(crate) fn maintenance_due_in(&self) -> Duration {
         self.scrub.due_in().min(self.idle.due_in())
     }
 

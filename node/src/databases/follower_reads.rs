@@ -363,7 +363,7 @@ pub(crate) struct Follow {
     pub(crate) name: String,
     pub(crate) to: Index,
     pub(crate) generation: u64,
-    pub(crate) wanted_by: oneshot::Sender<Result<Attached, Unopened>>,
+    pub(crate) reply_to: oneshot::Sender<Result<Attached, Unopened>>,
 }
 
 impl Follow {
@@ -374,7 +374,7 @@ impl Follow {
             registry.touch_new(&attached.live);
         }
         // If nobody waits any more, nobody uses it, and it is closed again in a while.
-        drop(self.wanted_by.send(opened));
+        drop(self.reply_to.send(opened));
     }
 }
 

@@ -20,12 +20,12 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::messages::SPEAKS_OF_FRESHNESS;
+use crate::messages::SUPPORTS_FRESHNESS;
 
 /// Questions whose answers may still come, and answers that are remembered; of more, the oldest are forgotten.
 const REMEMBERED: usize = 64;
 /// Minimum time between two questions.
-pub(crate) const LEAST_PAUSE: Duration = Duration::from_millis(1);
+pub(crate) const MIN_QUERY_INTERVAL: Duration = Duration::from_millis(1);
 
 #[derive(Debug)]
 struct State {
@@ -35,7 +35,7 @@ struct State {
     /// When a question was asked, the oldest first, and its answer.
     known: VecDeque<(Instant, Index)>,
     /// What nodes can do that have connected.
-    abilities: HashMap<NodeId, u16>,
+    capabilities: HashMap<NodeId, u16>,
 }
 
 impl State {
@@ -77,7 +77,7 @@ impl Freshness {
                 next_number: first,
                 asked: VecDeque::new(),
                 known: VecDeque::new(),
-                abilities: HashMap::new(),
+                capabilities: HashMap::new(),
             }),
             answers: watch::Sender::new(0),
         }
@@ -89,20 +89,20 @@ impl Freshness {
     }
 
     /// A peer has connected, and said what it can do.
-    pub(crate) fn note_peer(&self, peer: NodeId, abilities: u16) {
-        self.state.lock().abilities.insert(peer, abilities);
+    pub(crate) fn note_peer(&self, peer: NodeId, capabilities: u16) {
+        self.state.lock().capabilities.insert(peer, capabilities);
     }
 
     /// Whether a peer understands questions.
     pub(crate) fn can_ask(&self, peer: NodeId) -> bool {
-        self.has_ability(peer, SPEAKS_OF_FRESHNESS)
+        self.has_capability(peer, SUPPORTS_FRESHNESS)
     }
 
     /// Whether a peer has said that it can do something.
-    pub(crate) fn has_ability(&self, peer: NodeId, ability: u16) -> bool {
+    pub(crate) fn has_capability(&self, peer: NodeId, capability: u16) -> bool {
         let state = self.state.lock();
-        let abilities = state.abilities.get(&peer);
-        abilities.is_some_and(|abilities| abilities & ability != 0)
+        let capabilities = state.capabilities.get(&peer);
+        capabilities.is_some_and(|capabilities| capabilities & capability != 0)
     }
 
     /// What to do for a reader that needs to know of a moment after `since`. A question that was not answered
@@ -115,7 +115,7 @@ impl Freshness {
             if *last >= since && age < patience {
                 return Question::IsAsked;
             }
-            if age < LEAST_PAUSE {
+            if age < MIN_QUERY_INTERVAL {
                 return Question::TooSoon;
             }
         }
@@ -224,9 +224,9 @@ mod tests {
         let after = Instant::now();
         assert_eq!(ask(&freshness, after), 1, "the first was asked earlier");
         assert_eq!(freshness.question(after, PATIENCE), Question::IsAsked);
-        std::thread::sleep(LEAST_PAUSE);
+        std::thread::sleep(MIN_QUERY_INTERVAL);
         assert_eq!(
-            freshness.question(after, LEAST_PAUSE),
+            freshness.question(after, MIN_QUERY_INTERVAL),
             Question::Ask(2),
             "lost"
         );
@@ -249,12 +249,12 @@ mod tests {
 
     /// Only peers that announced support are asked.
     #[test]
-    fn abilities() {
+    fn capabilities() {
         let freshness = Freshness::new(0);
         assert!(!freshness.can_ask(2));
         freshness.note_peer(2, u16::MAX);
         assert!(freshness.can_ask(2) && !freshness.can_ask(3));
-        freshness.note_peer(2, !SPEAKS_OF_FRESHNESS);
+        freshness.note_peer(2, !SUPPORTS_FRESHNESS);
         assert!(!freshness.can_ask(2));
     }
 }

@@ -98,7 +98,7 @@ impl Idle {
     /// Removes the files of databases in which nothing was ever written, of those that are [doubtful](Registry::doubtful) and
     /// unused.
     pub(crate) fn remove_blank(&self, store: &Store) {
-        for name in self.registry.doubtful() {
+        for name in self.registry.maybe_blank() {
             let removed = self
                 .registry
                 .if_unused(&name, || store.remove_if_blank(&name));

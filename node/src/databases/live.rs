@@ -81,7 +81,7 @@ pub(crate) struct LiveDatabase {
     /// Snapshots from before this was counted up are given up.
     snapshots: AtomicU64,
     /// Tells those whose snapshots are given up.
-    giving_up: Notify,
+    snapshots_revoked: Notify,
     /// Tells those who wait for the end of the database.
     closing: Notify,
     /// Tells those who wait for somebody to want the write lock.
@@ -89,9 +89,9 @@ pub(crate) struct LiveDatabase {
     /// It was closed because it is deleted.
     is_deleted: AtomicBool,
     /// See [`companion`](Self::companion).
-    companion: Extension,
+    extension: Extension,
     /// Which transactions write after they have read.
-    pub(crate) habits: WritePredictor,
+    pub(crate) write_predictor: WritePredictor,
     pub(crate) usage: Usage,
 }
 
@@ -105,21 +105,21 @@ impl LiveDatabase {
             unbound: AtomicU64::new(0),
             unwritten: Mutex::default(),
             snapshots: AtomicU64::new(0),
-            giving_up: Notify::new(),
+            snapshots_revoked: Notify::new(),
             closing: Notify::new(),
             joining: Notify::new(),
             is_deleted: AtomicBool::new(false),
-            companion: Extension::default(),
-            habits: WritePredictor::default(),
+            extension: Extension::default(),
+            write_predictor: WritePredictor::default(),
             usage: Usage::default(),
         }
     }
 
     /// What the sessions of this database have in common, made when it is first asked for. `None` if it was made as another
     /// type.
-    pub(crate) fn companion<T: Any + Default + Send + Sync>(&self) -> Option<Arc<T>> {
-        let companion = self.companion.0.get_or_init(|| Arc::new(T::default()));
-        Arc::clone(companion).downcast().ok()
+    pub(crate) fn extension<T: Any + Default + Send + Sync>(&self) -> Option<Arc<T>> {
+        let extension = self.extension.0.get_or_init(|| Arc::new(T::default()));
+        Arc::clone(extension).downcast().ok()
     }
 
     /// The number of the last transaction that a statement which ends now can have observed.
@@ -237,14 +237,14 @@ impl LiveDatabase {
     }
 
     /// Has all readers give their snapshots up, so that the log can let go of what they keep.
-    pub(crate) fn give_up_snapshots(&self) {
+    pub(crate) fn revoke_snapshots(&self) {
         self.snapshots.fetch_add(1, Ordering::AcqRel);
-        self.giving_up.notify_waiters();
+        self.snapshots_revoked.notify_waiters();
     }
 
     /// Is told when snapshots are [given up](Self::give_up_snapshots) the next time.
-    pub(crate) fn giving_up(&self) -> tokio::sync::futures::Notified<'_> {
-        self.giving_up.notified()
+    pub(crate) fn snapshots_revoked(&self) -> tokio::sync::futures::Notified<'_> {
+        self.snapshots_revoked.notified()
     }
 
     /// Closes the database under its sessions. Those who wait for a commit still learn of it.

@@ -69,7 +69,7 @@ pub(crate) trait Disk: fmt::Debug + Send + Sync {
     fn pages(&self) -> Directory;
 
     /// Whether it is there still. What cannot be told is taken for a yes.
-    fn is_there(&self) -> bool {
+    fn exists(&self) -> bool {
         true
     }
 
@@ -132,7 +132,7 @@ impl Workers {
 
     /// How many things a queue has to have room for that work fills and its asker empties, if `few` are enough where one can
     /// wait for the other.
-    pub(crate) fn room_for(self, few: usize) -> usize {
+    pub(crate) fn queue_capacity(self, few: usize) -> usize {
         if self.may_wait() { few } else { MANY }
     }
 
@@ -211,7 +211,7 @@ impl Disk for SystemDisk {
         Directory::at(&self.path)
     }
 
-    fn is_there(&self) -> bool {
+    fn exists(&self) -> bool {
         let identity = self.path.join(IDENTITY_FILE);
         let found = identity.symlink_metadata();
         !found.is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)

@@ -96,7 +96,7 @@ impl NodeCore {
             status,
             workers,
             places: Arc::new(WorkerPermits::new(options.network_threads)),
-            attention: IoWatchdog::default(),
+            io_watchdog: IoWatchdog::default(),
         };
         let replica = Replica::new(replica::Parts {
             node,

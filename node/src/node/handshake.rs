@@ -67,7 +67,7 @@ pub(super) async fn admit(
         }));
     };
     if !is_tls {
-        let is_welcome = is_local || !certificates.are_demanded();
+        let is_welcome = is_local || !certificates.are_required();
         return Ok(Some(Accepted {
             socket: Socket::new(stream),
             caller,
@@ -105,7 +105,7 @@ pub(super) async fn admit(
             task.abort();
         }
     };
-    let standing = certificates.look_after(shown.clone(), None, end);
+    let standing = certificates.watch_connection(shown.clone(), None, end);
     // A reload from here on reviews this connection. An earlier one may have come after the handshake's check.
     if standing.is_some()
         && certificates.generation() != generation
@@ -130,7 +130,7 @@ pub(super) async fn admit(
 impl Accepted {
     /// Why this is no other node, if it is none.
     pub(super) fn refused_as_peer(&self, certificates: Option<&Arc<Certificates>>) -> Option<&str> {
-        let demanded = certificates.is_some_and(|certificates| certificates.are_demanded());
+        let demanded = certificates.is_some_and(|certificates| certificates.are_required());
         self.refusal.or_else(|| {
             (demanded && !self.caller.may_be_node && !self.caller.is_local)
                 .then_some("nodes have to show a node's certificate here")

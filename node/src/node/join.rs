@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::discovery::Discovery;
 use super::{Node, NodeBuilder};
-use crate::certificates::ways_to_others;
+use crate::certificates::client_builders;
 use crate::error::Error;
 use crate::options::VOTERS;
 use crate::peers::Addresses;
@@ -45,11 +45,11 @@ impl Joining {
             handle: node.handle.clone(),
             addresses: Arc::clone(&node.addresses),
             servers: builder.join.clone(),
-            ways: ways_to_others(node.calls.certificates(), builder.login.as_ref()),
+            ways: client_builders(node.calls.certificates(), builder.login.as_ref()),
             discovery: Discovery {
                 servers: builder.join.clone(),
                 // Its question needs no login, and a node without a cluster has no users.
-                ways: ways_to_others(node.calls.certificates(), None),
+                ways: client_builders(node.calls.certificates(), None),
             },
         }
     }

@@ -15,7 +15,7 @@ use super::rediscovery::{self, Rediscovery};
 use super::{Network, Node, pending_promotions, spawn};
 use crate::backup::progress::Progress;
 use crate::backup::shipper::Shipper;
-use crate::certificates::{Certificates, ways_to_others};
+use crate::certificates::{Certificates, client_builders};
 use crate::changes::{remote, webhook};
 use crate::databases::checkpoint::Checkpointer;
 use crate::databases::follower_reads;
@@ -119,8 +119,8 @@ impl NodeBuilder {
         }
         let feed = move || follower_reads::run(&store, &following);
         node.threads.push(spawn("ferrolite-feed", feed)?);
-        let (attention, network) = (handle.attention.clone(), runtime.clone());
-        let run = move || driver.run(|| attention.call(&network));
+        let (io_watchdog, network) = (handle.io_watchdog.clone(), runtime.clone());
+        let run = move || driver.run(|| io_watchdog.call(&network));
         node.threads.push(spawn("ferrolite-raft", run)?);
         let backup = self.back_up(&mut node, &identity)?;
         node.backup.clone_from(&backup);
@@ -145,7 +145,7 @@ impl NodeBuilder {
             users,
             backup,
         });
-        let ways = ways_to_others(certificates.as_ref(), self.login.as_ref());
+        let ways = client_builders(certificates.as_ref(), self.login.as_ref());
         if let Some(certificates) = certificates {
             runtime.spawn(certificates.keep());
         }

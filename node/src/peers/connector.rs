@@ -97,7 +97,7 @@ impl Connector {
                     "its certificate is not a node's, or none of its names is in --tls-node-names",
                 )),
             },
-            Ok(Err(error)) if !certificates.are_demanded() && !speaks_tls(&error) => {
+            Ok(Err(error)) if !certificates.are_required() && !speaks_tls(&error) => {
                 Ok(Socket::new(self.connect(address).await?))
             }
             Ok(Err(error)) => Err(in_words(error)),

@@ -36,7 +36,7 @@ pub(crate) struct Identity {
 
 /// The first frame of a connection: what a node says of itself.
 pub(super) struct Hello {
-    pub(super) abilities: u16,
+    pub(super) capabilities: u16,
     pub(super) cluster: ClusterId,
     pub(super) from: NodeId,
     pub(super) to: NodeId,
@@ -49,7 +49,7 @@ impl Hello {
         let mut hello = BytesMut::with_capacity(HELLO_BYTES);
         hello.put_slice(MAGIC);
         hello.put_u16_le(VERSION);
-        hello.put_u16_le(self.abilities);
+        hello.put_u16_le(self.capabilities);
         hello.put_u128_le(self.cluster);
         hello.put_u64_le(self.from);
         hello.put_u64_le(self.to);
@@ -69,11 +69,11 @@ impl Hello {
                 "peer protocol version {version} is not spoken here, only {VERSION}"
             ));
         }
-        let abilities = bytes.get_u16_le();
+        let capabilities = bytes.get_u16_le();
         let cluster = bytes.get_u128_le();
         let (from, to) = (bytes.get_u64_le(), bytes.get_u64_le());
         Ok(Self {
-            abilities,
+            capabilities,
             cluster,
             from,
             to,

@@ -16,7 +16,7 @@ use super::framing::{MAX_FRAME_BYTES, holds_frame, put_frame, read_frame_within}
 use super::handshake::{Hello, Identity};
 use super::{Addresses, Connector, GREETING_TIMEOUT, foreign_cluster};
 use crate::buffers::Buffers;
-use crate::messages::{LEAVES_ROLE, PageMessage, PeerMessage, RESPONDS};
+use crate::messages::{AUTOMATIC_ROLE, IS_RESPONSE, PageMessage, PeerMessage};
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 
@@ -99,20 +99,20 @@ pub(crate) async fn accept(
         addresses.note(from, address.clone(), member.map(|member| member.address));
     }
     handle.store.note_peer(from, hello.files_done);
-    handle.freshness.note_peer(from, hello.abilities);
-    handle.see_to_names();
+    handle.freshness.note_peer(from, hello.capabilities);
+    handle.update_name_format();
     let introduction = || Event::PeerAt {
         id: from,
         incarnation: hello.incarnation,
         address: address.clone(),
-        leaves_role: hello.abilities & LEAVES_ROLE != 0,
+        leaves_role: hello.capabilities & AUTOMATIC_ROLE != 0,
     };
     handle.send(introduction());
     if !reader.fill_buf().await.is_ok_and(|first| !first.is_empty()) {
         return;
     }
     let replaced = is_genuine.then(|| addresses.adopt(from));
-    if is_genuine && hello.abilities & RESPONDS == 0 {
+    if is_genuine && hello.capabilities & IS_RESPONSE == 0 {
         handle
             .driver
             .post(Event::Connection(from, Connection::Greeted));

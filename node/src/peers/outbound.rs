@@ -25,8 +25,8 @@ use super::send_queue::Outgoing;
 use crate::buffers::Buffers;
 use crate::liveness::Redial;
 use crate::messages::{
-    CHECKS_HISTORY, KNOWS_HISTORY, KNOWS_NAMES, KNOWS_USERS, LEAVES_ROLE, RESPONDS,
-    SPEAKS_OF_FRESHNESS,
+    AUTOMATIC_ROLE, IS_RESPONSE, SUPPORTS_FEED_HISTORY, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK,
+    SUPPORTS_NAMES, SUPPORTS_USERS,
 };
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
@@ -179,17 +179,17 @@ impl Outbound {
             .encode(&mut out)
             .map_err(|error| error.to_string())?;
         let role = if self.identity.leaves_role {
-            LEAVES_ROLE
+            AUTOMATIC_ROLE
         } else {
             0
         };
-        let response = if responds { RESPONDS } else { 0 };
+        let response = if responds { IS_RESPONSE } else { 0 };
         let hello = Hello {
-            abilities: SPEAKS_OF_FRESHNESS
-                | KNOWS_NAMES
-                | KNOWS_USERS
-                | KNOWS_HISTORY
-                | CHECKS_HISTORY
+            capabilities: SUPPORTS_FRESHNESS
+                | SUPPORTS_NAMES
+                | SUPPORTS_USERS
+                | SUPPORTS_FEED_HISTORY
+                | SUPPORTS_HISTORY_CHECK
                 | role
                 | response,
             cluster: *self.identity.cluster.borrow(),

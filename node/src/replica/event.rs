@@ -27,7 +27,7 @@ pub(crate) enum Event {
     /// Open a database for stale reads.
     Follow {
         name: String,
-        wanted_by: oneshot::Sender<Result<Attached, Unopened>>,
+        reply_to: oneshot::Sender<Result<Attached, Unopened>>,
     },
     /// Read a chunk of the databases for the backup.
     CopySnapshot(snapshot::CopyChunk),

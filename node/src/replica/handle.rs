@@ -18,7 +18,7 @@ use crate::databases::follower_reads::{Attached, Unopened};
 use crate::databases::live::{Admission, LiveDatabase, OpenRefusal};
 use crate::environment::Workers;
 use crate::error::Error;
-use crate::messages::{KNOWS_NAMES, KNOWS_USERS};
+use crate::messages::{SUPPORTS_NAMES, SUPPORTS_USERS};
 use crate::replica::Driver;
 use crate::replica::event::{Content, Event, Status, Submission, Then};
 use crate::replica::node_state::NodeState;
@@ -57,7 +57,7 @@ pub(crate) struct Handle {
     pub(crate) status: watch::Receiver<Status>,
     pub(crate) workers: Workers,
     pub(crate) places: Arc<WorkerPermits>,
-    pub(crate) attention: IoWatchdog,
+    pub(crate) io_watchdog: IoWatchdog,
 }
 
 impl Deref for Handle {
@@ -92,7 +92,7 @@ impl Handle {
     /// A statement runs on a network thread until what this returns is dropped.
     pub(crate) fn occupy(&self) -> InlineGuard {
         self.driver.note_activity();
-        self.attention.occupy()
+        self.io_watchdog.occupy()
     }
 
     async fn ask(
@@ -119,7 +119,7 @@ impl Handle {
         name: String,
         user: Option<Arc<str>>,
     ) -> Result<(), Error> {
-        let user = user.filter(|_| self.tells_users(&name));
+        let user = user.filter(|_| self.logs_users(&name));
         self.ask(|answer| Event::Delete { name, user, answer })
             .await
     }
@@ -161,7 +161,7 @@ impl Handle {
         transaction: &TakenTransaction,
         user: Option<&Arc<str>>,
     ) -> Result<(), Error> {
-        let user = user.filter(|_| self.tells_users(&database.name));
+        let user = user.filter(|_| self.logs_users(&database.name));
         let id = self.store.next_transaction();
         let pages = database.sql.view().pages_of(transaction);
         let mut pages = pages.map(|page| page.map_err(unread));
@@ -241,29 +241,29 @@ impl Handle {
     }
 
     /// Whether the log is to say who changes this database: somebody may follow it, and every member can read that.
-    pub(crate) fn tells_users(&self, database: &str) -> bool {
-        self.journal.may_keep(database) && self.all_have(KNOWS_USERS)
+    pub(crate) fn logs_users(&self, database: &str) -> bool {
+        self.journal.may_keep(database) && self.all_have(SUPPORTS_USERS)
     }
 
     /// Whether all members, each of which may lead, find names [as they are written](ferrolite_sql#names).
     fn all_know_names(&self) -> bool {
-        self.all_have(KNOWS_NAMES)
+        self.all_have(SUPPORTS_NAMES)
     }
 
     /// Whether all members have an ability.
-    fn all_have(&self, ability: u16) -> bool {
+    fn all_have(&self, capability: u16) -> bool {
         let status = self.status.borrow();
         let configuration = status.configuration.as_ref();
         configuration.is_some_and(|configuration| {
             let mut members = configuration.members().iter();
             members.all(|member| {
-                member.id == self.id || self.freshness.has_ability(member.id, ability)
+                member.id == self.id || self.freshness.has_capability(member.id, capability)
             })
         })
     }
 
     /// Has the databases that are open write names as the members know them now.
-    pub(crate) fn see_to_names(&self) {
+    pub(crate) fn update_name_format(&self) {
         let small = !self.all_know_names();
         for database in self.registry.all() {
             database.sql.write_small_names(small);
@@ -275,10 +275,10 @@ impl Handle {
         if let Some(open) = self.following.get(name) {
             return Ok(open);
         }
-        let (wanted_by, opened) = oneshot::channel();
+        let (reply_to, opened) = oneshot::channel();
         self.send(Event::Follow {
             name: name.to_owned(),
-            wanted_by,
+            reply_to,
         });
         opened
             .await

@@ -50,7 +50,7 @@ impl Replica {
     /// The files hold everything up to `done`, and what comes after it reaches back to `keep`: the log is dropped as far
     /// as no other node needs it.
     pub(super) fn purge(&mut self, now: u64, done: Index, keep: Index) {
-        self.give_up_snapshots();
+        self.revoke_snapshots();
         let kept_for_snapshots = self
             .files
             .sending
@@ -112,7 +112,7 @@ impl Replica {
     }
 
     /// Lets go of snapshots whose receivers do not keep up; the consensus begins others for them.
-    fn give_up_snapshots(&mut self) {
+    fn revoke_snapshots(&mut self) {
         let log = &self.node.store.log;
         let wish = if self.health.is_short() {
             0

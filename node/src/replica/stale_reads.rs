@@ -14,19 +14,19 @@ impl Replica {
     pub(super) fn follow_database(
         &mut self,
         name: String,
-        wanted_by: oneshot::Sender<Result<Attached, Unopened>>,
+        reply_to: oneshot::Sender<Result<Attached, Unopened>>,
     ) {
         let generation = self.node.following.generation();
         let Some(generation) = generation.filter(|_| self.can_be_followed()) else {
             // Its client may have stopped waiting.
-            drop(wanted_by.send(Err(Unopened::NotNow)));
+            drop(reply_to.send(Err(Unopened::NotNow)));
             return;
         };
         self.send_job(Job::Follow(Follow {
             name,
             to: self.applied_in_log(),
             generation,
-            wanted_by,
+            reply_to,
         }));
     }
 

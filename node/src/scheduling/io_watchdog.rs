@@ -89,8 +89,8 @@ mod tests {
         let (heard, is_heard) = channel();
         runtime.spawn(serve(listened, heard, channel().1));
 
-        let attention = IoWatchdog::default();
-        let occupied = attention.occupy();
+        let io_watchdog = IoWatchdog::default();
+        let occupied = io_watchdog.occupy();
         // After a while of short requests one thread serves them all, and the other one sleeps.
         for request in (0..=1000).rev() {
             client.write_all(&[u8::from(request != 0)]).unwrap();
@@ -98,7 +98,7 @@ mod tests {
         }
         peer.write_all(&[0]).unwrap();
         let is_heard = (0..200).any(|_| {
-            attention.call(runtime.handle());
+            io_watchdog.call(runtime.handle());
             is_heard.recv_timeout(Duration::from_millis(50)).is_ok()
         });
         assert!(is_heard);

@@ -124,7 +124,7 @@ impl Import {
         let open = move || {
             let database = opener.open_database(&wanted)?;
             // If there was none, there is to be none unless the import succeeds.
-            opener.registry.doubt(&wanted);
+            opener.registry.mark_maybe_blank(&wanted);
             Ok::<_, OpenRefusal>(database)
         };
         let database = off(open).await??;
@@ -221,7 +221,7 @@ impl Import {
         // The last part commits: none of those before it may have been refused.
         import.wait(0).await?;
         if let Some(writer) = import.writer.take() {
-            let user = user.filter(|_| import.handle.tells_users(&import.database.name));
+            let user = user.filter(|_| import.handle.logs_users(&import.database.name));
             let last = writer.finish_for(import.pages, user.as_deref());
             import.propose(last, true);
         }

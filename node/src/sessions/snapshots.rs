@@ -50,7 +50,7 @@ impl Held {
     /// Waits until it is given up.
     pub(crate) async fn given_up(&self) {
         loop {
-            let mut told = pin!(self.database.giving_up());
+            let mut told = pin!(self.database.snapshots_revoked());
             // From here on it is told.
             told.as_mut().enable();
             if self.is_too_old() {

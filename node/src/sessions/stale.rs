@@ -20,7 +20,7 @@ use super::client_database::{Attempt, ClientDatabase, REOPEN_PAUSE, Source};
 use super::failure::Failure;
 use super::staleness::Staleness;
 use crate::databases::follower_reads::Unopened;
-use crate::databases::freshness::{LEAST_PAUSE, Question};
+use crate::databases::freshness::{MIN_QUERY_INTERVAL, Question};
 use crate::replica::event::Event;
 
 /// A question to the leader that was not answered within this time is asked again.
@@ -200,7 +200,7 @@ impl ClientDatabase {
         match freshness.question(since, QUESTION_PATIENCE) {
             Question::Ask(number) => self.handle.send(Event::AskFreshness(number)),
             Question::IsAsked => {}
-            Question::TooSoon => return LEAST_PAUSE,
+            Question::TooSoon => return MIN_QUERY_INTERVAL,
         }
         QUESTION_PATIENCE
     }

@@ -71,7 +71,7 @@ pub(crate) trait Client<F: RowFormat> {
 
 /// Where parts wait for the client.
 pub(super) fn queue<P>(workers: Workers) -> (mpsc::Sender<P>, mpsc::Receiver<P>) {
-    mpsc::channel(workers.room_for(READY))
+    mpsc::channel(workers.queue_capacity(READY))
 }
 
 /// Hands rows over to the task that gives them to the client, and waits where that takes time.
@@ -110,7 +110,7 @@ impl<F: RowFormat, R: Fn() -> CommitWait> Sink<F> for Stream<F, R> {
     }
 
     fn begin_pieces(&mut self) -> Result<Option<TakesPieces<'_>>, Error> {
-        let (pieces, ready) = mpsc::channel(self.workers.room_for(READY));
+        let (pieces, ready) = mpsc::channel(self.workers.queue_capacity(READY));
         let Some(part) = F::in_pieces(ready) else {
             return Ok(None);
         };

@@ -23,7 +23,7 @@ use crate::databases::checkpoint::{Checkpointer, Job};
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 use crate::liveness::Redial;
-use crate::messages::{CHECKS_HISTORY, KNOWS_USERS, PeerMessage, SPEAKS_OF_FRESHNESS};
+use crate::messages::{PeerMessage, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK, SUPPORTS_USERS};
 use crate::node::core::{self, NodeCore};
 use crate::options::Options;
 use crate::replica::event::{Claim, Connection, Event};
@@ -288,11 +288,11 @@ impl SimNode {
         mut done: impl FnMut(&Self),
     ) {
         loop {
-            let tidies_in = self.checkpointer.borrow().tidies_in();
+            let maintenance_due_in = self.checkpointer.borrow().maintenance_due_in();
             tokio::select! {
                 biased;
                 () = self.bells.jobs.notified() => {}
-                () = tokio::time::sleep(tidies_in.max(Duration::from_millis(1))) => {}
+                () = tokio::time::sleep(maintenance_due_in.max(Duration::from_millis(1))) => {}
             }
             self.wake();
             while let Some(is_checkpoint) = self.next_job() {
@@ -382,8 +382,8 @@ impl SimNode {
         }
         self.handle.store.note_peer(peer.id, peer.files_done);
         // Of the abilities, names would change what the engine writes.
-        let abilities = SPEAKS_OF_FRESHNESS | KNOWS_USERS | CHECKS_HISTORY;
-        self.handle.freshness.note_peer(peer.id, abilities);
+        let capabilities = SUPPORTS_FRESHNESS | SUPPORTS_USERS | SUPPORTS_HISTORY_CHECK;
+        self.handle.freshness.note_peer(peer.id, capabilities);
         self.handle.send(Event::PeerAt {
             id: peer.id,
             incarnation: peer.incarnation,

@@ -122,7 +122,7 @@ impl DiskSpace {
 
     /// Looks at the data directory and its disk; `None` if the system does not answer.
     pub(crate) fn look(&self) -> Option<Look> {
-        if !self.disk.is_there() {
+        if !self.disk.exists() {
             return Some(Look::Gone);
         }
         let mut state = self.state.lock();

@@ -23,7 +23,7 @@ pub(crate) const HARD_STATE: SlotKind = SlotKind {
 /// Bytes of a node's number and incarnation.
 const IDENTITY_BYTES: usize = 16;
 /// Stands behind them once the node leaves its role to the cluster.
-const LEAVES_ROLE: u8 = 1;
+const AUTOMATIC_ROLE: u8 = 1;
 
 /// The node whose directory this is, and its incarnation, if it is anyone's.
 fn identity(root: &dyn Backend) -> Result<Option<(u64, u64)>, Error> {
@@ -99,9 +99,9 @@ pub(super) fn leaves_role(root: &dyn Backend, asked: bool) -> Result<bool, Error
     };
     let (identity, was_asked) = payload.split_at(payload.len().min(IDENTITY_BYTES));
     if asked && was_asked.is_empty() {
-        slot.save(&[identity, &[LEAVES_ROLE]].concat())?;
+        slot.save(&[identity, &[AUTOMATIC_ROLE]].concat())?;
     }
-    Ok(asked || was_asked == [LEAVES_ROLE])
+    Ok(asked || was_asked == [AUTOMATIC_ROLE])
 }
 
 fn damaged(file: &str) -> ferrolite_wal::Error {

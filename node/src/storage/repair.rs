@@ -14,7 +14,7 @@ use ferrolite_pager::{PageFile, Rot};
 use ferrolite_wal::frames::{self, Part};
 
 use crate::error::Error;
-use crate::messages::{GivenPage, PageName};
+use crate::messages::{PageCopy, PageId};
 use crate::storage::store::Store;
 
 /// Maximum images of a page that are tried.
@@ -27,7 +27,7 @@ const IMAGES_GIVEN: usize = 32;
 /// than [`MOST_IMAGES`], with the entries that they are in, until it says that it has what it wanted.
 fn images_in_log(
     store: &Store,
-    name: &PageName,
+    name: &PageId,
     last: Index,
     mut take: impl FnMut(Index, Vec<u8>) -> Result<bool, Error>,
 ) -> Result<bool, Error> {
@@ -100,7 +100,7 @@ fn scan_undamaged(
 pub(super) fn from_log(
     store: &Store,
     file: &Arc<PageFile>,
-    name: &PageName,
+    name: &PageId,
     rot: &Rot,
 ) -> Result<bool, Error> {
     let repaired = images_in_log(store, name, rot.index, |index, bytes| {
@@ -126,7 +126,7 @@ pub(super) fn from_log(
 
 /// This node's copies of a page for a peer: the newest of its log, up to `applied`, which may not be in its file yet, and that
 /// of its file. The peer takes the one that it has lost.
-pub(crate) fn read(store: &Store, name: &PageName, applied: Index) -> Vec<GivenPage> {
+pub(crate) fn read(store: &Store, name: &PageId, applied: Index) -> Vec<PageCopy> {
     let mut given = Vec::new();
     let unable = |error: &dyn std::fmt::Display| {
         log::debug!(
@@ -135,7 +135,7 @@ pub(crate) fn read(store: &Store, name: &PageName, applied: Index) -> Vec<GivenP
         )
     };
     let newest = images_in_log(store, name, applied, |index, bytes| {
-        given.push(GivenPage {
+        given.push(PageCopy {
             name: name.clone(),
             index,
             bytes: Bytes::from(bytes),
@@ -148,7 +148,7 @@ pub(crate) fn read(store: &Store, name: &PageName, applied: Index) -> Vec<GivenP
     }
     match store.files.known(&name.database) {
         Ok(Some(file)) => match file.read_page(name.page_no) {
-            Ok(page) => given.extend(page.sum.map(|sum| GivenPage {
+            Ok(page) => given.extend(page.sum.map(|sum| PageCopy {
                 name: name.clone(),
                 index: sum.index,
                 bytes: Bytes::from(page.bytes),
@@ -162,7 +162,7 @@ pub(crate) fn read(store: &Store, name: &PageName, applied: Index) -> Vec<GivenP
 }
 
 /// Puts a page back that a peer has given, if it is the one that was lost.
-pub(crate) fn from_peer(store: &Store, from: NodeId, given: &GivenPage) -> Result<(), Error> {
+pub(crate) fn from_peer(store: &Store, from: NodeId, given: &PageCopy) -> Result<(), Error> {
     let name = &given.name;
     let file = store
         .files
@@ -246,8 +246,8 @@ mod tests {
         payload
     }
 
-    fn page_two() -> PageName {
-        PageName {
+    fn page_two() -> PageId {
+        PageId {
             database: "a".to_owned(),
             page_no: 2,
         }

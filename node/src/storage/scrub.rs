@@ -10,7 +10,7 @@ use std::time::Duration;
 use ferrolite_pager::Scrubber;
 use tokio::time::Instant;
 
-use crate::messages::PageName;
+use crate::messages::PageId;
 use crate::storage::repair;
 use crate::storage::store::Store;
 
@@ -32,7 +32,7 @@ pub(crate) struct Scrub {
     scrubber: Scrubber,
     due: Instant,
     next_round: Instant,
-    asked: HashMap<PageName, Instant>,
+    asked: HashMap<PageId, Instant>,
 }
 
 impl Scrub {
@@ -66,7 +66,7 @@ impl Scrub {
 
     /// Looks at some pages, puts back what the log has of those that have rotted, and returns the others, which peers
     /// are to be asked for.
-    pub(crate) fn step(&mut self, store: &Store, is_quiet: bool) -> Vec<PageName> {
+    pub(crate) fn step(&mut self, store: &Store, is_quiet: bool) -> Vec<PageId> {
         let now = Instant::now();
         if now >= self.next_round {
             let next = |from: &str| store.files.first_from(from);
@@ -81,7 +81,7 @@ impl Scrub {
         for (database, file) in store.files.all_open() {
             for rot in file.rotten().into_iter().take(REPAIRS_AT_ONCE) {
                 is_whole = false;
-                let name = PageName {
+                let name = PageId {
                     database: database.clone(),
                     page_no: rot.page_no,
                 };

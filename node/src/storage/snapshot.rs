@@ -271,8 +271,8 @@ impl Snapshots {
 
     fn write_last(&mut self, write: &Write) -> Result<ChunkWritten, Error> {
         let token = write.token;
-        let is_there = |(arrived, _): &(u64, Install)| *arrived == token;
-        if !self.arrived.as_ref().is_some_and(is_there) {
+        let exists = |(arrived, _): &(u64, Install)| *arrived == token;
+        if !self.arrived.as_ref().is_some_and(exists) {
             self.arrived = self.complete(write)?.map(|install| (token, install));
         }
         let Some((_, install)) = &self.arrived else {

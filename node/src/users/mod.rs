@@ -83,7 +83,7 @@ impl Users {
             changed,
         };
         Ok(Self {
-            demands_certificates: calls.certificates().is_some_and(|it| it.are_demanded()),
+            demands_certificates: calls.certificates().is_some_and(|it| it.are_required()),
             exposed: public_addresses::find(addresses),
             known: watch::Sender::new(Arc::new(known)),
             reading: tokio::sync::Mutex::default(),

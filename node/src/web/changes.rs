@@ -5,7 +5,7 @@ use ferrolite_wire::changes::Changes;
 
 use super::session::told;
 use crate::changes::{Feed, Filter, Subscription};
-use crate::messages::KNOWS_HISTORY;
+use crate::messages::SUPPORTS_FEED_HISTORY;
 use crate::replica::handle::Handle;
 use crate::sessions::failure;
 
@@ -44,7 +44,7 @@ pub(super) async fn tell(
 /// ids stay bare. A follower has current knowledge only of the leader.
 fn is_upgrading(handle: &Handle) -> bool {
     let (status, peers) = (handle.status.borrow(), &handle.freshness);
-    let is_old = |id| peers.can_ask(id) && !peers.has_ability(id, KNOWS_HISTORY);
+    let is_old = |id| peers.can_ask(id) && !peers.has_capability(id, SUPPORTS_FEED_HISTORY);
     if !status.leads {
         return status.leader.as_ref().is_some_and(|(id, _)| is_old(*id));
     }

@@ -7,7 +7,7 @@ use ferrolite_http::{Family, Kind, Sample};
 
 use super::metrics::{float, sample, seconds};
 use super::overview::{History, damaged_pages};
-use crate::metrics::{Reading, Statements};
+use crate::metrics::{HistogramSnapshot, Statements};
 use crate::replica::handle::Handle;
 
 /// The first bucket has all that took less than 2⁶ µs, the last one that has a bound all up to 2²³ µs, which is 8.4 s.
@@ -15,7 +15,7 @@ const FIRST: usize = 6;
 const LAST: usize = 23;
 
 /// Times as Prometheus has them.
-fn histogram(labels: &[(&'static str, String)], reading: &Reading) -> Vec<Sample> {
+fn histogram(labels: &[(&'static str, String)], reading: &HistogramSnapshot) -> Vec<Sample> {
     let bound = |doublings: usize| Duration::from_micros(1 << doublings).as_secs_f64();
     let first: u64 = (1..=FIRST).map(|n| reading.doubling(n)).sum();
     let others = (FIRST + 1..=LAST).map(|n| (bound(n), reading.doubling(n)));

@@ -16,7 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::metrics;
 use crate::gateway::Context;
-use crate::metrics::{Counters, Reading, warnings};
+use crate::metrics::{Counters, HistogramSnapshot, warnings};
 use crate::replica::handle::Handle;
 use crate::sessions::group_commit::queue::waiting_writers;
 
@@ -38,7 +38,7 @@ struct State {
     /// What was counted when the last span ended.
     before: Counted,
     /// What the log's syncs were like at the ends of the last spans.
-    syncs: VecDeque<Reading>,
+    syncs: VecDeque<HistogramSnapshot>,
     leader: Option<(NodeId, Instant)>,
     /// When another one began to lead.
     changes: VecDeque<Instant>,
@@ -47,8 +47,8 @@ struct State {
 
 #[derive(Debug, Default)]
 struct Counted {
-    reads: Reading,
-    writes: Reading,
+    reads: HistogramSnapshot,
+    writes: HistogramSnapshot,
     errors: u64,
 }
 
@@ -68,7 +68,7 @@ impl Counted {
 /// Syncs of the last minute are told of.
 const SYNC_SPANS: usize = 12;
 
-fn times(reading: &Reading) -> Option<Times> {
+fn times(reading: &HistogramSnapshot) -> Option<Times> {
     Some(Times {
         median_micros: reading.percentile(50)?,
         p99_micros: reading.percentile(99)?,

@@ -76,7 +76,7 @@ pub(crate) fn checkpoint<'a>(
                     kept_bytes;
                     "readers keep too much of the log; their snapshots are given up"
                 );
-                database.give_up_snapshots();
+                database.revoke_snapshots();
             }
         }
         if !was_busy && database.sql.view().frame_count() > MANY_FRAMES {

@@ -53,7 +53,7 @@ struct Open {
     /// Since when nobody else has had these.
     idle: BTreeMap<String, Instant>,
     /// There may be a file of these though nothing was ever written in them.
-    doubtful: BTreeSet<String>,
+    maybe_blank: BTreeSet<String>,
     deletions: BTreeMap<String, Weak<AtomicBool>>,
     /// The number of `deletions` at which those without a watcher are removed.
     prunes_at: usize,
@@ -97,7 +97,7 @@ impl Registry {
             let databases = std::mem::take(&mut open.databases);
             let unchanged = databases.values().filter(|found| found.observable() == 0);
             let names = unchanged.map(|found| found.name.clone());
-            open.doubtful.extend(names);
+            open.maybe_blank.extend(names);
             databases
         };
         databases
@@ -263,13 +263,13 @@ impl Registry {
 
     /// The database `name`, which is open, is to be [gone](Self::if_unused) soon after its last user, unless something is written in
     /// it.
-    pub(crate) fn doubt(&self, name: &str) {
-        self.open.lock().doubtful.insert(name.to_owned());
+    pub(crate) fn mark_maybe_blank(&self, name: &str) {
+        self.open.lock().maybe_blank.insert(name.to_owned());
     }
 
     /// The databases that may be there without having anything.
-    pub(crate) fn doubtful(&self) -> Vec<String> {
-        self.open.lock().doubtful.iter().cloned().collect()
+    pub(crate) fn maybe_blank(&self) -> Vec<String> {
+        self.open.lock().maybe_blank.iter().cloned().collect()
     }
 
     /// Closes a [doubtful](Self::doubtful) database, and has `remove` look at its file before anybody can open it again. As long as
@@ -282,7 +282,7 @@ impl Registry {
         let mut open = self.open.lock();
         let is_in_use = match open.databases.get(name) {
             Some(database) if database.observable() > 0 => {
-                open.doubtful.remove(name);
+                open.maybe_blank.remove(name);
                 return Ok(());
             }
             Some(database) => Arc::strong_count(database) > 1,
@@ -292,7 +292,7 @@ impl Registry {
         if is_in_use {
             return Ok(());
         }
-        open.doubtful.remove(name);
+        open.maybe_blank.remove(name);
         open.idle.remove(name);
         if let Some(database) = open.databases.remove(name) {
             database.close();

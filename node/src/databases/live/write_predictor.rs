@@ -77,31 +77,34 @@ mod tests {
     /// a write lock that they do not need.
     #[test]
     fn what_wrote_is_expected_to_write_again() {
-        let habits = WritePredictor::default();
+        let write_predictor = WritePredictor::default();
         let (counts, lists) = (
             Opening::of("SELECT max(id) FROM t"),
             Opening::of("SELECT 1"),
         );
-        assert_eq!(habits.expect(counts), None);
-        habits.learn(counts, true);
-        habits.learn(lists, false);
-        assert_eq!(habits.expect(lists), Some(false));
+        assert_eq!(write_predictor.expect(counts), None);
+        write_predictor.learn(counts, true);
+        write_predictor.learn(lists, false);
+        assert_eq!(write_predictor.expect(lists), Some(false));
         for _ in 0..CREDIT {
-            assert_eq!(habits.expect(counts), Some(true));
-            habits.learn(counts, false);
+            assert_eq!(write_predictor.expect(counts), Some(true));
+            write_predictor.learn(counts, false);
         }
-        assert_eq!(habits.expect(counts), Some(false));
+        assert_eq!(write_predictor.expect(counts), Some(false));
     }
 
     /// Protects: the memory of a node whose clients write every value into their texts.
     #[test]
     fn what_is_old_is_forgotten() {
-        let habits = WritePredictor::default();
+        let write_predictor = WritePredictor::default();
         let opening = |number: usize| Opening::of(&format!("SELECT {number}"));
         for number in 0..10 * REMEMBERED {
-            habits.learn(opening(number), true);
+            write_predictor.learn(opening(number), true);
         }
-        assert_eq!(habits.expect(opening(0)), None);
-        assert_eq!(habits.expect(opening(10 * REMEMBERED - 1)), Some(true));
+        assert_eq!(write_predictor.expect(opening(0)), None);
+        assert_eq!(
+            write_predictor.expect(opening(10 * REMEMBERED - 1)),
+            Some(true)
+        );
     }
 }

@@ -13,7 +13,7 @@ use ferrolite_wal::Record;
 use super::fence::Fence;
 use super::terms::{self, Terms};
 use crate::messages::history::{HistoryBody, HistoryMessage, Sample};
-use crate::messages::{CHECKS_HISTORY, PeerMessage};
+use crate::messages::{PeerMessage, SUPPORTS_HISTORY_CHECK};
 use crate::replica::Replica;
 use crate::storage::log_writer::Work;
 
@@ -62,7 +62,11 @@ impl Replica {
 
     /// Whether there is something to check against this leader, and it supports the check.
     fn checks(&self, leader: NodeId) -> bool {
-        self.raft.last_index() > 0 && self.node.freshness.has_ability(leader, CHECKS_HISTORY)
+        self.raft.last_index() > 0
+            && self
+                .node
+                .freshness
+                .has_capability(leader, SUPPORTS_HISTORY_CHECK)
     }
 
     /// Whether a message is part of a snapshot whose sender has not been checked yet. The leader sends it again.

@@ -18,7 +18,7 @@ impl Replica {
         match event {
             Event::Peer { from, message } => self.peer_message(now, from, message),
             Event::AskFreshness(number) => self.ask_freshness(number),
-            Event::Follow { name, wanted_by } => self.follow_database(name, wanted_by),
+            Event::Follow { name, reply_to } => self.follow_database(name, reply_to),
             Event::CopySnapshot(copy) => {
                 if copy.id.is_none() {
                     self.prepare_backup();

@@ -195,7 +195,7 @@ impl ClientSession {
     fn will_write(&mut self, cached: &CachedStatement) -> bool {
         let opening = Opening::of(&cached.sql);
         self.opening = Some((opening, false));
-        let known = self.database.habits.expect(opening);
+        let known = self.database.write_predictor.expect(opening);
         known.unwrap_or(self.wrote_after_reading)
     }
 
@@ -204,7 +204,7 @@ impl ClientSession {
     pub(super) fn note_transaction(&mut self, before: Option<u64>, well: bool) {
         if !self.sql.in_transaction() {
             if let Some((opening, wrote)) = self.opening.take() {
-                self.database.habits.learn(opening, wrote);
+                self.database.write_predictor.learn(opening, wrote);
                 self.wrote_after_reading = wrote;
             }
         } else if !well {

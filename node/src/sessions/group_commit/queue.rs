@@ -130,7 +130,7 @@ pub(crate) struct QueuedWrite {
 impl GroupCommit {
     /// Those of a database.
     pub(crate) fn of(database: &LiveDatabase) -> Result<Arc<Self>, Failure> {
-        database.companion().ok_or_else(Failure::engine_failed)
+        database.extension().ok_or_else(Failure::engine_failed)
     }
 
     /// A statement that may have changed the schema has ended, or is about to.
@@ -359,7 +359,7 @@ impl Runner {
             Some(session) => session,
             None => Box::new(GroupCommitSession::new(&self.database, thresholds)?),
         };
-        let by_user = self.handle.tells_users(&self.database.name);
+        let by_user = self.handle.logs_users(&self.database.name);
         let writes = self
             .shared
             .queue
