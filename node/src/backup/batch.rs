@@ -131,19 +131,15 @@ impl Request {
         records.truncate(usize::try_from(MAX_ENTRIES).unwrap_or(usize::MAX));
         let mut entries: Vec<Entry> = Vec::with_capacity(records.len());
         let mut previous_commit: Option<Timestamp> = None;
-        for record in records {
-            let (noted, previous) = match self.times {
-                Times::Recorded {
-                    previous,
-                    now,
-                    term,
-                } => {
-                    let noted = earlier_leaders_time(&record, term)
-                        .or_else(|| self.store.committed_at(record.index));
-                    (noted.map_or(now, Time::from_micros), previous)
-                }
-                Times::Corrected(time) => (time, None),
-            };
+        let (times, previous) = match self.times {
+            Times::Recorded {
+                previous,
+                now,
+                term,
+            } => (self.commit_times(&records, term, now), previous),
+            Times::Corrected(time) => (vec![time; records.len()], None),
+        };
+        for (record, noted) in records.into_iter().zip(times) {
             let previous = entries
                 .last()
                 .map(|it| it.time)
@@ -175,6 +171,26 @@ impl Request {
         Ok(entries)
     }
 
+    /// The commit time of each record. This node learned of commits before its `term` only after the clients did, possibly after an
+    /// election or a restart. Those transactions therefore get the time that their leader wrote into them, and other entries are no later
+    /// than the next transaction.
+    fn commit_times(&self, records: &[Record], term: Term, now: Time) -> Vec<Time> {
+        let mut next: Option<Time> = None;
+        let time = |record: &Record| {
+            let noted = self.store.committed_at(record.index);
+            let noted = noted.map_or(now, Time::from_micros);
+            if record.term >= term {
+                return noted;
+            }
+            let written = written_time(record);
+            next = written.or(next);
+            written.unwrap_or_else(|| next.map_or(noted, |next| next.min(noted)))
+        };
+        let mut times: Vec<Time> = records.iter().rev().map(time).collect();
+        times.reverse();
+        times
+    }
+
     /// Returns the writer id for the object. An upload that cannot be recorded is anonymous.
     fn record_upload(&self, through: Index) -> u64 {
         let upload = Uploaded {
@@ -191,11 +207,10 @@ impl Request {
     }
 }
 
-/// The commit time in a transaction that a leader before `term` wrote. This node learned of that commit only after the client did,
-/// possibly after an election or a restart.
-fn earlier_leaders_time(record: &Record, term: Term) -> Option<u64> {
-    if record.term >= term || record.kind != EntryKind::Normal.to_byte() {
+/// The commit time in the id of a record's transaction.
+fn written_time(record: &Record) -> Option<Time> {
+    if record.kind != EntryKind::Normal.to_byte() {
         return None;
     }
-    TransactionIds::time_of(PartHeader::decode(&record.payload).ok()?.id)
+    TransactionIds::time_of(PartHeader::decode(&record.payload).ok()?.id).map(Time::from_micros)
 }
