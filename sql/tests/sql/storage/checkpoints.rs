@@ -1,10 +1,15 @@
 //! Checkpoints during open transactions.
 
+use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::support::{open, run};
+use ferrolite_pager::PageFile;
 use ferrolite_sql::error::code;
 use ferrolite_sql::{Database, Step};
+use ferrolite_wal::view::{FramePlace, PageSource, WalView};
+
+use crate::support::{open, run};
 
 fn checkpoint(database: &Database) {
     let frames = database.view().frame_count();
@@ -98,10 +103,30 @@ fn an_open_query_keeps_its_rows() {
 }
 
 /// A single writer is never refused, whenever another thread runs checkpoints.
+=======
+/// Supplies the frames that a checkpoint moves to the file while a reader still refers to them.
+struct FilePages(Arc<PageFile>);
+
+impl PageSource for FilePages {
+    fn read_from_log(&self, _: u32, _: FramePlace, _: &mut [u8]) -> io::Result<()> {
+        Err(io::ErrorKind::NotFound.into())
+    }
+
+    fn read_from_file(&self, page_no: u32, page: &mut [u8]) -> io::Result<()> {
+        let offset = u64::from(page_no - 1) * page.len() as u64;
+        self.0.read_at(offset, page).map(drop)
+    }
+}
+
+/// A single writer is never refused, wherever the checkpoints of another thread fall.
 #[test]
 fn concurrent_checkpoints_refuse_no_write() {
     const ROUNDS: usize = 500;
-    let (_directory, database, mut session) = open();
+    let directory = tempfile::tempdir().unwrap();
+    let file = Arc::new(PageFile::open(&directory.path().join("a")).unwrap());
+    let view = WalView::new(4096, 1 << 30, Box::new(FilePages(Arc::clone(&file))));
+    let database = Database::open("a", file, Arc::new(view)).unwrap();
+    let mut session = database.connect().unwrap();
     run(&mut session, "CREATE TABLE t(a)").unwrap();
     let is_done = AtomicBool::new(false);
     let written = std::thread::scope(|scope| {
