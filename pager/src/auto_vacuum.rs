@@ -8,29 +8,16 @@
 //! Freed pages become the beginning of the free list: the first one is a trunk that lists those behind it, and points to what
 //! was the first trunk before. Section numbers are those of "Database File Format" at sqlite.org/fileformat2.html.
 
-use std::ops::Range;
+use crate::format::{POINTER_MAP_ENTRY_BYTES, RawHeader, lock_byte_page, offset};
 
-/// First page of the free list (section 1.3.9).
-const FREE_LIST: Range<usize> = 32..36;
-/// How many pages it has.
-const FREE_PAGES: Range<usize> = 36..40;
-/// The largest root page: 0 in a database without a map (section 1.3.12).
-const LARGEST_ROOT: Range<usize> = 52..56;
-/// Whether vacuuming is incremental.
-const INCREMENTAL: Range<usize> = 64..68;
-/// The page around this byte is never used.
-const LOCK_BYTE: u64 = 0x4000_0000;
-/// Bytes of an entry of the map (section 1.8).
-const ENTRY_BYTES: u32 = 5;
 /// So many of the last entries of a trunk page stay empty, for the sake of old versions of SQLite (section 1.5).
 const UNUSED_ENTRIES: usize = 6;
 
 /// Whether the header in a database's first bytes speaks of a pointer map.
 #[must_use]
 pub fn has_pointer_map(first_page: &[u8]) -> bool {
-    [LARGEST_ROOT, INCREMENTAL]
-        .into_iter()
-        .any(|field| number(first_page, field) != 0)
+    let header = RawHeader::new(first_page);
+    header.largest_root_page() != 0 || header.incremental_vacuum()
 }
 
 /// Makes the header in a database's first bytes one that speaks of no pointer map. `at` is where in the database they begin.
@@ -38,7 +25,8 @@ pub fn hide_pointer_map(at: u64, bytes: &mut [u8]) {
     let Ok(at) = usize::try_from(at) else {
         return;
     };
-    for place in LARGEST_ROOT.chain(INCREMENTAL) {
+    let fields = [offset::LARGEST_ROOT_PAGE, offset::INCREMENTAL_VACUUM];
+    for place in fields.into_iter().flat_map(|field| field..field + 4) {
         if let Some(byte) = place.checked_sub(at).and_then(|place| bytes.get_mut(place)) {
             *byte = 0;
         }
@@ -48,8 +36,8 @@ pub fn hide_pointer_map(at: u64, bytes: &mut [u8]) {
 /// The pages of the pointer map of a database with `pages` pages, of which `usable_bytes` are SQLite's (section 1.8).
 #[must_use]
 pub fn pointer_map_pages(page_size: u32, usable_bytes: u32, pages: u32) -> Vec<u32> {
-    let lock_byte_page = LOCK_BYTE / u64::from(page_size.max(1)) + 1;
-    let stride = usize::try_from(usable_bytes / ENTRY_BYTES).unwrap_or(usize::MAX) + 1;
+    let lock_byte_page = lock_byte_page(page_size);
+    let stride = usize::try_from(usable_bytes / POINTER_MAP_ENTRY_BYTES).unwrap_or(usize::MAX) + 1;
     (2..=u64::from(pages))
         .step_by(stride)
         .map(|page| page + u64::from(page == lock_byte_page))
@@ -74,13 +62,18 @@ impl Freed {
     pub fn new(first_page: &mut [u8], mut pages: Vec<u32>) -> Self {
         pages.sort_unstable();
         pages.dedup();
-        let next = number(first_page, FREE_LIST);
+        let next = RawHeader::new(first_page).first_freelist_trunk();
         hide_pointer_map(0, first_page);
         if let Some(first) = pages.first() {
             let freed = u32::try_from(pages.len()).unwrap_or(u32::MAX);
-            let count = number(first_page, FREE_PAGES).saturating_add(freed);
-            for (field, value) in [(FREE_LIST, *first), (FREE_PAGES, count)] {
-                if let Some(field) = first_page.get_mut(field) {
+            let count = RawHeader::new(first_page)
+                .freelist_pages()
+                .saturating_add(freed);
+            for (field, value) in [
+                (offset::FIRST_FREELIST_TRUNK, *first),
+                (offset::FREELIST_PAGES, count),
+            ] {
+                if let Some(field) = first_page.get_mut(field..field + 4) {
                     field.copy_from_slice(&value.to_be_bytes());
                 }
             }
@@ -116,9 +109,4 @@ impl Freed {
         }
         Some(image)
     }
-}
-
-fn number(bytes: &[u8], field: Range<usize>) -> u32 {
-    let field = bytes.get(field).and_then(|field| field.first_chunk());
-    field.map_or(0, |field| u32::from_be_bytes(*field))
 }

@@ -5,7 +5,7 @@
 //! program that does not know this has an empty database instead, which is sound. The bytes are therefore part of the
 //! format of the log (`docs/formats.md`), and are the same for ever.
 
-use crate::page_file::is_page_size;
+use crate::format::{MAGIC, is_page_size, page_type};
 
 /// Bytes of the header of a database file, and of that of the empty leaf after it.
 const HEADER_BYTES: usize = 108;
@@ -30,7 +30,7 @@ pub fn is_blank_page(page: &[u8]) -> bool {
 
 fn header(page_size: u32) -> Vec<u8> {
     let mut page = Vec::with_capacity(HEADER_BYTES);
-    page.extend_from_slice(b"SQLite format 3\0");
+    page.extend_from_slice(MAGIC);
     // A page size of 65536 does not fit its field and is written as 1.
     page.extend_from_slice(&u16::try_from(page_size).unwrap_or(1).to_be_bytes());
     page.extend_from_slice(&[2, 2, 0, 64, 32, 32]);
@@ -58,7 +58,7 @@ fn header(page_size: u32) -> Vec<u8> {
         page.extend_from_slice(&field.to_be_bytes());
     }
     // The schema table: an empty leaf, whose cells would start at the end of the page.
-    page.extend_from_slice(&[13, 0, 0, 0, 0]);
+    page.extend_from_slice(&[page_type::TABLE_LEAF, 0, 0, 0, 0]);
     page.extend_from_slice(&u16::try_from(page_size).unwrap_or(0).to_be_bytes());
     page.push(0);
     page

@@ -74,7 +74,6 @@
 //! page and each row that differs, of which there is a [limit](Changes::rows).
 
 mod loose;
-mod node;
 mod pages;
 mod rows;
 mod schema;

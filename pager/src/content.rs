@@ -38,7 +38,7 @@ mod record;
 mod text;
 mod writer;
 
-pub use crate::validate::TreeKind as Kind;
+pub use crate::format::TreeKind as Kind;
 pub use order::{Collation, Column, Sorter, compare, compare_keys};
 pub use reader::{Content, Tree};
 pub use record::{Value, encode, values};

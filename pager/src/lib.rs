@@ -16,6 +16,7 @@
 //! | [`scrub`] | looks for pages that have rotted |
 //! | [`snapshot`] | all databases as a stream, out of files in use, and installed by one decision |
 //! | [`auto_vacuum`] | makes ordinary databases of auto-vacuum ones |
+//! | [`format`](mod@format) | parsers for the SQLite file format |
 //! | [`validate`] | whether bytes are an SQLite database |
 //! | [`content`] | what databases of any kind hold, read and written tree by tree |
 //! | [`changes`] | which rows a transaction has changed, read off its pages |
@@ -58,6 +59,7 @@ pub mod changes;
 pub mod content;
 pub mod directory;
 pub mod error;
+pub mod format;
 pub mod mark;
 pub mod naming;
 pub mod page_file;

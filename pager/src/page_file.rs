@@ -364,10 +364,5 @@ fn split(path: &Path) -> Result<(Directory, &str), Error> {
     Ok((Directory::at(parent.unwrap_or(Path::new("."))), name))
 }
 
-/// Whether SQLite has pages of that many bytes (file format, section 1.3.2).
-pub(crate) fn is_page_size(bytes: u32) -> bool {
-    bytes.is_power_of_two() && (512..=65536).contains(&bytes)
-}
-
 #[cfg(test)]
 mod tests;

@@ -43,7 +43,7 @@ pub(crate) use reader::SumsReader;
 
 use crate::bytes::{self, Reader};
 use crate::error::Error;
-use crate::page_file::is_page_size;
+use crate::format::is_page_size;
 
 /// First bytes of a sums file.
 const MAGIC: [u8; 8] = *b"FERRSUMS";

@@ -26,25 +26,21 @@
 
 mod freelist;
 pub(crate) mod header;
-pub(crate) mod page;
 mod pointer_map;
-pub(crate) mod record;
 mod schema;
 mod source;
-pub(crate) mod survey;
+mod survey;
 mod texts;
 mod tree;
 
 use std::fmt;
 
-pub use header::Header;
-pub use page::TreeKind;
+pub use crate::format::{Header, TreeKind};
 pub use schema::SchemaEntry;
 pub use source::Source;
 pub(crate) use source::{OpenFile, Opened};
 pub use survey::MAX_PROBLEMS;
 pub use texts::{ForeignText, ForeignTexts};
-pub(crate) use tree::MAX_DEPTH;
 
 use crate::error::Error;
 use survey::Survey;

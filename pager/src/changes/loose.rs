@@ -1,12 +1,11 @@
 //! Rows whose values were overwritten behind their leaf, which was not written itself.
 
 use super::Transaction;
-use super::node::Form;
 use super::rows::Chain;
 use super::side::Side;
 use crate::error::Error;
-use crate::validate::header::HEADER_BYTES;
-use crate::validate::page::parse;
+use crate::format::TreePage;
+use crate::format::table_page::Form;
 
 /// The leaves of such rows, with the roots of their tables. `loose` are the pages that may hold such values: written, in use before and
 /// after, and no pages of a tree. What is `free` after the transaction says nothing.
@@ -47,9 +46,8 @@ fn take(side: &Side<'_>, page: u32, loose: &mut Vec<u32>) -> Result<bool, Error>
     if node.form() == Form::Other {
         return Ok(false);
     }
-    let header = if page == 1 { HEADER_BYTES } else { 0 };
     // One that cannot be read is not in use.
-    let Ok(parsed) = parse(node.usable(), header) else {
+    let Ok(parsed) = TreePage::parse(node.usable(), page) else {
         return Ok(false);
     };
     let count = loose.len();

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::node::{Form, Node};
 use super::side::Side;
 use super::{Transaction, loose};
 use crate::error::Error;
+use crate::format::table_page::{Form, Node};
 
 /// For how many pages the last owner is remembered.
 const GUESSES: usize = 1 << 14;

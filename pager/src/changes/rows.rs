@@ -3,10 +3,10 @@
 use std::cmp::Ordering;
 
 use super::Transaction;
-use super::node::{Cell, Node};
 use super::side::{Side, unsound};
 use crate::error::Error;
-use crate::validate::survey::u32_at;
+use crate::format::table_page::{Cell, Node};
+use crate::format::u32_at;
 
 /// Where a row is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,16 +6,11 @@ use super::side::{Side, unsound};
 use super::{Transaction, rows};
 use crate::content::{Encoding, Value, values};
 use crate::error::Error;
+use crate::format::{HEADER_BYTES, RawHeader};
 use crate::validate::SchemaEntry;
 
 /// Most bytes of all names and statements.
 const MAX_BYTES: u64 = 256 << 20;
-/// Where the first page has the number that every change of the schema changes.
-const COOKIE: std::ops::Range<usize> = 40..44;
-/// Where it says how texts are kept.
-const ENCODING_AT: usize = 59;
-/// Where it begins to be a page of the schema.
-const TREE_AT: usize = 100;
 
 /// What stands in the schema of a database.
 #[derive(Debug, Default)]
@@ -46,11 +41,7 @@ impl Schema {
             true
         })?;
         schema.pages.sort_unstable();
-        let encoding = match side.node(1)?.whole().get(ENCODING_AT) {
-            Some(2) => Encoding::Utf16Le,
-            Some(3) => Encoding::Utf16Be,
-            _ => Encoding::Utf8,
-        };
+        let encoding = Encoding::from_code(RawHeader::new(side.node(1)?.whole()).text_encoding());
         let (mut record, mut bytes) = (Vec::new(), 0);
         for leaf in leaves {
             let node = side.node(leaf)?;
@@ -91,7 +82,8 @@ impl Schema {
             let (old, new) = (before.node(1)?, transaction.after.page(1));
             let new = new.map_err(|error| Error::io("read", "page 1".as_ref(), error))?;
             let old = old.whole();
-            if old.get(COOKIE) != new.get(COOKIE) || old.get(TREE_AT..) != new.get(TREE_AT..) {
+            let cookie = |page| RawHeader::new(page).schema_cookie();
+            if cookie(old) != cookie(&new) || old.get(HEADER_BYTES..) != new.get(HEADER_BYTES..) {
                 return Ok(None);
             }
         }

@@ -3,18 +3,11 @@
 use std::sync::Arc;
 
 use super::State;
-use super::node::{Form, Node};
 use super::schema::Schema;
 use crate::error::Error;
-use crate::validate::survey::u32_at;
-use crate::validate::{MAX_DEPTH, Problem};
-
-/// Where the first page says how many bytes of each are not SQLite's.
-const RESERVED_AT: usize = 20;
-/// Where it says what the free list begins with.
-const FREE_LIST_AT: usize = 32;
-/// How every database begins.
-const MAGIC: &[u8] = b"SQLite format 3\0";
+use crate::format::table_page::{Form, Node};
+use crate::format::{MAX_DEPTH, RawHeader, u32_at};
+use crate::validate::Problem;
 
 pub(super) struct Side<'t> {
     state: &'t dyn State,
@@ -56,10 +49,11 @@ impl<'t> Side<'t> {
             return Ok(side);
         }
         let first = side.bytes(1)?;
-        if !first.starts_with(MAGIC) {
+        let header = RawHeader::new(&first);
+        if !header.has_magic() {
             return Err(unsound(1, "it does not begin as a database"));
         }
-        side.reserved = first.get(RESERVED_AT).copied().map_or(0, usize::from);
+        side.reserved = header.reserved_bytes().into();
         side.schema = match schema {
             Some(schema) => schema,
             None => Arc::new(Schema::read(&side)?),
@@ -159,7 +153,7 @@ impl<'t> Side<'t> {
         if self.pages == 0 {
             return Ok(free);
         }
-        let mut trunk = u32_at(&self.bytes(1)?, FREE_LIST_AT).unwrap_or_default();
+        let mut trunk = RawHeader::new(&self.bytes(1)?).first_freelist_trunk();
         while self.has(trunk) && wanted(trunk) && free.len() < self.pages as usize {
             let bytes = self.bytes(trunk)?;
             free.push(trunk);

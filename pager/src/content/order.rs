@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use super::record::{Value, value};
 use crate::error::Error;
-use crate::validate::record::{value_bytes, varint};
+use crate::format::record::{value_bytes, varint};
 
 /// How texts are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -5,10 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::text::Encoding;
 use crate::error::Error;
-use crate::validate::header::{self, HEADER_BYTES};
-use crate::validate::page::{Cell, Payload, TreeKind, TreePage, parse};
-use crate::validate::survey::u32_at;
-use crate::validate::{Header, MAX_DEPTH, Opened, Problem, Source};
+use crate::format::{Cell, Header, MAX_DEPTH, Payload, TreeKind, TreePage, u32_at};
+use crate::validate::{Opened, Problem, Source, header};
 
 /// A database of any kind that SQLite writes, to be read.
 ///
@@ -158,8 +156,7 @@ impl Tree<'_> {
         let content = self.content;
         let mut bytes = std::mem::take(&mut self.spare);
         self.read(page, &mut bytes)?;
-        let header = if page == 1 { HEADER_BYTES } else { 0 };
-        let parsed = parse(&bytes, header).map_err(|why| content.unsound(page, why))?;
+        let parsed = TreePage::parse(&bytes, page).map_err(|why| content.unsound(page, why))?;
         if *self.kind.get_or_insert(parsed.kind) != parsed.kind {
             return Err(content.unsound(page, "it belongs to another kind of tree"));
         }

@@ -1,6 +1,6 @@
 //! Values out of records, and records of values (section 2.1).
 
-use crate::validate::record::{columns, integer};
+use crate::format::record::{columns, integer};
 
 /// A value as a record has it.
 #[derive(Debug, Clone, Copy, PartialEq)]

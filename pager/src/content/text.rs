@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::validate::Header;
+use crate::format::Header;
 
 /// How a database keeps its texts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -20,7 +20,12 @@ impl Encoding {
     /// The encoding of a database with this header.
     #[must_use]
     pub fn of(header: &Header) -> Self {
-        match header.text_encoding {
+        Self::from_code(header.text_encoding)
+    }
+
+    /// Returns the encoding with this value of the header field.
+    pub(crate) fn from_code(code: u32) -> Self {
+        match code {
             2 => Self::Utf16Le,
             3 => Self::Utf16Be,
             _ => Self::Utf8,

@@ -11,10 +11,9 @@ use std::io::{Seek, SeekFrom, Write};
 
 use super::record::{Value, encode, put_varint};
 use crate::error::Error;
-use crate::page_file::is_page_size;
-use crate::validate::header::HEADER_BYTES;
-use crate::validate::page::{MIN_CELL_BYTES, TreeKind, local_bytes};
-use crate::validate::survey::LOCK_BYTE;
+use crate::format::{
+    HEADER_BYTES, LOCK_BYTE, MAGIC, MIN_CELL_BYTES, TreeKind, is_page_size, local_bytes, page_type,
+};
 
 /// What a database's header says besides what follows from its pages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -163,7 +162,7 @@ impl<W: Write + Seek> Builder<W> {
 fn header(page_size: usize, pages: u32, settings: &Settings) -> Vec<u8> {
     // 65536 does not fit into two bytes.
     let page_size = u16::try_from(page_size).unwrap_or(1);
-    let mut header = b"SQLite format 3\0".to_vec();
+    let mut header = MAGIC.to_vec();
     header.extend_from_slice(&page_size.to_be_bytes());
     header.extend_from_slice(&[2, 2, 0, 64, 32, 32]);
     let fields = [
@@ -251,10 +250,10 @@ impl Node {
             at + bytes.len()
         };
         let page_type = match (kind, last_child) {
-            (TreeKind::Index, Some(_)) => 2,
-            (TreeKind::Table, Some(_)) => 5,
-            (TreeKind::Index, None) => 10,
-            (TreeKind::Table, None) => 13,
+            (TreeKind::Index, Some(_)) => page_type::INDEX_INTERIOR,
+            (TreeKind::Table, Some(_)) => page_type::TABLE_INTERIOR,
+            (TreeKind::Index, None) => page_type::INDEX_LEAF,
+            (TreeKind::Table, None) => page_type::TABLE_LEAF,
         };
         let mut at = put(header, &[page_type, 0, 0]);
         at = put(at, &u16_of(self.cells.len()));

@@ -12,9 +12,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use ferrolite_wal::backend::BackendFile;
 
-use super::{PageFile, is_page_size};
+use super::PageFile;
 use crate::directory::Directory;
 use crate::error::Error;
+use crate::format::is_page_size;
 use crate::mark::CheckpointMark;
 use crate::rot::Rot;
 use crate::sums::{PageSum, SUMS_SUFFIX, Sums, UNKNOWN_INDEX, page_sum};

@@ -2,7 +2,8 @@
 
 use std::io;
 
-use super::{PageFile, is_page_size};
+use super::PageFile;
+use crate::format::is_page_size;
 
 /// Carries a committed transaction into the file: page images to their places, and the length that the database has
 /// after it, `db_size` in pages. It does not sync. Repeating it, or a run of transactions in order, is harmless.

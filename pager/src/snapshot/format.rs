@@ -5,8 +5,8 @@
 
 use crate::bytes::{self, PREFIX_BYTES, Reader};
 use crate::error::Error;
+use crate::format::is_page_size;
 use crate::naming;
-use crate::page_file::is_page_size;
 use crate::sums::UNKNOWN_INDEX;
 
 /// First bytes of a stream.

@@ -25,8 +25,8 @@ use super::part::ChangedPages;
 use crate::bytes::{self, Reader};
 use crate::directory::{BESIDE, Directory};
 use crate::error::Error;
+use crate::format::is_page_size;
 use crate::naming;
-use crate::page_file::is_page_size;
 use crate::sums::SUMS_SUFFIX;
 
 /// First bytes of the file `complete`.

@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use super::format::{Database, Head, MAX_DATABASES, PageRecord, STREAM_VERSION, total_bytes};
 use crate::error::Error;
+use crate::format::is_page_size;
 use crate::naming;
-use crate::page_file::{PageFile, is_page_size};
+use crate::page_file::PageFile;
 use crate::sums::UNKNOWN_INDEX;
 
 /// Most bytes that one read gives, whatever was asked for.

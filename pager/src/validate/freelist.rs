@@ -1,8 +1,9 @@
 //! The free list (section 1.5): a chain of trunk pages, each with the numbers of leaf pages that hold nothing.
 
 use super::pointer_map::Pointer;
-use super::survey::{Survey, u32_at};
+use super::survey::Survey;
 use crate::error::Error;
+use crate::format::u32_at;
 
 pub(super) fn walk(survey: &mut Survey<'_>) -> Result<(), Error> {
     let mut trunk = survey.header.first_freelist_trunk;

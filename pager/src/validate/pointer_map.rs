@@ -1,11 +1,9 @@
 //! The pointer map of an auto-vacuum database (section 1.8): for every page, what it is and who points to it.
 
-use super::survey::{Survey, u32_at};
+use super::survey::Survey;
 use crate::auto_vacuum::pointer_map_pages;
 use crate::error::Error;
-
-/// Bytes of an entry: a type, and a page.
-const ENTRY_BYTES: u32 = 5;
+use crate::format::{POINTER_MAP_ENTRY_BYTES, u32_at};
 
 /// What an entry says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,8 +63,12 @@ pub(super) fn expect(survey: &mut Survey<'_>, page: u32, pointer: Pointer) -> Re
         survey.problem(page, "it is where the pointer map ought to be");
         return Ok(());
     };
-    let mut entry = [0; ENTRY_BYTES as usize];
-    survey.read_at(map, u64::from(position * ENTRY_BYTES), &mut entry)?;
+    let mut entry = [0; POINTER_MAP_ENTRY_BYTES as usize];
+    survey.read_at(
+        map,
+        u64::from(position * POINTER_MAP_ENTRY_BYTES),
+        &mut entry,
+    )?;
     let found = (
         entry.first().copied().unwrap_or_default(),
         u32_at(&entry, 1).unwrap_or_default(),
@@ -83,5 +85,5 @@ pub(super) fn expect(survey: &mut Survey<'_>, page: u32, pointer: Pointer) -> Re
 
 /// Pages from one page of the map to the next.
 fn stride(survey: &Survey<'_>) -> u64 {
-    u64::from(survey.header.usable_bytes() / ENTRY_BYTES) + 1
+    u64::from(survey.header.usable_bytes() / POINTER_MAP_ENTRY_BYTES) + 1
 }

@@ -1,12 +1,11 @@
 //! The schema (section 2.6): the table at page 1, whose rows name the roots of all other trees.
 
-use super::page::TreeKind;
-use super::record;
 use super::survey::Survey;
 use super::texts;
 use super::tree;
 use crate::content::Encoding;
 use crate::error::Error;
+use crate::format::{TreeKind, record};
 
 /// Most bytes of a schema row that are looked at. The root page comes before the SQL, behind two names.
 const MAX_ROW_BYTES: usize = 1 << 20;

@@ -1,16 +1,14 @@
 //! What is known while the pages are looked at: which ones have their use already, and what is wrong.
 
-use super::header::Header;
 use super::pointer_map;
 use super::source::Opened;
 use super::texts::ForeignTexts;
 use super::{Problem, Report};
 use crate::error::Error;
+use crate::format::{Header, lock_byte_page};
 
 /// Most problems that are reported: a database with so many is not worth a closer look.
 pub const MAX_PROBLEMS: usize = 100;
-/// The byte that SQLite locks; the page around it is never used (section 1.4).
-pub(crate) const LOCK_BYTE: u64 = 0x4000_0000;
 
 pub(super) struct Survey<'a> {
     source: &'a Opened<'a>,
@@ -50,7 +48,7 @@ impl<'a> Survey<'a> {
     }
 
     pub(super) fn lock_byte_page(&self) -> u64 {
-        LOCK_BYTE / u64::from(self.header.page_size) + 1
+        lock_byte_page(self.header.page_size)
     }
 
     pub(super) fn problem(&mut self, page: u32, description: impl Into<String>) {
@@ -148,20 +146,4 @@ impl<'a> Survey<'a> {
             problems: self.problems,
         }
     }
-}
-
-/// The two bytes at `at`, as SQLite writes numbers: the highest first.
-pub(crate) fn u16_at(bytes: &[u8], at: usize) -> Option<u16> {
-    bytes
-        .get(at..)?
-        .first_chunk()
-        .map(|bytes| u16::from_be_bytes(*bytes))
-}
-
-/// The four bytes at `at`.
-pub(crate) fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
-    bytes
-        .get(at..)?
-        .first_chunk()
-        .map(|bytes| u32::from_be_bytes(*bytes))
 }

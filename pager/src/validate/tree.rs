@@ -2,15 +2,10 @@
 
 use std::ops::Range;
 
-use super::header::HEADER_BYTES;
-use super::page::{Payload, TreeKind, TreePage, parse};
 use super::pointer_map::Pointer;
-use super::record;
-use super::survey::{Survey, u32_at};
+use super::survey::Survey;
 use crate::error::Error;
-
-/// SQLite goes no deeper, and needs not: the smallest pages hold the largest database within that.
-pub(crate) const MAX_DEPTH: u32 = 20;
+use crate::format::{MAX_DEPTH, Payload, TreeKind, TreePage, record, u32_at};
 
 /// A sound row of a table, or record of an index.
 pub(super) struct Row<'a> {
@@ -64,8 +59,7 @@ pub(super) fn walk(
         }
         survey.tree_pages += 1;
         survey.read(visit.page, &mut bytes)?;
-        let header = if visit.page == 1 { HEADER_BYTES } else { 0 };
-        let page = match parse(&bytes, header) {
+        let page = match TreePage::parse(&bytes, visit.page) {
             Ok(page) => page,
             Err(description) => {
                 survey.problem(visit.page, description);

@@ -3,14 +3,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::validate::header::HEADER_BYTES;
-use crate::validate::page::{TreeKind, local_bytes};
-use crate::validate::record::varint;
-use crate::validate::survey::{u16_at, u32_at};
+use super::page::header_offset;
+use super::record::varint;
+use super::{Payload, TreeKind, page_type, u16_at, u32_at};
 
 /// What a page is, by its first byte. Whatever has another use may look like any of these.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(crate) enum Form {
     /// Rows of a table.
     Leaf,
     /// The way to them.
@@ -21,7 +20,7 @@ pub(super) enum Form {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Node {
+pub(crate) struct Node {
     bytes: Arc<[u8]>,
     /// How many of them are SQLite's.
     usable: usize,
@@ -30,46 +29,46 @@ pub(super) struct Node {
 
 /// A row in a leaf.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Cell {
-    pub(super) row_id: i64,
+pub(crate) struct Cell {
+    pub(crate) row_id: i64,
     /// Bytes of the record.
-    pub(super) total: u64,
+    pub(crate) total: u64,
     /// Those of them that lie in the page.
-    pub(super) local: Range<usize>,
+    pub(crate) local: Range<usize>,
     /// Where the others begin.
-    pub(super) overflow: Option<u32>,
+    pub(crate) overflow: Option<u32>,
 }
 
 impl Node {
-    pub(super) fn new(number: u32, bytes: Arc<[u8]>, reserved: usize) -> Self {
+    pub(crate) fn new(number: u32, bytes: Arc<[u8]>, reserved: usize) -> Self {
         Self {
             usable: bytes.len().saturating_sub(reserved),
             bytes,
-            header: if number == 1 { HEADER_BYTES } else { 0 },
+            header: header_offset(number),
         }
     }
 
     /// All of its bytes.
-    pub(super) fn whole(&self) -> &[u8] {
+    pub(crate) fn whole(&self) -> &[u8] {
         &self.bytes
     }
 
     /// Those that are SQLite's.
-    pub(super) fn usable(&self) -> &[u8] {
+    pub(crate) fn usable(&self) -> &[u8] {
         self.bytes.get(..self.usable).unwrap_or_default()
     }
 
-    pub(super) fn form(&self) -> Form {
-        match self.bytes.get(self.header) {
-            Some(13) => Form::Leaf,
-            Some(5) => Form::Interior,
-            Some(2 | 10) => Form::Index,
+    pub(crate) fn form(&self) -> Form {
+        match self.bytes.get(self.header).copied() {
+            Some(page_type::TABLE_LEAF) => Form::Leaf,
+            Some(page_type::TABLE_INTERIOR) => Form::Interior,
+            Some(page_type::INDEX_INTERIOR | page_type::INDEX_LEAF) => Form::Index,
             _ => Form::Other,
         }
     }
 
     /// How many cells there are. An interior page has one more child.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         u16_at(self.usable(), self.header + 3).map_or(0, usize::from)
     }
 
@@ -79,30 +78,25 @@ impl Node {
     }
 
     /// A row of a leaf; `None` when it does not lie in the page.
-    pub(super) fn row(&self, cell: usize) -> Option<Cell> {
+    pub(crate) fn row(&self, cell: usize) -> Option<Cell> {
         let (total, at) = varint(self.usable(), self.cell_at(cell)?)?;
         let (row_id, begin) = varint(self.usable(), at)?;
-        let end = begin + local_bytes(total, self.usable, TreeKind::Table)?;
-        let is_whole = (end - begin) as u64 == total;
-        let overflow = match is_whole {
-            true => None,
-            false => Some(u32_at(self.usable(), end)?),
-        };
-        (end <= self.usable).then_some(Cell {
+        let payload = Payload::at(self.usable(), begin, total, TreeKind::Table)?;
+        Some(Cell {
             row_id: row_id.cast_signed(),
             total,
-            local: begin..end,
-            overflow,
+            local: payload.local,
+            overflow: payload.overflow,
         })
     }
 
     /// The part of a row that lies in this page.
-    pub(super) fn local(&self, cell: &Cell) -> &[u8] {
+    pub(crate) fn local(&self, cell: &Cell) -> &[u8] {
         self.bytes.get(cell.local.clone()).unwrap_or_default()
     }
 
     /// The first row id of a leaf, or the first of an interior page, below which there are rows.
-    pub(super) fn first_key(&self) -> Option<i64> {
+    pub(crate) fn first_key(&self) -> Option<i64> {
         match self.form() {
             Form::Leaf if self.len() > 0 => self.row(0).map(|row| row.row_id),
             Form::Interior if self.len() > 0 => self.key(0),
@@ -117,7 +111,7 @@ impl Node {
     }
 
     /// A child of an interior page.
-    pub(super) fn child(&self, number: usize) -> Option<u32> {
+    pub(crate) fn child(&self, number: usize) -> Option<u32> {
         if number == self.len() {
             return u32_at(self.usable(), self.header + 8);
         }
@@ -125,12 +119,12 @@ impl Node {
     }
 
     /// The children of an interior page.
-    pub(super) fn children(&self) -> impl DoubleEndedIterator<Item = Option<u32>> + '_ {
+    pub(crate) fn children(&self) -> impl DoubleEndedIterator<Item = Option<u32>> + '_ {
         (0..=self.len()).map(|number| self.child(number))
     }
 
     /// The child below which the row with this id is, if there is one.
-    pub(super) fn towards(&self, row_id: i64) -> Option<u32> {
+    pub(crate) fn towards(&self, row_id: i64) -> Option<u32> {
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low.midpoint(high);

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::record::varint;
-use super::survey::{u16_at, u32_at};
+use super::{HEADER_BYTES, ParseError, u16_at, u32_at};
 
 /// Most bytes of a payload: SQLite's limit for a row.
 const MAX_PAYLOAD_BYTES: u64 = 0x7fff_ffff;
@@ -19,17 +19,31 @@ pub enum TreeKind {
     Index,
 }
 
+/// Values of the first byte of a b-tree page header.
+pub(crate) mod page_type {
+    pub(crate) const INDEX_INTERIOR: u8 = 2;
+    pub(crate) const TABLE_INTERIOR: u8 = 5;
+    pub(crate) const INDEX_LEAF: u8 = 10;
+    pub(crate) const TABLE_LEAF: u8 = 13;
+}
+
+/// A parsed b-tree page.
 #[derive(Debug)]
-pub(crate) struct TreePage {
+#[non_exhaustive]
+pub struct TreePage {
+    /// The kind of b-tree to which the page belongs.
     pub kind: TreeKind,
+    /// Whether this is a leaf page rather than an interior page.
     pub is_leaf: bool,
+    /// The cells in key order.
     pub cells: Vec<Cell>,
     /// The child after the last cell, of an interior page.
     pub last_child: Option<u32>,
 }
 
+/// A cell of a b-tree page.
 #[derive(Debug)]
-pub(crate) struct Cell {
+pub struct Cell {
     /// The child before this cell, of an interior page.
     pub child: Option<u32>,
     /// The row id, of a table.
@@ -40,8 +54,10 @@ pub(crate) struct Cell {
     place: Range<usize>,
 }
 
+/// The location of a cell's payload.
 #[derive(Debug)]
-pub(crate) struct Payload {
+#[non_exhaustive]
+pub struct Payload {
     /// Bytes in all.
     pub total: u64,
     /// The part that lies in the page.
@@ -50,15 +66,48 @@ pub(crate) struct Payload {
     pub overflow: Option<u32>,
 }
 
-/// Takes a page apart. `bytes` are those that are SQLite's, and the page's header is at `header`: 100 in page 1,
-/// otherwise 0.
-pub(crate) fn parse(bytes: &[u8], header: usize) -> Result<TreePage, String> {
+impl Payload {
+    /// Locates a payload of `total` bytes that starts at offset `begin` of the usable `bytes` of a page. Returns `None`
+    /// if it extends past the page.
+    #[inline]
+    pub(super) fn at(bytes: &[u8], begin: usize, total: u64, kind: TreeKind) -> Option<Self> {
+        let local = begin..begin + local_bytes(total, bytes.len(), kind)?;
+        let overflow = if local.len() as u64 == total {
+            None
+        } else {
+            Some(u32_at(bytes, local.end)?)
+        };
+        (local.end <= bytes.len()).then_some(Self {
+            total,
+            local,
+            overflow,
+        })
+    }
+}
+
+impl TreePage {
+    /// Parses the page with the 1-based number `page_no`. `bytes` must exclude the reserved bytes.
+    ///
+    /// # Errors
+    /// Returns the reason if this is not a b-tree page, or if its cells and freeblocks overlap, extend past the page or
+    /// leave bytes unaccounted for.
+    pub fn parse(bytes: &[u8], page_no: u32) -> Result<Self, ParseError> {
+        parse(bytes, header_offset(page_no)).map_err(ParseError)
+    }
+}
+
+/// Returns the offset of the b-tree page header. On page 1 it follows the database header.
+pub(super) fn header_offset(page_no: u32) -> usize {
+    if page_no == 1 { HEADER_BYTES } else { 0 }
+}
+
+fn parse(bytes: &[u8], header: usize) -> Result<TreePage, String> {
     let cut_off = || "the page is too short".to_owned();
-    let (kind, is_leaf) = match bytes.get(header) {
-        Some(2) => (TreeKind::Index, false),
-        Some(5) => (TreeKind::Table, false),
-        Some(10) => (TreeKind::Index, true),
-        Some(13) => (TreeKind::Table, true),
+    let (kind, is_leaf) = match bytes.get(header).copied() {
+        Some(page_type::INDEX_INTERIOR) => (TreeKind::Index, false),
+        Some(page_type::TABLE_INTERIOR) => (TreeKind::Table, false),
+        Some(page_type::INDEX_LEAF) => (TreeKind::Index, true),
+        Some(page_type::TABLE_LEAF) => (TreeKind::Table, true),
         Some(other) => return Err(format!("there is no b-tree page of type {other}")),
         None => return Err(cut_off()),
     };
@@ -129,26 +178,12 @@ fn parse_cell(bytes: &[u8], at: usize, kind: TreeKind, is_leaf: bool) -> Option<
         let (row_id, after) = varint(bytes, end)?;
         (key, end) = (Some(row_id.cast_signed()), after);
     }
-    let payload = match total {
-        None => None,
-        Some(total) => {
-            let local = local_bytes(total, bytes.len(), kind)?;
-            let begin = end;
-            end += local;
-            let local = begin..end;
-            let overflow = if local.len() as u64 == total {
-                None
-            } else {
-                end += 4;
-                Some(u32_at(bytes, local.end)?)
-            };
-            Some(Payload {
-                total,
-                local,
-                overflow,
-            })
-        }
-    };
+    let mut payload = None;
+    if let Some(total) = total {
+        let found = Payload::at(bytes, end, total, kind)?;
+        end = found.local.end + if found.overflow.is_some() { 4 } else { 0 };
+        payload = Some(found);
+    }
     let end = end.max(at + MIN_CELL_BYTES);
     (end <= bytes.len()).then_some(Cell {
         child,
