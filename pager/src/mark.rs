@@ -19,10 +19,10 @@
 //! another node. The value stands in a slot file, so a torn write leaves the one before it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use ferrolite_wal::backend::Backend;
 use ferrolite_wal::{SlotFile, SlotKind};
+use parking_lot::Mutex;
 
 use crate::bytes::Reader;
 use crate::error::Error;
@@ -127,19 +127,13 @@ impl CheckpointMark {
     /// The log index up to which every committed entry is in the files, durably.
     #[must_use]
     pub fn done(&self) -> u64 {
-        self.value
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .done
+        self.value.lock().done
     }
 
     /// The log index after which no entry has been written to the files. Never below [`done`](Self::done).
     #[must_use]
     pub fn target(&self) -> u64 {
-        self.value
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .target
+        self.value.lock().target
     }
 
     /// Whether pages may still be torn by a crash of the process before this one: its checkpoint was not
@@ -229,7 +223,7 @@ impl CheckpointMark {
     }
 
     fn update(&self, change: impl FnOnce(Value) -> Value) -> Result<(), Error> {
-        let mut value = self.value.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut value = self.value.lock();
         let next = change(*value);
         debug_assert!(
             next.done <= next.target,

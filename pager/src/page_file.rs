@@ -27,9 +27,10 @@ mod transaction;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use ferrolite_wal::backend::BackendFile;
+use parking_lot::Mutex;
 
 use crate::directory::Directory;
 use crate::error::Error;
@@ -216,7 +217,7 @@ impl PageFile {
     /// The system's error, with the path; then every later write, truncation and sync fails in the same way, unless
     /// there was only no room for the sums.
     pub fn sync(&self) -> io::Result<()> {
-        let _one_at_a_time = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = self.syncing.lock();
         self.check()?;
         self.latch_all("sync", self.file.sync())?;
         if let Some(checked) = &self.checked
@@ -274,10 +275,7 @@ impl PageFile {
 
     /// Removes sums that would be wrong after the next write, durably.
     fn drop_sums(&self) -> io::Result<()> {
-        let mut foreign = self
-            .foreign_sums
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut foreign = self.foreign_sums.lock();
         if let Some((directory, sums)) = foreign.as_ref() {
             directory
                 .remove(sums)

@@ -3,8 +3,9 @@
 //! A sync mostly waits for the disk, and a file system commits concurrent syncs together. So thousands of small files are synced
 //! many times faster from several threads than from one.
 
-use std::sync::{Mutex, PoisonError};
 use std::thread::{Builder, scope};
+
+use parking_lot::Mutex;
 
 /// The most items that are worked on at once.
 pub(crate) const WIDTH: usize = 16;
@@ -17,7 +18,7 @@ pub(crate) fn map<T: Send, R: Send>(
 ) -> Vec<R> {
     let helpers = threads.min(items.len()).saturating_sub(1);
     let queue = Mutex::new(items.into_iter().enumerate());
-    let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let next = || queue.lock().next();
     let drain = || -> Vec<(usize, R)> {
         let taken = std::iter::from_fn(next);
         taken.map(|(nth, item)| (nth, work(item))).collect()

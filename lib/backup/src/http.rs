@@ -14,7 +14,6 @@ mod proxy;
 mod tests;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,6 +22,7 @@ use ferrolite_tls::rustls::pki_types::CertificateDer;
 use ferrolite_tls::rustls::pki_types::pem::PemObject;
 use http_body_util::Full;
 use hyper::{HeaderMap, Request, StatusCode};
+use parking_lot::Mutex;
 
 use crate::Error;
 use connection::Connection;
@@ -149,7 +149,7 @@ impl Connections {
             match self.send_on(pooled, host, request.clone(), limit).await {
                 // The other pooled connections probably share the fault.
                 Err(Fault::NoResponse(_) | Fault::Connection(_)) => {
-                    lock(&self.idle).retain(|(other, _)| other != host);
+                    self.idle.lock().retain(|(other, _)| other != host);
                 }
                 result => return result,
             }
@@ -159,7 +159,7 @@ impl Connections {
         let result = self.send_on(connection, host, request, limit).await;
         if let Err(Fault::NoResponse(_)) = result {
             // The server accepted a new connection, so it may only be slow.
-            let mut timeout = lock(&self.response_timeout);
+            let mut timeout = self.response_timeout.lock();
             *timeout = MAX_RESPONSE_TIMEOUT.min(*timeout * 2);
         }
         result
@@ -173,11 +173,11 @@ impl Connections {
         request: Request<Body>,
         limit: usize,
     ) -> Result<Response, Fault> {
-        let timeout = *lock(&self.response_timeout);
+        let timeout = *self.response_timeout.lock();
         let (response, latency) = connection.send(request, timeout, limit).await?;
         let needed = (latency * 2).max(timeout * 3 / 4);
-        *lock(&self.response_timeout) = needed.clamp(SILENCE, MAX_RESPONSE_TIMEOUT);
-        let mut idle = lock(&self.idle);
+        *self.response_timeout.lock() = needed.clamp(SILENCE, MAX_RESPONSE_TIMEOUT);
+        let mut idle = self.idle.lock();
         if idle.len() < MAX_IDLE_CONNECTIONS {
             idle.push((host.to_owned(), connection));
         }
@@ -185,7 +185,7 @@ impl Connections {
     }
 
     fn take_idle(&self, host: &str) -> Option<Connection> {
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         idle.retain(|(_, pooled)| !pooled.is_closed() && pooled.idle_time() < MAX_IDLE_TIME);
         let newest = idle
             .iter()
@@ -207,8 +207,4 @@ fn trusting(authorities: Vec<CertificateDer<'static>>) -> Result<ClientCredentia
         let why = "this system has no CA certificates: install its package ca-certificates, or specify a CA file";
         Error::setting("ca", why)
     })
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,9 +8,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 
 use ferrolite_wal::backend::BackendFile;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::PageFile;
 use crate::directory::Directory;
@@ -85,10 +86,6 @@ impl Checked {
         self.mark.as_ref().map_or(0, |mark| mark.target())
     }
 
-    fn writing(&self) -> MutexGuard<'_, ()> {
-        self.writing.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Whether this is still the file of its database.
     fn is_in_place(&self) -> bool {
         let mark = self.mark.as_ref();
@@ -100,16 +97,8 @@ impl Checked {
         self.mark.as_ref().is_none_or(|mark| index <= mark.target())
     }
 
-    fn rotten(&self) -> MutexGuard<'_, BTreeMap<u32, Rot>> {
-        self.rotten.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn lookup(&self, page_no: u32) -> io::Result<Option<PageSum>> {
-        let cached = self
-            .sums
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .cached(page_no);
+        let cached = self.sums.read().cached(page_no);
         match cached {
             Some(entry) => Ok(entry),
             None => self.change(|sums| sums.get(page_no)),
@@ -117,7 +106,7 @@ impl Checked {
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Sums) -> T) -> T {
-        change(&mut self.sums.write().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.sums.write())
     }
 
     /// Where a page begins.
@@ -163,7 +152,7 @@ impl Checked {
         page: &mut [u8],
     ) -> io::Result<(usize, Option<PageSum>)> {
         let position = self.position(page_no);
-        let _no_writer = self.writing();
+        let _no_writer = self.writing.lock();
         let read = file.read_raw(position, page)?;
         let entry = self.lookup(page_no)?;
         match entry {
@@ -178,7 +167,7 @@ impl Checked {
                     expected: known.sum,
                     found: (read == page.len()).then(|| page_sum(page_no, page)),
                 };
-                let mut rotten = self.rotten();
+                let mut rotten = self.rotten.lock();
                 if rotten.len() < MAX_ROTTEN {
                     rotten.insert(page_no, rot.clone());
                 }
@@ -240,7 +229,7 @@ impl Checked {
             "{}: pages of entry {index} are written before the mark says so",
             file.path.display()
         );
-        self.write_alone(file, pos, buf, index, &self.writing())
+        self.write_alone(file, pos, buf, index, &self.writing.lock())
     }
 
     /// [`write_at`](Self::write_at) of somebody who is the only writer.
@@ -286,7 +275,7 @@ impl Checked {
                 "note the sum of a page of",
                 self.change(|sums| sums.set(page_no, entry)),
             )?;
-            self.rotten().remove(&page_no);
+            self.rotten.lock().remove(&page_no);
         }
         written
     }
@@ -299,7 +288,7 @@ impl Checked {
     }
 
     pub(super) fn truncate(&self, file: &PageFile, len: u64) -> io::Result<()> {
-        let _writing = self.writing();
+        let _writing = self.writing.lock();
         file.truncate_raw(len)?;
         let pages = u32::try_from(len / u64::from(self.page_size)).unwrap_or(u32::MAX);
         self.forget_after(file, pages)
@@ -307,19 +296,19 @@ impl Checked {
 
     /// Forgets the pages after the first `pages`, which are not in the file.
     pub(super) fn cut(&self, file: &PageFile, pages: u32) -> io::Result<()> {
-        let _writing = self.writing();
+        let _writing = self.writing.lock();
         self.forget_after(file, pages)
     }
 
     fn forget_after(&self, file: &PageFile, pages: u32) -> io::Result<()> {
         file.check()?;
         file.latch("forget sums of", self.change(|sums| sums.cut(pages)))?;
-        self.rotten().retain(|page_no, _| *page_no <= pages);
+        self.rotten.lock().retain(|page_no, _| *page_no <= pages);
         Ok(())
     }
 
     pub(super) fn is_at_rest(&self) -> bool {
-        self.rotten().is_empty() && self.change(|sums| sums.is_at_rest())
+        self.rotten.lock().is_empty() && self.change(|sums| sums.is_at_rest())
     }
 
     pub(super) fn write_sums(&self) -> io::Result<()> {
@@ -409,7 +398,7 @@ impl PageFile {
     pub fn rotten(&self) -> Vec<Rot> {
         self.checked
             .as_ref()
-            .map(|checked| checked.rotten().values().cloned().collect())
+            .map(|checked| checked.rotten.lock().values().cloned().collect())
             .unwrap_or_default()
     }
 
@@ -420,7 +409,7 @@ impl PageFile {
     /// [`Error::Io`]; [`Error::Refused`] for a file that was opened without sums.
     pub fn adopt(&self, page_no: u32) -> Result<bool, Error> {
         let checked = self.checked()?;
-        let _writing = checked.writing();
+        let _writing = checked.writing.lock();
         if page_no == 0 || self.page_sum(page_no)?.is_some() {
             return Ok(false);
         }
@@ -453,7 +442,7 @@ impl PageFile {
     pub fn repair(&self, page_no: u32, bytes: &[u8], index: u64) -> Result<(), Error> {
         let checked = self.checked()?;
         // Held from the comparison on: a page that a checkpoint writes meanwhile is not to be undone.
-        let writing = checked.writing();
+        let writing = checked.writing.lock();
         let Some(known) = self.page_sum(page_no)? else {
             return Err(Error::Refused {
                 reason: "nothing is known of the page",

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::{Answer, Bucket, Object, Page};
 use crate::Error;
@@ -59,29 +59,25 @@ impl Memory {
 
     /// From now on this is wrong with it.
     pub fn fail(&self, faults: Faults) {
-        self.state().faults = faults;
+        self.state.lock().faults = faults;
     }
 
     /// What is in it, whatever is wrong with it.
     #[must_use]
     pub fn objects(&self) -> BTreeMap<String, Bytes> {
-        self.state().objects.clone()
+        self.state.lock().objects.clone()
     }
 
     /// Takes an object away.
     pub fn lose(&self, name: &str) -> Option<Bytes> {
-        self.state().objects.remove(name)
+        self.state.lock().objects.remove(name)
     }
 
     /// Turns a bit of an object around, if it has as many.
     pub fn damage(&self, name: &str, bit: usize) {
-        if let Some(object) = self.state().objects.get_mut(name) {
+        if let Some(object) = self.state.lock().objects.get_mut(name) {
             *object = turned(object, bit);
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes the time that an answer takes.
@@ -89,11 +85,11 @@ impl Memory {
         &self,
         act: impl FnOnce(&mut State) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let delay = self.state().faults.delay;
+        let delay = self.state.lock().faults.delay;
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let faults = state.faults;
         if faults.is_gone {
             return Err(unreachable("it is gone"));

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -13,11 +13,12 @@ use hyper::Request;
 use hyper::body::Body as _;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Body, Fault, Response, SILENCE, lock};
+use super::{Body, Fault, Response, SILENCE};
 
 /// The end of an upload waits in network buffers, where its progress is invisible. The response timeout is extended by the time
 /// that up to `BUFFERED_BYTES` take at `SLOW_BYTES_PER_SECOND`.
@@ -85,12 +86,12 @@ impl Connection {
     ) -> Result<(Response, Duration), Fault> {
         let buffered = request.body().size_hint().lower().min(BUFFERED_BYTES);
         let timeout = response_timeout + Duration::from_secs(buffered / SLOW_BYTES_PER_SECOND);
-        lock(&self.activity).written = Instant::now();
+        self.activity.lock().written = Instant::now();
         let response = self.sender.send_request(request);
         let response = self.unless_silent(timeout, response).await;
         let response = response.ok_or(Fault::NoResponse(timeout))?;
         let (head, mut incoming) = response.map_err(failed)?.into_parts();
-        let latency = lock(&self.activity).written.elapsed();
+        let latency = self.activity.lock().written.elapsed();
 
         let stalled = || {
             let seconds = SILENCE.as_secs();
@@ -130,7 +131,7 @@ impl Connection {
     }
 
     fn last_activity(&self) -> Instant {
-        let activity = lock(&self.activity);
+        let activity = self.activity.lock();
         activity.read.max(activity.written)
     }
 }
@@ -161,7 +162,7 @@ impl AsyncRead for Monitored {
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let result = ready!(Pin::new(&mut self.socket).poll_read(context, into));
-        lock(&self.activity).read = Instant::now();
+        self.activity.lock().read = Instant::now();
         Poll::Ready(result)
     }
 }
@@ -173,7 +174,7 @@ impl AsyncWrite for Monitored {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let result = ready!(Pin::new(&mut self.socket).poll_write(context, bytes));
-        lock(&self.activity).written = Instant::now();
+        self.activity.lock().written = Instant::now();
         Poll::Ready(result)
     }
 

@@ -179,7 +179,7 @@ async fn cancellation_closes_the_connection() {
     let stream = accept(&listener).await;
     pending.abort();
     assert_closed(stream).await;
-    assert!(lock(&client.idle).is_empty());
+    assert!(client.idle.lock().is_empty());
 }
 
 /// Both directions take far longer than any timeout.
@@ -233,7 +233,7 @@ async fn idle_client_has_no_timers() {
     tokio::time::sleep(3600 * SECOND).await;
     // The timer wheel itself takes one step for each of its six levels.
     assert!(metrics.worker_park_count(0) - before <= 8);
-    assert_eq!(lock(&client.idle).len(), 1);
+    assert_eq!(client.idle.lock().len(), 1);
 }
 
 #[tokio::test]

@@ -13,12 +13,13 @@ mod tests;
 mod transport;
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use object_store::ObjectStoreExt;
 use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
+use parking_lot::Mutex;
 
 use super::{Answer, Bucket, Object, Page};
 use crate::Error;
@@ -65,10 +66,6 @@ impl S3 {
         })
     }
 
-    fn clients(&self) -> MutexGuard<'_, Arc<Clients>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs a request. If the store reports another region or requires checksums, repeats it with clients that comply, and keeps
     /// those for later requests.
     async fn run<T, F>(&self, request: impl Fn(Arc<Clients>) -> F) -> Result<T, Failure>
@@ -77,7 +74,7 @@ impl S3 {
     {
         let mut is_redirected = false;
         loop {
-            let used = Arc::clone(&self.clients());
+            let used = Arc::clone(&self.clients.lock());
             let failure = match request(Arc::clone(&used)).await {
                 Ok(output) => return Ok(output),
                 Err(error) => Failure::from_library(&error, &self.place),
@@ -93,7 +90,7 @@ impl S3 {
                 }
                 _ => return Err(failure),
             };
-            *self.clients() = Arc::new(adjusted.map_err(|_| failure)?);
+            *self.clients.lock() = Arc::new(adjusted.map_err(|_| failure)?);
         }
     }
 
