@@ -5,18 +5,17 @@
 //! [`Directory`], over the same [`Backend`] trait as the log, and a test can put a simulated disk below it and cut the
 //! power anywhere.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ferrolite_wal::backend::{Backend, BackendFile, once_there_is_a_descriptor};
+use ferrolite_wal::backend::{Backend, BackendFile};
 
 use crate::blank::is_blank_page;
 use crate::error::Error;
 use crate::sums::SUMS_SUFFIX;
-use crate::{naming, parallel};
+use crate::{naming, parallel, sys};
 
 /// What the sums, and SQLite, may have left beside a database file, and must not find beside another one.
 pub(crate) const BESIDE: [&str; 4] = [SUMS_SUFFIX, "-wal", "-shm", "-journal"];
@@ -226,7 +225,7 @@ impl Directory {
         if !self.is_real {
             return Ok(());
         }
-        match DirBuilder::new().mode(0o700).create(&self.path) {
+        match sys::create_private_directory(&self.path) {
             Ok(()) => sync_parent(&self.path),
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => Ok(()),
             Err(e) => Err(Error::io("make directory", &self.path, e)),
@@ -313,12 +312,11 @@ impl Backend for RealDirectory {
         if create {
             self.check()?;
         }
-        let file = OpenOptions::new()
+        let file = sys::private_file_options()
             .read(true)
             .write(!self.is_read_only)
             .create(create)
             .truncate(false)
-            .mode(0o600)
             .open(self.path.join(name))?;
         Ok(Arc::new(RealFile(file)))
     }
@@ -334,7 +332,7 @@ impl Backend for RealDirectory {
     }
 
     fn sync(&self) -> io::Result<()> {
-        once_there_is_a_descriptor(|| File::open(&self.path))?.sync_all()
+        sys::sync_directory(&self.path)
     }
 }
 
@@ -349,7 +347,7 @@ impl BackendFile for RealFile {
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
         let mut done = 0;
         while let Some(rest) = buf.get_mut(done..).filter(|rest| !rest.is_empty()) {
-            match self.0.read_at(rest, offset.saturating_add(done as u64)) {
+            match sys::read_at(&self.0, rest, offset.saturating_add(done as u64)) {
                 Ok(0) => break,
                 Ok(n) => done += n,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
@@ -360,7 +358,7 @@ impl BackendFile for RealFile {
     }
 
     fn write_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(buf, offset)
+        sys::write_all_at(&self.0, buf, offset)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -68,6 +68,7 @@ mod rot;
 pub mod scrub;
 pub mod snapshot;
 pub mod sums;
+mod sys;
 pub mod validate;
 pub mod verify;
 

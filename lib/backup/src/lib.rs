@@ -53,6 +53,7 @@ pub mod http;
 mod mac;
 mod name;
 mod piece;
+mod sys;
 mod time;
 
 pub use bucket::{

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::error::{Error, Place, Result};
+use crate::sys;
 
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -129,9 +130,7 @@ impl Databases {
                 self.files += 1;
                 // The name may be anything.
                 let path: Arc<Path> = into.join(format!("{}.sqlite", self.files)).into();
-                let mut options = OpenOptions::new();
-                #[cfg(unix)]
-                std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+                let mut options = sys::private_file_options();
                 let created = options.write(true).create_new(true).open(&path);
                 created.map_err(Error::io("write", &path))?;
                 Some(path)

@@ -47,6 +47,7 @@ mod metadata;
 mod reader;
 mod segment;
 mod snapshot;
+mod sys;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod wal;

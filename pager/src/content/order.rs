@@ -8,12 +8,12 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use super::record::{Value, value};
 use crate::error::Error;
 use crate::format::record::{value_bytes, varint};
+use crate::sys;
 
 /// How texts are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -289,9 +289,7 @@ impl Read for Part {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
         let left = usize::try_from(self.end - self.at).unwrap_or(usize::MAX);
         let len = buf.len().min(left);
-        let read = self
-            .file
-            .read_at(buf.get_mut(..len).unwrap_or_default(), self.at)?;
+        let read = sys::read_at(&self.file, buf.get_mut(..len).unwrap_or_default(), self.at)?;
         self.at += read as u64;
         Ok(read)
     }
@@ -299,7 +297,7 @@ impl Read for Part {
 
 impl Write for Part {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
-        let written = self.file.write_at(buf, self.at)?;
+        let written = sys::write_at(&self.file, buf, self.at)?;
         self.at += written as u64;
         Ok(written)
     }

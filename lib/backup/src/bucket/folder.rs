@@ -3,7 +3,7 @@
 //! A file is written under a name that is none of an object's, synced, and renamed; then its folder is synced. So an object is there
 //! as a whole or not at all. Files that a crash has left under such names are removed a day later.
 
-use std::fs::{self, DirEntry, File, OpenOptions};
+use std::fs::{self, DirEntry, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{Answer, Bucket, MAX_OBJECT_BYTES, Object, Page};
-use crate::Error;
+use crate::{Error, sys};
 
 /// What names of unfinished files end with. They begin with a dot, as no object's does.
 const UNFINISHED: &str = ".unfinished";
@@ -100,7 +100,7 @@ impl Inner {
             drop(fs::remove_file(&unfinished));
             return Err(failed(error));
         }
-        sync(folder).map_err(failed)
+        sys::sync_directory(folder).map_err(failed)
     }
 
     fn get(&self, name: &str) -> Result<Bytes, Error> {
@@ -245,9 +245,7 @@ fn begin(path: &Path) -> io::Result<(PathBuf, File)> {
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let own = format!(".{name}.{}-{number}{UNFINISHED}", std::process::id());
         let unfinished = path.with_file_name(own);
-        let mut options = OpenOptions::new();
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        let mut options = sys::private_file_options();
         let created = options.write(true).create_new(true).open(&unfinished);
         match created {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
@@ -267,37 +265,11 @@ fn make(folder: &Path) -> io::Result<()> {
     if let Some(parent) = parent {
         make(parent)?;
     }
-    let mut builder = fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    match builder.create(folder) {
+    match sys::create_private_directory(folder) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
         Err(error) => Err(error),
-        Ok(()) => sync(parent.unwrap_or(Path::new("."))),
+        Ok(()) => sys::sync_directory(parent.unwrap_or(Path::new("."))),
     }
-}
-
-/// Makes names in a folder last.
-#[cfg(unix)]
-fn sync(folder: &Path) -> io::Result<()> {
-    match File::open(folder)?.sync_all() {
-        // Some shared folders know no such thing.
-        Err(error)
-            if matches!(
-                error.kind(),
-                ErrorKind::InvalidInput | ErrorKind::Unsupported
-            ) =>
-        {
-            Ok(())
-        }
-        synced => synced,
-    }
-}
-
-/// Other systems do it with the rename.
-#[cfg(not(unix))]
-fn sync(_folder: &Path) -> io::Result<()> {
-    Ok(())
 }
 
 /// Removes what crashes have left.

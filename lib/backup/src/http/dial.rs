@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 #[cfg(test)]
 use super::loopback::lookup_host;
 use super::{Proxy, SILENCE};
+use crate::sys;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between attempts on the addresses of one name. Attempts overlap, so a silent address does not block the others.
@@ -63,17 +64,8 @@ async fn tcp(address: &str) -> Result<TcpStream, String> {
     let (stream, _) = step("connection", CONNECT_TIMEOUT, select_ok(attempts)).await?;
     // The connection also works without these options.
     drop(stream.set_nodelay(true));
-    drop(limit_send_queue(&stream));
+    drop(sys::limit_send_queue(&stream));
     Ok(stream)
-}
-
-/// Keeps the kernel from queueing megabytes, so that completed writes reflect progress on the network.
-fn limit_send_queue(stream: &TcpStream) -> io::Result<()> {
-    let socket = socket2::SockRef::from(stream);
-    #[cfg(target_os = "linux")]
-    return socket.set_tcp_notsent_lowat(64 << 10);
-    #[cfg(not(target_os = "linux"))]
-    return socket.set_send_buffer_size(256 << 10);
 }
 
 async fn step<T>(
