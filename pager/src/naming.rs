@@ -19,7 +19,12 @@
 //!
 //! Case is kept. On a file system that ignores case, `App` and `app` would meet in one file.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
 use crate::error::Error;
+
+/// The ASCII characters that are percent-encoded anywhere in a name.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'_').remove(b'-');
 
 /// What every database file ends in.
 const SUFFIX: &str = ".sqlite";
@@ -46,17 +51,11 @@ pub fn file_name(database: &str) -> Result<String, Error> {
         return refuse("it holds a NUL");
     }
     let mut file = String::with_capacity(database.len() + SUFFIX.len());
-    for (position, byte) in database.bytes().enumerate() {
-        let plain = byte.is_ascii_alphanumeric()
-            || matches!(byte, b'_' | b'-')
-            || (byte == b'.' && position > 0);
-        if plain {
-            file.push(char::from(byte));
-        } else {
-            file.push('%');
-            file.push(hex_digit(byte >> 4));
-            file.push(hex_digit(byte & 15));
-        }
+    let (dot, rest) = database
+        .strip_prefix('.')
+        .map_or(("", database), |rest| ("%2E", rest));
+    for part in std::iter::once(dot).chain(utf8_percent_encode(rest, ESCAPED)) {
+        file.push_str(part);
         if file.len() > MAX_ESCAPED_BYTES {
             return refuse("it is too long");
         }
@@ -69,33 +68,9 @@ pub fn file_name(database: &str) -> Result<String, Error> {
 #[must_use]
 pub fn database_name(file: &str) -> Option<String> {
     let escaped = file.strip_suffix(SUFFIX)?;
-    let mut bytes = Vec::with_capacity(escaped.len());
-    let mut rest = escaped.bytes();
-    while let Some(byte) = rest.next() {
-        bytes.push(match byte {
-            b'%' => (hex_value(rest.next()?)? << 4) | hex_value(rest.next()?)?,
-            plain => plain,
-        });
-    }
-    let database = String::from_utf8(bytes).ok()?;
+    let database = percent_decode_str(escaped).decode_utf8().ok()?.into_owned();
     // Only one spelling is ours: `%61` or a lower-case digit would make two files of one database.
     (file_name(&database).ok()? == file).then_some(database)
-}
-
-fn hex_digit(nibble: u8) -> char {
-    char::from(if nibble < 10 {
-        b'0' + nibble
-    } else {
-        b'A' + nibble - 10
-    })
-}
-
-fn hex_value(digit: u8) -> Option<u8> {
-    match digit {
-        b'0'..=b'9' => Some(digit - b'0'),
-        b'A'..=b'F' => Some(digit - b'A' + 10),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,10 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
+use jiff::civil::{Date, DateTime};
+
+/// Calendar arithmetic uses civil times, because `jiff::Timestamp` ends before [`LAST`].
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 const SECOND: u64 = 1_000_000;
 const DAY: u64 = 86_400 * SECOND;
 /// The last microsecond of the year 9999: every moment has a year of four digits.
@@ -70,9 +74,21 @@ impl Time {
 
     /// `20261217T140305`.
     pub(crate) fn seconds(self) -> String {
-        let (year, month, day) = date(self.0 / DAY);
-        let (hour, minute, second) = clock(self.0);
+        let (year, month, day, hour, minute, second) = self.calendar();
         format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}")
+    }
+
+    /// Returns the year, month, day, hour, minute and second in UTC.
+    fn calendar(self) -> (i16, i8, i8, i8, i8, i8) {
+        let t = EPOCH.saturating_add(Duration::from_micros(self.0));
+        (
+            t.year(),
+            t.month(),
+            t.day(),
+            t.hour(),
+            t.minute(),
+            t.second(),
+        )
     }
 }
 
@@ -87,8 +103,7 @@ impl From<SystemTime> for Time {
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (year, month, day) = date(self.0 / DAY);
-        let (hour, minute, second) = clock(self.0);
+        let (year, month, day, hour, minute, second) = self.calendar();
         let fraction = format!(".{:06}", self.0 % SECOND);
         let fraction = fraction.trim_end_matches('0').trim_end_matches('.');
         let text =
@@ -175,51 +190,14 @@ fn seconds(hour: u64, minute: u64, second: u64) -> Option<u64> {
     (hour < 24 && minute < 60 && second < 60).then_some((hour * 60 + minute) * 60 + second)
 }
 
-fn clock(micros: u64) -> (u64, u64, u64) {
-    let seconds = micros % DAY / SECOND;
-    (seconds / 3600, seconds / 60 % 60, seconds % 60)
-}
-
-/// Days from the beginning of 1970 to a date, which has to be one.
+/// Returns the number of days from 1970-01-01 to a date, or `None` if the date is invalid or earlier.
 fn days(year: u64, month: u64, day: u64) -> Option<u64> {
-    let is_date = (1970..=9999).contains(&year)
-        && (1..=12).contains(&month)
-        && (1..=length(year, month)).contains(&day);
-    if !is_date {
-        return None;
-    }
-    let years = (1970..year).map(|year| 365 + u64::from(is_leap(year)));
-    let months = (1..month).map(|month| length(year, month));
-    Some(years.sum::<u64>() + months.sum::<u64>() + day - 1)
-}
-
-/// The date so many days after the beginning of 1970.
-fn date(mut days: u64) -> (u64, u64, u64) {
-    // Four hundred years always have as many days.
-    let mut year = 1970 + days / 146_097 * 400;
-    days %= 146_097;
-    while days >= 365 + u64::from(is_leap(year)) {
-        days -= 365 + u64::from(is_leap(year));
-        year += 1;
-    }
-    let mut month = 1;
-    while days >= length(year, month) {
-        days -= length(year, month);
-        month += 1;
-    }
-    (year, month, days + 1)
-}
-
-fn is_leap(year: u64) -> bool {
-    year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))
-}
-
-fn length(year: u64, month: u64) -> u64 {
-    match month {
-        2 => 28 + u64::from(is_leap(year)),
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
+    let date = Date::new(
+        year.try_into().ok()?,
+        month.try_into().ok()?,
+        day.try_into().ok()?,
+    );
+    u64::try_from(date.ok()?.duration_since(EPOCH.date()).as_hours() / 24).ok()
 }
 
 #[cfg(test)]
@@ -262,6 +240,33 @@ mod tests {
             "1969-12-31 23:59",
             "1970-01-01 00:00+01:00",
             "2026-12-17é14:03",
+        ] {
+            assert!(text.parse::<Time>().is_err(), "{text}");
+        }
+    }
+
+    /// The supported range is 1970 through 9999, and the Gregorian leap-year rules apply.
+    #[test]
+    fn range_limits_and_leap_days() {
+        for (micros, text) in [
+            (0, "1970-01-01 00:00:00Z"),
+            (951_782_400 * SECOND, "2000-02-29 00:00:00Z"),
+            (LAST - DAY, "9999-12-30 23:59:59.999999Z"),
+            (LAST - 1, "9999-12-31 23:59:59.999998Z"),
+            (LAST, "9999-12-31 23:59:59.999999Z"),
+        ] {
+            let time = Time::from_micros(micros);
+            assert_eq!(time.to_string(), text);
+            assert_eq!(text.parse(), Ok(time));
+            assert_eq!(Time::from_compact(&time.compact()), Some(time));
+        }
+        for text in [
+            "0000-01-01",
+            "1969-12-31 23:59-01:00",
+            "2100-02-29",
+            "2026-00-10",
+            "2026-04-31",
+            "9999-12-31 23:59-00:01",
         ] {
             assert!(text.parse::<Time>().is_err(), "{text}");
         }

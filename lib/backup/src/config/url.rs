@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use percent_encoding::percent_decode_str;
+
 use super::credentials::ROLE_SETTINGS;
 use super::draft::{Cloud, Draft};
 use super::environment::Environment;
@@ -101,14 +103,13 @@ fn store(scheme: &str, text: &str, environment: &Environment) -> Result<Store, E
 
 /// Decodes percent-encoding, and rejects malformed escapes.
 fn decode(text: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut parts = text.split('%');
-    bytes.extend_from_slice(parts.next()?.as_bytes());
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2)?;
-        let is_number = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-        bytes.push(is_number.then(|| u8::from_str_radix(digits, 16).ok())??);
-        bytes.extend_from_slice(rest.as_bytes());
+    // `percent_decode_str` would keep a malformed escape as it is.
+    let is_escape = |rest: &str| {
+        let digits = rest.as_bytes().first_chunk::<2>();
+        digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
+    };
+    if !text.split('%').skip(1).all(is_escape) {
+        return None;
     }
-    String::from_utf8(bytes).ok()
+    Some(percent_decode_str(text).decode_utf8().ok()?.into_owned())
 }

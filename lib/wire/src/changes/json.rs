@@ -11,7 +11,9 @@
 //! not finite is `{"real":"inf"}` or `{"real":"-inf"}`.
 
 use std::fmt::Write;
+use std::time::Duration;
 
+use jiff::civil::DateTime;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
@@ -155,24 +157,15 @@ pub fn base64(bytes: &[u8]) -> String {
 /// A time in microseconds since 1970, as RFC 3339 has it.
 #[must_use]
 pub fn time(micros: u64) -> String {
-    const SECOND: u64 = 1_000_000;
-    const DAY: u64 = 86_400;
-    let (seconds, micros) = (micros / SECOND, micros % SECOND);
-    let (mut days, second) = (seconds / DAY, seconds % DAY);
-    // Years begin in March here, so that a leap day is the last one of its year.
-    days += 719_468;
-    let (era, day) = (days / 146_097, days % 146_097);
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (month, next) = if month < 10 {
-        (month + 3, 0)
-    } else {
-        (month - 9, 1)
-    };
-    let year = era * 400 + year + next;
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+    /// The Gregorian calendar repeats every 400 years.
+    const CYCLE_MICROS: u64 = 146_097 * 86_400 * 1_000_000;
+    // `jiff` ends with the year 9999, and `micros` may be later, so whole cycles are added separately.
+    let time = EPOCH.saturating_add(Duration::from_micros(micros % CYCLE_MICROS));
+    let year = u64::from(time.year().unsigned_abs()) + micros / CYCLE_MICROS * 400;
+    let (month, day) = (time.month(), time.day());
+    let (hour, minute, second) = (time.hour(), time.minute(), time.second());
+    let micros = micros % 1_000_000;
     let mut text = String::new();
     // A String takes everything.
     let _ = write!(
@@ -203,6 +196,11 @@ mod tests {
             (0, "1970-01-01T00:00:00.000000Z"),
             (951_782_400_000_001, "2000-02-29T00:00:00.000001Z"),
             (1_798_207_385_123_456, "2026-12-25T14:03:05.123456Z"),
+            (12_622_780_799_999_999, "2369-12-31T23:59:59.999999Z"),
+            (12_622_780_800_000_000, "2370-01-01T00:00:00.000000Z"),
+            (253_402_300_799_999_999, "9999-12-31T23:59:59.999999Z"),
+            (253_402_300_800_000_000, "10000-01-01T00:00:00.000000Z"),
+            (u64::MAX, "586524-01-19T08:01:49.551615Z"),
         ] {
             assert_eq!(time(micros), text);
         }
