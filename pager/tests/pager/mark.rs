@@ -1,11 +1,5 @@
 //! The mark of checkpoints: what it may say after any history, and after a power cut at any point of one.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
 use ferrolite_pager::CheckpointMark;
 use ferrolite_wal::backend::{Backend, FaultBackend, FaultKind, MemBackend, Operation};
 use proptest::prelude::*;

@@ -1,11 +1,5 @@
 //! Trees of all kinds of databases are read, and written into new ones that are sound.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
 use std::cmp::Ordering;
 use std::io::Cursor;
 use std::sync::Arc;
@@ -19,11 +13,11 @@ use proptest::prelude::*;
 
 /// Made by the sqlite3 program, see `fixtures/make`.
 const FIXTURES: [&[u8]; 5] = [
-    include_bytes!("fixtures/plain.sqlite"),
-    include_bytes!("fixtures/auto-vacuum.sqlite"),
-    include_bytes!("fixtures/reserved.sqlite"),
-    include_bytes!("fixtures/utf-16le.sqlite"),
-    include_bytes!("fixtures/utf-16be.sqlite"),
+    include_bytes!("../fixtures/plain.sqlite"),
+    include_bytes!("../fixtures/auto-vacuum.sqlite"),
+    include_bytes!("../fixtures/reserved.sqlite"),
+    include_bytes!("../fixtures/utf-16le.sqlite"),
+    include_bytes!("../fixtures/utf-16be.sqlite"),
 ];
 
 type Records = Vec<(Option<i64>, Vec<u8>)>;

@@ -4,15 +4,6 @@
 //! no byte may depend on the order of a machine's bytes or on how wide its words are. `UPDATE_GOLDENFILES=1` writes the
 //! files anew, for when a format has changed on purpose.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
-#[path = "common/database.rs"]
-mod database;
-
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -22,7 +13,8 @@ use ferrolite_pager::{
 };
 use ferrolite_wal::backend::{Backend, MemBackend, read_exact_at};
 
-use database::PAGE;
+use crate::database;
+use crate::database::PAGE;
 
 /// What is in the folder: the database, its sums, the mark, a snapshot of all pages and one of those that changed, and the
 /// note that decides that a snapshot is installed.

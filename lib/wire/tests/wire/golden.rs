@@ -4,8 +4,6 @@
 //! then the message is encoded again, and where that gives other bytes (a peer's padding, an older form), the
 //! output shows them. `UPDATE_GOLDENFILES=1` rewrites the expectations.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
-
 use std::error::Error;
 use std::fmt::Write as _;
 

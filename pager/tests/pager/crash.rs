@@ -5,20 +5,12 @@
 //! wrote it: so nothing is called rotten that a crash left, and nothing that changed is missed by a snapshot of changes.
 //! A crash while the start repairs another crash is no different.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
-#[path = "common/node.rs"]
-mod node;
-
 use std::collections::BTreeMap;
 
 use ferrolite_pager::{Error, Scrubber, SnapshotSink, SnapshotSource};
 use ferrolite_wal::backend::FaultBackend;
-use node::{Content, Entry, Node, PAGE, disk, meta, truth};
+
+use crate::node::{Content, Entry, Node, PAGE, disk, meta, truth};
 
 /// Up to this many unsynced parts, every choice is tried; beyond, choices are drawn.
 const EXHAUSTIVE_PARTS: usize = 4;

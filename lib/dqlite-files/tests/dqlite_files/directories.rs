@@ -1,5 +1,4 @@
 //! Directories as dqlite leaves them, and as a crash or a bad disk does.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::fs;
 use std::path::Path;

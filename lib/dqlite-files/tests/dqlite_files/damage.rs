@@ -1,9 +1,4 @@
 //! Logs of every kind, whole and damaged: what comes out is a state that the cluster has had, or an error.
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,15 +1,5 @@
 //! What is said of files that nobody has open: all of it, nothing else, and without a change.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
-mod common;
-#[path = "common/database.rs"]
-mod database;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,6 +10,9 @@ use ferrolite_pager::{
     CheckpointMark, PageFile, SnapshotSink, SnapshotSource, write_transaction_at,
 };
 use ferrolite_wal::backend::DirBackend;
+
+use crate::common;
+use crate::database;
 
 const PAGE: u32 = database::PAGE as u32;
 

@@ -1,7 +1,5 @@
 //! What the tests of snapshots share.
 
-#![allow(clippy::unwrap_used)]
-
 use std::path::Path;
 
 /// A directory in memory where the system has such a place: these tests go through many states, and sync in each.

@@ -1,22 +1,14 @@
 //! Snapshots of the pages that have changed since an index: what comes out is what the sender has, whatever the receiver had.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
-#[path = "common/node.rs"]
-mod node;
-
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
 use ferrolite_pager::{Directory, Error, SnapshotSink, SnapshotSource};
 use ferrolite_wal::backend::{Backend, FaultBackend, MemBackend};
-use node::{Content, Entry, Node, PAGE, disk, meta, truth};
 use proptest::prelude::*;
+
+use crate::node::{Content, Entry, Node, PAGE, disk, meta, truth};
 
 fn entry(database: &str, pages: &[(u32, u8)], size: u32) -> Entry {
     Entry {

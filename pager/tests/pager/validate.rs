@@ -1,24 +1,17 @@
 //! The validator: sound databases pass, every kind of damage is named, and no bytes are fatal.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
-#[path = "common/database.rs"]
-mod database;
-
 use std::sync::Arc;
 
-use database::{PAGE, at, build, number, record, row, separator, tree_page};
 use ferrolite_pager::{Error, PageFile, validate};
 use proptest::prelude::*;
 
+use crate::database;
+use crate::database::{PAGE, at, build, number, record, row, separator, tree_page};
+
 /// Made by the sqlite3 program, see `fixtures/make`.
 const FIXTURES: [&[u8]; 2] = [
-    include_bytes!("fixtures/plain.sqlite"),
-    include_bytes!("fixtures/auto-vacuum.sqlite"),
+    include_bytes!("../fixtures/plain.sqlite"),
+    include_bytes!("../fixtures/auto-vacuum.sqlite"),
 ];
 
 /// What SQLite itself wrote is sound, whichever way it is given.

@@ -1,7 +1,5 @@
 //! The scrubber: every page is looked at in every round, however small the steps, while databases come, go and grow.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
-
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;

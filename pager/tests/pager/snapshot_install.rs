@@ -1,13 +1,5 @@
 //! The installation: stopped at any step and begun again, it ends the same.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
-mod common;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,6 +9,8 @@ use ferrolite_pager::{
     CheckpointMark, Error, PageFile, SnapshotSink, SnapshotSource, discard, pending_install,
 };
 use ferrolite_wal::backend::MemBackend;
+
+use crate::common;
 
 const META: &[u8] = b"index 12, term 3, members 1 2 3";
 

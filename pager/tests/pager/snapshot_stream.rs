@@ -1,13 +1,5 @@
 //! The stream: what goes in comes out, at any offset, while files change; and nothing else is taken for it.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
-mod common;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -18,6 +10,8 @@ use ferrolite_pager::{
 };
 use ferrolite_wal::backend::MemBackend;
 use proptest::prelude::*;
+
+use crate::common;
 
 const PAGE: usize = 512;
 

@@ -1,7 +1,5 @@
 //! Properties that hold for every message, and for every sequence of bytes that is none.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
-
 use bytes::{Bytes, BytesMut};
 use ferrolite_wire::changes::Position;
 use ferrolite_wire::{
