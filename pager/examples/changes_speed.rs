@@ -9,7 +9,7 @@ use std::io::{self, Cursor};
 use std::sync::Arc;
 use std::time::Instant;
 
-use ferrolite_pager::changes::{Changes, Known, State, Transaction};
+use ferrolite_pager::changes::{ChangeCache, Changes, State, Transaction};
 use ferrolite_pager::content::{Builder, Kind, Settings, Value, encode};
 
 const PAGE_BYTES: usize = 4096;
@@ -73,7 +73,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .map(|(number, _)| number)
         .collect();
     println!("{} pages, {} of them leaves", all.len(), leaves.len());
-    let mut known = Known::default();
+    let mut known = ChangeCache::default();
     let before = Pages {
         all: &all,
         changed: BTreeMap::new(),

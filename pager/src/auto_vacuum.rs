@@ -48,7 +48,7 @@ pub fn pointer_map_pages(page_size: u32, usable_bytes: u32, pages: u32) -> Vec<u
 
 /// Pages that go to the free list together, in a database that gives up its pointer map.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Freed {
+pub struct FreedPages {
     /// In their order.
     pages: Vec<u32>,
     /// What was the first trunk page.
@@ -56,7 +56,7 @@ pub struct Freed {
     page_size: usize,
 }
 
-impl Freed {
+impl FreedPages {
     /// Frees `pages`, of which the database whose first page this is makes no other use, and takes the pointer map out of its
     /// header.
     pub fn new(first_page: &mut [u8], mut pages: Vec<u32>) -> Self {
@@ -110,3 +110,7 @@ impl Freed {
         Some(image)
     }
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::FreedPages as Freed;

@@ -84,14 +84,14 @@ mod tests {
 
     /// Logs hold this page, and programs that know it as it was: a change of one byte would bring databases back.
     #[test]
-    fn the_same_for_ever() {
+    fn bytes_never_change() {
         let sums = [512, 4096, 65536].map(|size| crc32fast::hash(&blank_page(size)));
         assert_eq!(sums, [0x3cf3_531f, 0x2408_3e55, 0x8ae9_b207]);
     }
 
     /// It is known by all of its bytes.
     #[test]
-    fn only_itself() {
+    fn any_changed_byte_is_not_blank() {
         for size in [512, 4096, 65536] {
             let mut page = blank_page(size);
             assert!(is_blank_page(&page));

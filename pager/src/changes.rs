@@ -6,7 +6,7 @@
 //!
 //! **Whose page is it?** Nothing in a leaf says to which tree it belongs, and the pages above it are not written with it. But its rows are
 //! found from the root of their tree by their row ids. So a leaf belongs to that table from whose root the way to its first row
-//! leads to it; which one that is, is remembered as a guess ([`Known`], of a fixed size) and proved each time with some steps. So there is
+//! leads to it; which one that is, is remembered as a guess ([`ChangeCache`], of a fixed size) and proved each time with some steps. So there is
 //! no map of the whole database to build and to keep right, and a start costs nothing, however large the database is. Stale pages,
 //! as those of the free list, prove nothing.
 //!
@@ -24,7 +24,7 @@
 //! use std::io::{self, Cursor};
 //! use std::sync::Arc;
 //!
-//! use ferrolite_pager::changes::{Changes, Known, State, Transaction, When};
+//! use ferrolite_pager::changes::{Changes, ChangeCache, State, Transaction, When};
 //! use ferrolite_pager::content::{Builder, Kind, Settings, Value, encode, values};
 //!
 //! struct Pages(Vec<Arc<[u8]>>);
@@ -56,14 +56,14 @@
 //! };
 //! let (before, after) = (table(&["ann", "bob", "cid"])?, table(&["ann", "bo", "cid", "dora"])?);
 //! let transaction = Transaction { before: &before, after: &after, changed: &[2] };
-//! let changes = Changes::new(transaction, &mut Known::default())?;
+//! let changes = Changes::new(transaction, &mut ChangeCache::default())?;
 //! assert_eq!(changes.touched().collect::<Vec<_>>(), [2]);
 //!
 //! let rows = changes.rows(Some(2), Some(2), 100)?;
-//! assert_eq!((rows.gone().count(), rows.changed().count(), rows.come().count()), (0, 1, 1));
+//! assert_eq!((rows.deleted().count(), rows.changed().count(), rows.inserted().count()), (0, 1, 1));
 //! let mut record = Vec::new();
-//! for (_, place) in rows.changed() {
-//!     assert_eq!(changes.read(When::After, place, &mut record)?, 2);
+//! for (_, location) in rows.changed() {
+//!     assert_eq!(changes.read(When::After, location, &mut record)?, 2);
 //!     assert_eq!(values(&record)?, [Value::Text(b"bo")]);
 //! }
 //! # Ok(())
@@ -73,20 +73,20 @@
 //! Nothing is believed: damaged pages give an error or wrong rows, but no panic, no endless loop, and no more memory than some bytes for each
 //! page and each row that differs, of which there is a [limit](Changes::rows).
 
-mod loose;
+mod overflow_updates;
 mod pages;
 mod rows;
 mod schema;
-mod side;
+mod version;
 
 use std::io;
 use std::sync::Arc;
 
 use crate::error::Error;
 use pages::Touched;
-pub use rows::{Place, Rows};
+pub use rows::{RowLocation, Rows};
 pub use schema::Schema;
-use side::Side;
+use version::Version;
 
 /// A database at one moment.
 pub trait State {
@@ -139,17 +139,17 @@ pub enum When {
 /// What is known of a database between two transactions. They are to be [read](Changes::new) in their order, each of them once; after
 /// a gap one begins with a new value.
 #[derive(Debug, Default)]
-pub struct Known {
+pub struct ChangeCache {
     schema: Option<Arc<Schema>>,
-    guesses: pages::Guesses,
+    owners: pages::OwnerCache,
 }
 
 /// What a transaction has changed; see the [module](self).
 #[derive(Debug)]
 pub struct Changes<'t> {
     transaction: Transaction<'t>,
-    before: Side<'t>,
-    after: Side<'t>,
+    before: Version<'t>,
+    after: Version<'t>,
     touched: Touched,
 }
 
@@ -158,14 +158,14 @@ impl<'t> Changes<'t> {
     ///
     /// # Errors
     /// [`Error::Io`] when a page cannot be read, and [`Error::Unsound`] for pages that are none.
-    pub fn new(transaction: Transaction<'t>, known: &mut Known) -> Result<Self, Error> {
+    pub fn new(transaction: Transaction<'t>, cache: &mut ChangeCache) -> Result<Self, Error> {
         // An error leaves nothing behind that might be wrong.
-        let old = known.schema.take();
-        let before = Side::new(transaction.before, old)?;
-        let schema = before.schema().still(&transaction, &before)?;
-        let after = Side::new(transaction.after, schema)?;
-        let touched = Touched::find(&transaction, &before, &after, &mut known.guesses)?;
-        known.schema = Some(Arc::clone(after.schema()));
+        let old = cache.schema.take();
+        let before = Version::new(transaction.before, old)?;
+        let schema = before.schema().if_unchanged(&transaction, &before)?;
+        let after = Version::new(transaction.after, schema)?;
+        let touched = Touched::find(&transaction, &before, &after, &mut cache.owners)?;
+        cache.schema = Some(Arc::clone(after.schema()));
         Ok(Self {
             transaction,
             before,
@@ -177,10 +177,10 @@ impl<'t> Changes<'t> {
     /// The schema before or after the transaction. It is the same value if nothing in it was written.
     #[must_use]
     pub fn schema(&self, when: When) -> &Arc<Schema> {
-        self.side(when).schema()
+        self.version(when).schema()
     }
 
-    fn side(&self, when: When) -> &Side<'t> {
+    fn version(&self, when: When) -> &Version<'t> {
         match when {
             When::Before => &self.before,
             When::After => &self.after,
@@ -204,39 +204,39 @@ impl<'t> Changes<'t> {
     /// # Errors
     /// As for [`new`](Self::new).
     pub fn has_row_ids(&self, when: When, root: u32) -> Result<bool, Error> {
-        self.side(when).has_row_ids(root)
+        self.version(when).has_row_ids(root)
     }
 
     /// The rows that differ between the table that had its root `before` and the one that has it `after`. Without one of them, these are all
     /// rows of the other.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] when these take more than `max_places` [places](Rows::places), and those of [`new`](Self::new).
+    /// [`Error::TooLarge`] when these take more than `max_locations` [places](Rows::stored_locations), and those of [`new`](Self::new).
     pub fn rows(
         &self,
         before: Option<u32>,
         after: Option<u32>,
-        max_places: usize,
+        max_locations: usize,
     ) -> Result<Rows, Error> {
         let (old, new) = match (before, after) {
             (Some(before), Some(after)) if before == after && !self.touched.is_everything() => self
                 .touched
                 .leaves(&self.transaction, &self.before, &self.after, before)?,
             _ => {
-                let all = |side: &Side<'_>, root: Option<u32>| match root {
-                    Some(root) => side.leaves(root, |_| true),
+                let all = |version: &Version<'_>, root: Option<u32>| match root {
+                    Some(root) => version.leaves(root, |_| true),
                     None => Ok(Vec::new()),
                 };
                 (all(&self.before, before)?, all(&self.after, after)?)
             }
         };
-        let can_be_behind = self.touched.has_loose();
+        let check_overflow = self.touched.has_overflow_updates();
         rows::compare(
             &self.transaction,
             (&self.before, &old),
             (&self.after, &new),
-            can_be_behind,
-            max_places,
+            check_overflow,
+            max_locations,
         )
     }
 
@@ -244,7 +244,16 @@ impl<'t> Changes<'t> {
     ///
     /// # Errors
     /// As for [`new`](Self::new).
-    pub fn read(&self, when: When, place: Place, record: &mut Vec<u8>) -> Result<i64, Error> {
-        rows::read(self.side(when), place, record)
+    pub fn read(
+        &self,
+        when: When,
+        location: RowLocation,
+        record: &mut Vec<u8>,
+    ) -> Result<i64, Error> {
+        rows::read(self.version(when), location, record)
     }
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::{ChangeCache as Known, RowLocation as Place};

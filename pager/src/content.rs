@@ -32,15 +32,15 @@
 //! # }
 //! ```
 
-mod order;
+mod encoding;
 mod reader;
 mod record;
-mod text;
+mod sort;
 mod writer;
 
 pub use crate::format::TreeKind as Kind;
-pub use order::{Collation, Column, Sorter, compare, compare_keys};
+pub use encoding::Encoding;
 pub use reader::{Content, Tree};
 pub use record::{Value, encode, values};
-pub use text::Encoding;
+pub use sort::{Collation, Column, Sorter, compare, compare_keys};
 pub use writer::{Builder, Settings, TreeBuilder};

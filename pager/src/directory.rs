@@ -13,12 +13,12 @@ use std::sync::Arc;
 use ferrolite_wal::backend::{Backend, BackendFile};
 
 use crate::blank::is_blank_page;
+use crate::checksums::CHECKSUMS_SUFFIX;
 use crate::error::Error;
-use crate::sums::SUMS_SUFFIX;
 use crate::{naming, parallel, sys};
 
 /// What the sums, and SQLite, may have left beside a database file, and must not find beside another one.
-pub(crate) const BESIDE: [&str; 4] = [SUMS_SUFFIX, "-wal", "-shm", "-journal"];
+pub(crate) const SIDECAR_SUFFIXES: [&str; 4] = [CHECKSUMS_SUFFIX, "-wal", "-shm", "-journal"];
 
 /// A flat directory of files. Cheap to clone; takes no lock.
 #[derive(Debug, Clone)]
@@ -193,7 +193,7 @@ impl Directory {
     pub fn remove_database(&self, database: &str) -> Result<(), Error> {
         let file = naming::file_name(database)?;
         // The file itself last: as long as that is there, all of it is found again.
-        for beside in BESIDE {
+        for beside in SIDECAR_SUFFIXES {
             self.remove(&format!("{file}{beside}"))?;
         }
         self.remove(&file)?;
@@ -259,7 +259,11 @@ impl Directory {
 
     /// How many files are synced at once.
     pub(crate) fn concurrency(&self) -> usize {
-        if self.is_real { parallel::WIDTH } else { 1 }
+        if self.is_real {
+            parallel::MAX_THREADS
+        } else {
+            1
+        }
     }
 
     /// Makes all names durable.

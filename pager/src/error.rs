@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ferrolite_wal::backend::is_out_of_descriptors;
 
-use crate::rot::Rot;
+use crate::corruption::CorruptPage;
 use crate::validate::Problem;
 
 /// Why something was refused.
@@ -31,7 +31,7 @@ pub enum Error {
     Wal(#[from] ferrolite_wal::Error),
     /// A page is not what was written.
     #[error(transparent)]
-    Rot(#[from] Rot),
+    Rot(#[from] CorruptPage),
     /// A page was to be put back, and is not the one that was lost.
     #[error(
         "page {page_no} of {path}, which entry {known} or one before it wrote, is not the one of entry {given} that was given"
@@ -200,10 +200,10 @@ impl Error {
 
     /// A page is not what was written: it can be fetched from another node, and put back.
     #[must_use]
-    pub fn is_rot(&self) -> bool {
+    pub fn is_corrupt_page(&self) -> bool {
         match self {
             Error::Rot(_) => true,
-            Error::Io { source, .. } => Rot::of(source).is_some(),
+            Error::Io { source, .. } => CorruptPage::of(source).is_some(),
             _ => false,
         }
     }

@@ -9,7 +9,7 @@
 //! | module | what it is |
 //! |---|---|
 //! | [`page_file`] | a database file: positional reads and writes, checked, and failures that are not forgotten |
-//! | [`sums`] | what every page has to be: a checksum and a log index, beside the database file |
+//! | [`checksums`] | what every page has to be: a checksum and a log index, beside the database file |
 //! | [`naming`] | which file holds which database |
 //! | [`blank`] | the page of a database in which nothing was ever written |
 //! | [`mark`] | the two log indexes of a checkpoint, durable |
@@ -56,7 +56,10 @@ pub mod auto_vacuum;
 pub mod blank;
 mod bytes;
 pub mod changes;
+pub mod checksums;
 pub mod content;
+mod corruption;
+mod deprecated;
 pub mod directory;
 pub mod error;
 pub mod format;
@@ -64,22 +67,24 @@ pub mod mark;
 pub mod naming;
 pub mod page_file;
 mod parallel;
-mod rot;
 pub mod scrub;
 pub mod snapshot;
-pub mod sums;
 mod sys;
 pub mod validate;
 pub mod verify;
 
 pub use blank::{blank_page, is_blank_page};
+pub use corruption::CorruptPage;
 pub use directory::Directory;
 pub use error::Error;
 pub use mark::CheckpointMark;
 pub use naming::{database_name, file_name};
 pub use page_file::{PageFile, write_outcome, write_transaction, write_transaction_at};
-pub use rot::Rot;
-pub use scrub::{Scrubbed, Scrubber};
+pub use scrub::{ScrubReport, Scrubber};
 pub use snapshot::{
     PendingInstall, SnapshotSink, SnapshotSource, discard, pending_install, pending_install_in,
 };
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::{CorruptPage as Rot, ScrubReport as Scrubbed, checksums as sums};

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! A mark that is opened with the two apart is *interrupted*: until the entries between them have been written again, a
-//! page may be torn, and that it differs from its [sum](crate::sums) proves nothing.
+//! page may be torn, and that it differs from its [sum](crate::checksums) proves nothing.
 //!
 //! Neither index ever goes back, except by [`install`](CheckpointMark::install), which is for files that came from
 //! another node. The value stands in a slot file, so a torn write leaves the one before it.
@@ -75,7 +75,7 @@ impl Value {
     }
 }
 
-fn nonsense() -> Error {
+fn invalid_mark() -> Error {
     Error::Damaged {
         path: KIND.name.to_owned(),
         reason: "the indexes in it make no sense",
@@ -91,7 +91,7 @@ impl CheckpointMark {
     pub fn open(backend: &dyn Backend) -> Result<CheckpointMark, Error> {
         let (slots, value) = match SlotFile::open(backend, KIND)? {
             Some((slots, payload)) => {
-                let value = Value::decode(&payload).ok_or_else(nonsense)?;
+                let value = Value::decode(&payload).ok_or_else(invalid_mark)?;
                 (slots, value)
             }
             None => {
@@ -120,7 +120,7 @@ impl CheckpointMark {
         let Some((_, payload)) = SlotFile::open(backend, KIND)? else {
             return Ok(None);
         };
-        let value = Value::decode(&payload).ok_or_else(nonsense)?;
+        let value = Value::decode(&payload).ok_or_else(invalid_mark)?;
         Ok(Some((value.done, value.target)))
     }
 

@@ -125,7 +125,7 @@ mod tests {
     proptest! {
         /// Two databases never share a file, and no file lies outside its directory.
         #[test]
-        fn every_name_comes_back(database in ".{0,80}") {
+        fn names_round_trip(database in ".{0,80}") {
             match file_name(&database) {
                 Ok(file) => {
                     prop_assert!(file.bytes().all(|b| b.is_ascii_graphic() && b != b'/'));

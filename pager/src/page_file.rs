@@ -6,7 +6,7 @@
 //! repeated, and that is what [`CheckpointMark`] is for.
 //!
 //! There are two ways to open one. [`PageFile::open`] gives the bare file. [`PageFile::open_checked`] adds the
-//! [sums](crate::sums) of its pages, kept beside it: every write notes them, and every read compares. A write to a
+//! [sums](crate::checksums) of its pages, kept beside it: every write notes them, and every read compares. A write to a
 //! bare file makes the sums beside it worthless, so they are removed before the first one. A file is to be open
 //! once: two that are open at one time know nothing of each other's sums.
 //!
@@ -16,7 +16,7 @@
 //! - A failed write or sync *latches*: the system may have dropped the pages that it could not write and call the next
 //!   sync a success, so no later one is believed. Reading goes on. The exception is a write for which there was no room:
 //!   nothing that was promised is lost by it, and it may be tried again, and succeeds once there is.
-//! - A checked read gives what was written, or an error with a [`Rot`](crate::Rot) inside. While a checkpoint that a crash interrupted
+//! - A checked read gives what was written, or an error with a [`CorruptPage`](crate::CorruptPage) inside. While a checkpoint that a crash interrupted
 //!   has not been repeated, a page that differs proves nothing, and is given as it is.
 //!
 //! A reader never waits for a writer, unless it has met the page that is being written. No lock is taken on the file;
@@ -32,10 +32,10 @@ use std::sync::{Arc, OnceLock};
 use ferrolite_wal::backend::BackendFile;
 use parking_lot::Mutex;
 
+use crate::checksums::CHECKSUMS_SUFFIX;
 use crate::directory::Directory;
 use crate::error::Error;
 use crate::mark::CheckpointMark;
-use crate::sums::SUMS_SUFFIX;
 use checked::Checked;
 
 pub use checked::CheckedPage;
@@ -49,7 +49,7 @@ pub struct PageFile {
     /// The sums, of a file that has them.
     checked: Option<Checked>,
     /// Sums beside a bare file, which have to go before it is written to.
-    foreign_sums: Mutex<Option<(Directory, String)>>,
+    stale_checksums: Mutex<Option<(Directory, String)>>,
     /// One sync at a time: the system reports a lost page to one of two concurrent syncs only.
     syncing: Mutex<()>,
     /// The first failure of a write, truncation or sync; from then on the only answer to these.
@@ -101,10 +101,10 @@ impl PageFile {
                 file
             }
         };
-        let sums = format!("{name}{SUMS_SUFFIX}");
-        let has_sums = directory.open(&sums, false)?.is_some();
+        let checksums = format!("{name}{CHECKSUMS_SUFFIX}");
+        let has_checksums = directory.open(&checksums, false)?.is_some();
         Ok(PageFile {
-            foreign_sums: Mutex::new(has_sums.then(|| (directory.clone(), sums))),
+            stale_checksums: Mutex::new(has_checksums.then(|| (directory.clone(), checksums))),
             ..PageFile::new(directory.path_of(name), file, None)
         })
     }
@@ -173,7 +173,7 @@ impl PageFile {
             path,
             file,
             checked,
-            foreign_sums: Mutex::default(),
+            stale_checksums: Mutex::default(),
             syncing: Mutex::new(()),
             failed: OnceLock::new(),
         }
@@ -189,7 +189,7 @@ impl PageFile {
     /// every page of which a part is read is compared whole.
     ///
     /// # Errors
-    /// The system's error, with the path; [`io::ErrorKind::InvalidData`] with a [`Rot`](crate::Rot) inside for a page that is not
+    /// The system's error, with the path; [`io::ErrorKind::InvalidData`] with a [`CorruptPage`](crate::CorruptPage) inside for a page that is not
     /// what was written.
     pub fn read_at(&self, pos: u64, buf: &mut [u8]) -> io::Result<usize> {
         match &self.checked {
@@ -206,7 +206,9 @@ impl PageFile {
     /// truncation and sync fails in the same way, unless there was only no room.
     pub fn write_at(&self, pos: u64, buf: &[u8]) -> io::Result<()> {
         match &self.checked {
-            None => self.drop_sums().and_then(|()| self.write_raw(pos, buf)),
+            None => self
+                .remove_stale_checksums()
+                .and_then(|()| self.write_raw(pos, buf)),
             Some(checked) => checked.write_at(self, pos, buf, checked.target()),
         }
     }
@@ -221,9 +223,9 @@ impl PageFile {
         self.check()?;
         self.latch_all("sync", self.file.sync())?;
         if let Some(checked) = &self.checked
-            && let Some(sums) = self.latch("write sums", checked.flush())?
+            && let Some(checksums) = self.latch("write sums", checked.flush())?
         {
-            self.latch_all("sync sums", sums.sync())?;
+            self.latch_all("sync sums", checksums.sync())?;
         }
         // A write that failed meanwhile may have been one that this caller counts on.
         self.check()
@@ -236,7 +238,10 @@ impl PageFile {
     /// As [`write_at`](PageFile::write_at).
     pub fn flush(&self) -> io::Result<()> {
         self.check()?;
-        let flushed = self.checked.as_ref().map_or(Ok(()), Checked::write_sums);
+        let flushed = self
+            .checked
+            .as_ref()
+            .map_or(Ok(()), Checked::write_checksums);
         self.latch("write sums", flushed)
     }
 
@@ -250,7 +255,9 @@ impl PageFile {
     /// Whether no write or sync has failed, and no corruption was found. Closing the file would forget these.
     #[must_use]
     pub fn is_healthy(&self) -> bool {
-        self.failed.get().is_none() && self.rotten().is_empty() && self.damaged_sums().is_empty()
+        self.failed.get().is_none()
+            && self.corrupt_pages().is_empty()
+            && self.damaged_checksum_sectors().is_empty()
     }
 
     /// Length in bytes.
@@ -268,17 +275,19 @@ impl PageFile {
     /// As [`write_at`](PageFile::write_at).
     pub fn truncate(&self, len: u64) -> io::Result<()> {
         match &self.checked {
-            None => self.drop_sums().and_then(|()| self.truncate_raw(len)),
+            None => self
+                .remove_stale_checksums()
+                .and_then(|()| self.truncate_raw(len)),
             Some(checked) => checked.truncate(self, len),
         }
     }
 
     /// Removes sums that would be wrong after the next write, durably.
-    fn drop_sums(&self) -> io::Result<()> {
-        let mut foreign = self.foreign_sums.lock();
-        if let Some((directory, sums)) = foreign.as_ref() {
+    fn remove_stale_checksums(&self) -> io::Result<()> {
+        let mut foreign = self.stale_checksums.lock();
+        if let Some((directory, checksums)) = foreign.as_ref() {
             directory
-                .remove(sums)
+                .remove(checksums)
                 .and_then(|_| directory.sync())
                 .map_err(io::Error::other)?;
             *foreign = None;
@@ -289,9 +298,9 @@ impl PageFile {
     /// Whether the file can be closed, and opened again, without anybody noticing: all that was written is synced, nothing has
     /// failed, and no rot was found. A file without sums does not know.
     #[must_use]
-    pub fn is_at_rest(&self) -> bool {
+    pub fn is_clean(&self) -> bool {
         let checked = self.checked.as_ref();
-        self.failed.get().is_none() && checked.is_some_and(Checked::is_at_rest)
+        self.failed.get().is_none() && checked.is_some_and(Checked::is_clean)
     }
 
     fn read_raw(&self, pos: u64, buf: &mut [u8]) -> io::Result<usize> {

@@ -8,7 +8,7 @@ use std::thread::{Builder, scope};
 use parking_lot::Mutex;
 
 /// The most items that are worked on at once.
-pub(crate) const WIDTH: usize = 16;
+pub(crate) const MAX_THREADS: usize = 16;
 
 /// Applies `work` to every item on up to `threads` threads, the caller's included. Returns the results in the order of the items.
 pub(crate) fn map<T: Send, R: Send>(

@@ -43,9 +43,9 @@
 
 use std::sync::Arc;
 
+use crate::corruption::CorruptPage;
 use crate::error::Error;
 use crate::page_file::PageFile;
-use crate::rot::Rot;
 
 /// Walks over all pages of all databases, round after round. See the [module](self).
 #[derive(Debug, Clone, Default)]
@@ -60,9 +60,9 @@ pub struct Scrubber {
 /// What a stretch of pages turned out to be.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Scrubbed {
+pub struct ScrubReport {
     /// Rotten pages, with the name of their database.
-    pub rot: Vec<(String, Rot)>,
+    pub rot: Vec<(String, CorruptPage)>,
     /// Pages that were looked at.
     pub pages: u32,
     /// Pages that were adopted.
@@ -94,7 +94,7 @@ impl Scrubber {
         &mut self,
         files: &[(String, Arc<PageFile>)],
         budget_pages: u32,
-    ) -> Result<Scrubbed, Error> {
+    ) -> Result<ScrubReport, Error> {
         let first_from = |from: &str| {
             let rest = files.iter().filter(|(name, _)| name.as_str() >= from);
             Ok(rest.min_by(|(a, _), (b, _)| a.cmp(b)).cloned())
@@ -111,8 +111,8 @@ impl Scrubber {
         &mut self,
         mut first_from: impl FnMut(&str) -> Result<Option<(String, Arc<PageFile>)>, Error>,
         budget_pages: u32,
-    ) -> Result<Scrubbed, Error> {
-        let mut found = Scrubbed::default();
+    ) -> Result<ScrubReport, Error> {
+        let mut found = ScrubReport::default();
         let mut present = None;
         while found.pages < budget_pages {
             if present.is_none() {
@@ -139,7 +139,7 @@ impl Scrubber {
             }
             self.done_pages += 1;
             found.pages += 1;
-            if let Some(rot) = look_at(file, self.done_pages, &mut found.adopted)? {
+            if let Some(rot) = check_page(file, self.done_pages, &mut found.adopted)? {
                 found.rot.push((name.clone(), rot));
             }
         }
@@ -148,7 +148,11 @@ impl Scrubber {
 }
 
 /// Compares a page with its sum, or adopts it.
-fn look_at(file: &PageFile, page_no: u32, adopted: &mut u32) -> Result<Option<Rot>, Error> {
+fn check_page(
+    file: &PageFile,
+    page_no: u32,
+    adopted: &mut u32,
+) -> Result<Option<CorruptPage>, Error> {
     match file.read_page(page_no) {
         Ok(page) => {
             if page.sum.is_none() && file.adopt(page_no)? {
@@ -159,9 +163,9 @@ fn look_at(file: &PageFile, page_no: u32, adopted: &mut u32) -> Result<Option<Ro
         Err(Error::Rot(rot)) => Ok(Some(rot)),
         // Cut off since its number was asked for.
         Err(Error::Refused { .. }) => Ok(None),
-        Err(error) => match file.page_sum(page_no)? {
+        Err(error) => match file.page_checksum(page_no)? {
             // The disk does not give it back, so it has to come from elsewhere.
-            Some(known) => Ok(Some(Rot {
+            Some(known) => Ok(Some(CorruptPage {
                 path: file.path().display().to_string(),
                 page_no,
                 index: known.index,
@@ -172,3 +176,7 @@ fn look_at(file: &PageFile, page_no: u32, adopted: &mut u32) -> Result<Option<Ro
         },
     }
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::ScrubReport as Scrubbed;

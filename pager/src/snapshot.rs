@@ -11,7 +11,7 @@
 //!   ones, or writes the pages that changed into them; that can be repeated, in whole or from the middle, with the same end.
 //!
 //! **All pages, or those that changed.** A node that holds everything up to a log index needs only the pages that an entry
-//! after it wrote; their [log indexes](crate::sums) say which these are ([`SnapshotSource::since`]). Such a snapshot names its
+//! after it wrote; their [log indexes](crate::checksums) say which these are ([`SnapshotSource::since`]). Such a snapshot names its
 //! *base*, and a sink takes it only on a node that has reached that base ([`SnapshotSink::begin_since`]). What the receiver's
 //! files hold beyond its own mark does no harm: those are committed entries too, so their pages come as well, or are
 //! redone. Databases that came since come whole, and those that went are not listed and are removed.
@@ -65,12 +65,12 @@
 //! # }
 //! ```
 
-mod early;
 mod format;
 mod install;
-mod part;
 mod sink;
 mod source;
+mod staging;
+mod writeback;
 
 pub use format::{MAX_DATABASES, STREAM_VERSION};
 pub use install::{

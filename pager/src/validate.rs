@@ -26,24 +26,24 @@
 
 mod freelist;
 pub(crate) mod header;
+mod page_usage;
 mod pointer_map;
 mod schema;
 mod source;
-mod survey;
-mod texts;
 mod tree;
+mod utf8;
 
 use std::fmt;
 
 pub use crate::format::{Header, TreeKind};
+pub use page_usage::MAX_PROBLEMS;
 pub use schema::SchemaEntry;
 pub use source::Source;
 pub(crate) use source::{OpenFile, Opened};
-pub use survey::MAX_PROBLEMS;
-pub use texts::{ForeignText, ForeignTexts};
+pub use utf8::{InvalidText, InvalidTexts};
 
 use crate::error::Error;
-use survey::Survey;
+use page_usage::PageUsage;
 
 /// What a database turned out to be.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,9 +105,9 @@ pub fn header<S: Source + ?Sized>(source: &S) -> Result<Header, Error> {
 pub fn examine<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
     let opened = source.open()?;
     let (header, pages) = header::read(&opened)?;
-    let mut survey = Survey::new(&opened, header, pages);
-    walk(&mut survey)?;
-    Ok(survey.report())
+    let mut usage = PageUsage::new(&opened, header, pages);
+    walk(&mut usage)?;
+    Ok(usage.report())
 }
 
 /// Looks at every page of a database in any of SQLite's encodings as [`examine`] does, but not at what its pointer map says: whoever takes
@@ -115,24 +115,24 @@ pub fn examine<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
 ///
 /// # Errors
 /// As there, but for the encoding.
-pub fn examine_texts<S: Source + ?Sized>(source: &S) -> Result<(Report, ForeignTexts), Error> {
+pub fn examine_texts<S: Source + ?Sized>(source: &S) -> Result<(Report, InvalidTexts), Error> {
     let opened = source.open()?;
     let (header, pages) = header::read_any(&opened)?;
-    let mut survey = Survey::new(&opened, header, pages);
-    survey.texts = (header.text_encoding == 1).then(ForeignTexts::default);
-    pointer_map::claim(&mut survey);
-    walk_without_pointer_map(&mut survey)?;
-    survey.unused();
-    survey.header = header;
-    let texts = survey.texts.take().unwrap_or_default();
-    Ok((survey.report(), texts))
+    let mut usage = PageUsage::new(&opened, header, pages);
+    usage.texts = (header.text_encoding == 1).then(InvalidTexts::default);
+    pointer_map::claim(&mut usage);
+    walk_without_pointer_map(&mut usage)?;
+    usage.unused();
+    usage.header = header;
+    let texts = usage.texts.take().unwrap_or_default();
+    Ok((usage.report(), texts))
 }
 
-fn walk(survey: &mut Survey<'_>) -> Result<(), Error> {
-    pointer_map::claim(survey);
-    freelist::walk(survey)?;
-    schema::walk(survey)?;
-    survey.unused();
+fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
+    pointer_map::claim(usage);
+    freelist::walk(usage)?;
+    schema::walk(usage)?;
+    usage.unused();
     Ok(())
 }
 
@@ -144,25 +144,25 @@ fn walk(survey: &mut Survey<'_>) -> Result<(), Error> {
 pub fn examine_replica<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
     let opened = source.open()?;
     let (header, pages) = header::read(&opened)?;
-    let mut survey = Survey::new(&opened, header, pages);
+    let mut usage = PageUsage::new(&opened, header, pages);
     if has_pointer_map(&header) {
-        walk_without_pointer_map(&mut survey)?;
-        survey.header = header;
+        walk_without_pointer_map(&mut usage)?;
+        usage.header = header;
     } else {
-        walk(&mut survey)?;
+        walk(&mut usage)?;
     }
-    Ok(survey.report())
+    Ok(usage.report())
 }
 
 fn has_pointer_map(header: &Header) -> bool {
     header.is_auto_vacuum() || header.incremental_vacuum
 }
 
-fn walk_without_pointer_map(survey: &mut Survey<'_>) -> Result<(), Error> {
-    survey.header.largest_root_page = 0;
-    survey.header.incremental_vacuum = false;
-    freelist::walk(survey)?;
-    schema::walk(survey)
+fn walk_without_pointer_map(usage: &mut PageUsage<'_>) -> Result<(), Error> {
+    usage.header.largest_root_page = 0;
+    usage.header.incremental_vacuum = false;
+    freelist::walk(usage)?;
+    schema::walk(usage)
 }
 
 /// The rows of the schema, as far as they can be read. The database's texts may be in any of SQLite's encodings.
@@ -172,7 +172,7 @@ fn walk_without_pointer_map(survey: &mut Survey<'_>) -> Result<(), Error> {
 pub fn schema<S: Source + ?Sized>(source: &S) -> Result<Vec<SchemaEntry>, Error> {
     let opened = source.open()?;
     let (header, pages) = header::read_any(&opened)?;
-    schema::entries(&mut Survey::new(&opened, header, pages))
+    schema::entries(&mut PageUsage::new(&opened, header, pages))
 }
 
 /// The pages of an auto-vacuum database that are of no use without its pointer map, whatever state that is in; `None` when
@@ -185,9 +185,9 @@ pub fn unused_without_pointer_map<S: Source + ?Sized>(
 ) -> Result<Option<Vec<u32>>, Error> {
     let opened = source.open()?;
     let (header, pages) = header::read(&opened)?;
-    let mut survey = Survey::new(&opened, header, pages);
-    walk_without_pointer_map(&mut survey)?;
-    Ok(survey.is_sound().then(|| survey.unused_pages().collect()))
+    let mut usage = PageUsage::new(&opened, header, pages);
+    walk_without_pointer_map(&mut usage)?;
+    Ok(usage.is_sound().then(|| usage.unused_pages().collect()))
 }
 
 /// Looks at every page as [`examine`] does, and refuses a database with anything wrong.
@@ -216,3 +216,7 @@ fn sound<S: Source + ?Sized>(source: &S, report: Report) -> Result<Report, Error
         }),
     }
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::{InvalidText as ForeignText, InvalidTexts as ForeignTexts};

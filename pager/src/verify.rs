@@ -1,7 +1,7 @@
 //! Looking at the files of a node that does not run, without changing anything.
 //!
 //! [`inspect`] says what there is, in a moment and without reading a page. [`verify`] reads every page of every
-//! database, compares it with its [sum](crate::sums), and looks at all that the crate keeps beside: the sums
+//! database, compares it with its [sum](crate::checksums), and looks at all that the crate keeps beside: the sums
 //! themselves, the mark, the decision about a snapshot; and at the [structure](crate::validate) of each database. What
 //! is damaged comes one by one, so that a directory that is nothing but damage takes no memory.
 //!
@@ -31,12 +31,12 @@ use std::sync::Arc;
 
 use ferrolite_wal::backend::BackendFile;
 
+use crate::checksums::{ChecksumReader, UNKNOWN_INDEX, page_checksum};
 use crate::directory::Directory;
 use crate::error::Error;
 use crate::mark::CheckpointMark;
 use crate::naming;
 use crate::snapshot::pending_install_in;
-use crate::sums::{SumsReader, UNKNOWN_INDEX, page_sum};
 use crate::validate::{self, Header};
 
 /// Where a node keeps its databases, and a snapshot that comes, in its data directory.
@@ -102,7 +102,7 @@ pub enum Incoming {
 /// What was looked at.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Verified {
+pub struct VerifyReport {
     /// Databases.
     pub databases: u64,
     /// Pages of them.
@@ -122,7 +122,7 @@ pub struct Damage {
     /// The file, by its path.
     pub file: String,
     /// Where in it.
-    pub place: Place,
+    pub place: Location,
     /// What is wrong.
     pub kind: DamageKind,
 }
@@ -130,7 +130,7 @@ pub struct Damage {
 /// Where in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Place {
+pub enum Location {
     /// The file as a whole.
     File,
     /// A page, counted from 1.
@@ -164,9 +164,9 @@ impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.file)?;
         match self.place {
-            Place::File => {}
-            Place::Page(page_no) => write!(f, ", page {page_no}")?,
-            Place::Offset(offset) => write!(f, ", byte {offset}")?,
+            Location::File => {}
+            Location::Page(page_no) => write!(f, ", page {page_no}")?,
+            Location::Offset(offset) => write!(f, ", byte {offset}")?,
         }
         match &self.kind {
             DamageKind::Rot {
@@ -217,7 +217,7 @@ pub fn inspect(dir: &Path) -> Result<Inspection, Error> {
 ///
 /// # Errors
 /// [`Error::Io`] when the system fails, other than in reading a page. Everything else that is wrong is damage.
-pub fn verify(dir: &Path, mut on_damage: impl FnMut(Damage)) -> Result<Verified, Error> {
+pub fn verify(dir: &Path, mut on_damage: impl FnMut(Damage)) -> Result<VerifyReport, Error> {
     verify_in(&Files::real(dir), &mut on_damage)
 }
 
@@ -303,8 +303,8 @@ pub fn inspect_in(files: &Files) -> Result<Inspection, Error> {
 
 fn inspect_database(databases: &Directory, name: String, file: String) -> Result<Database, Error> {
     let bytes = databases.len_of(&file)?.unwrap_or(0);
-    let mut sums = SumsReader::open(databases, &file)?;
-    let own = sums.as_ref().and_then(SumsReader::page_size);
+    let mut checksums = ChecksumReader::open(databases, &file)?;
+    let own = checksums.as_ref().and_then(ChecksumReader::page_size);
     let page_size = match own {
         Some(page_size) => Some(page_size),
         None => open(databases, &file)?
@@ -313,10 +313,10 @@ fn inspect_database(databases: &Directory, name: String, file: String) -> Result
     };
     let pages = page_size.map(|page_size| pages_of(bytes, page_size));
     let (mut known_pages, mut adopted_pages, mut newest_index) = (0, 0, None);
-    if let (Some(sums), Some(page_size)) = (&mut sums, page_size) {
-        sums.assume_page_size(page_size);
-        for page_no in 1..=pages.unwrap_or(0).min(sums.pages()) {
-            let Ok(Some(known)) = sums.get(page_no)? else {
+    if let (Some(checksums), Some(page_size)) = (&mut checksums, page_size) {
+        checksums.assume_page_size(page_size);
+        for page_no in 1..=pages.unwrap_or(0).min(checksums.pages()) {
+            let Ok(Some(known)) = checksums.get(page_no)? else {
                 continue;
             };
             known_pages += 1;
@@ -344,9 +344,9 @@ fn pages_of(bytes: u64, page_size: u32) -> u32 {
 ///
 /// # Errors
 /// Those of `verify`.
-pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<Verified, Error> {
-    let mut verified = Verified::default();
-    let mut on_damage = |verified: &mut Verified, damage| {
+pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<VerifyReport, Error> {
+    let mut verified = VerifyReport::default();
+    let mut on_damage = |verified: &mut VerifyReport, damage| {
         verified.damaged += 1;
         on_damage(damage);
     };
@@ -356,7 +356,7 @@ pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<Ver
         }
         Ok(Damage {
             file: file.display().to_string(),
-            place: Place::File,
+            place: Location::File,
             kind: DamageKind::Unreadable(error.to_string()),
         })
     };
@@ -380,22 +380,22 @@ pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<Ver
             continue;
         };
         let header = validate::header(&opened);
-        let sums = match SumsReader::open(&files.databases, &file) {
-            Ok(sums) => sums,
+        let checksums = match ChecksumReader::open(&files.databases, &file) {
+            Ok(checksums) => checksums,
             Err(error) => {
                 let damage = unreadable(&path, error)?;
                 on_damage(&mut verified, damage);
                 None
             }
         };
-        if let Some(sums) = sums {
+        if let Some(checksums) = checksums {
             let mut check = PageCheck {
                 path: &path,
                 file: &opened.file,
                 header: header.as_ref().ok(),
                 is_interrupted,
             };
-            check.run(sums, &mut verified, &mut on_damage)?;
+            check.run(checksums, &mut verified, &mut on_damage)?;
         } else if let Ok(header) = &header {
             let pages = u64::from(pages_of(opened.len()?, header.page_size));
             verified.pages += pages;
@@ -409,9 +409,9 @@ pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<Ver
             Ok(report) => report
                 .problems
                 .into_iter()
-                .map(|problem| (Place::Page(problem.page), problem.description))
+                .map(|problem| (Location::Page(problem.page), problem.description))
                 .collect(),
-            Err(error) => vec![(Place::File, error.to_string())],
+            Err(error) => vec![(Location::File, error.to_string())],
         };
         for (place, description) in problems {
             let damage = Damage {
@@ -445,22 +445,22 @@ struct PageCheck<'a> {
 impl PageCheck<'_> {
     fn run(
         &mut self,
-        mut sums: SumsReader,
-        verified: &mut Verified,
-        on_damage: &mut dyn FnMut(&mut Verified, Damage),
+        mut checksums: ChecksumReader,
+        verified: &mut VerifyReport,
+        on_damage: &mut dyn FnMut(&mut VerifyReport, Damage),
     ) -> Result<(), Error> {
-        let sums_damage = |offset, sums: &SumsReader| Damage {
-            file: sums.path().display().to_string(),
-            place: Place::Offset(offset),
+        let checksum_damage = |offset, checksums: &ChecksumReader| Damage {
+            file: checksums.path().display().to_string(),
+            place: Location::Offset(offset),
             kind: DamageKind::Sums,
         };
-        if sums.page_size().is_none() {
-            on_damage(verified, sums_damage(0, &sums));
+        if checksums.page_size().is_none() {
+            on_damage(verified, checksum_damage(0, &checksums));
         }
         if let Some(header) = self.header {
-            sums.assume_page_size(header.page_size);
+            checksums.assume_page_size(header.page_size);
         }
-        let Some(page_size) = sums.page_size() else {
+        let Some(page_size) = checksums.page_size() else {
             return Ok(());
         };
         let failed = |e| Error::io("read", self.path, e);
@@ -468,12 +468,12 @@ impl PageCheck<'_> {
         verified.pages += u64::from(pages);
         let mut page = vec![0; page_size as usize];
         let mut last_bad_sector = None;
-        for page_no in 1..=pages.max(sums.pages()) {
-            let known = match sums.get(page_no)? {
+        for page_no in 1..=pages.max(checksums.pages()) {
+            let known = match checksums.get(page_no)? {
                 Ok(known) => known,
                 Err(offset) => {
                     if last_bad_sector.replace(offset) != Some(offset) {
-                        on_damage(verified, sums_damage(offset, &sums));
+                        on_damage(verified, checksum_damage(offset, &checksums));
                     }
                     None
                 }
@@ -488,14 +488,14 @@ impl PageCheck<'_> {
                 Err(error) => {
                     let damage = Damage {
                         file: self.path.display().to_string(),
-                        place: Place::Page(page_no),
+                        place: Location::Page(page_no),
                         kind: DamageKind::Unreadable(error.to_string()),
                     };
                     on_damage(verified, damage);
                     continue;
                 }
             };
-            let found = (read == page.len()).then(|| page_sum(page_no, &page));
+            let found = (read == page.len()).then(|| page_checksum(page_no, &page));
             if found == Some(known.sum) {
                 continue;
             }
@@ -505,7 +505,7 @@ impl PageCheck<'_> {
             }
             let damage = Damage {
                 file: self.path.display().to_string(),
-                place: Place::Page(page_no),
+                place: Location::Page(page_no),
                 kind: DamageKind::Rot {
                     expected: known.sum,
                     found,
@@ -517,3 +517,7 @@ impl PageCheck<'_> {
         Ok(())
     }
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::{Location as Place, VerifyReport as Verified};

@@ -9,7 +9,7 @@ use std::fmt;
 use bytes::{Buf, BufMut};
 use sha2::{Digest, Sha256};
 
-use crate::{End, Entry, Name, Stretch};
+use crate::{End, Entry, LogRange, Name};
 
 /// A position in the log, with a checksum of the entries up to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -135,19 +135,19 @@ pub struct ChainCheck {
     /// Sorted by the link's index.
     snapshots: Vec<(Link, End)>,
     /// The log objects that the next one may follow or overlap.
-    window: Vec<Summed>,
+    window: Vec<ChecksummedRange>,
 }
 
 #[derive(Debug)]
-struct Summed {
-    name: Stretch,
+struct ChecksummedRange {
+    name: LogRange,
     /// The link that the object follows, then one for each entry.
     links: Vec<Link>,
     digests: Vec<u64>,
 }
 
-impl Summed {
-    fn new(name: Stretch, object: &LogObject) -> Self {
+impl ChecksummedRange {
+    fn new(name: LogRange, object: &LogObject) -> Self {
         let digests: Vec<u64> = object.entries.iter().map(digest).collect();
         let mut link = object.origin.follows;
         let mut links = vec![link];
@@ -191,8 +191,8 @@ impl ChainCheck {
     }
 
     /// Adds a log object, and returns its earliest conflict with the objects added before.
-    pub fn add_log(&mut self, name: Stretch, object: &LogObject) -> Option<Conflict> {
-        let new = Summed::new(name, object);
+    pub fn add_log(&mut self, name: LogRange, object: &LogObject) -> Option<Conflict> {
+        let new = ChecksummedRange::new(name, object);
         let before = name.first.saturating_sub(1);
         self.window.retain(|earlier| earlier.name.last >= before);
         let conflict = |index, other| Conflict {

@@ -91,7 +91,7 @@ pub enum Error {
 impl Error {
     /// Whether the same may work later without anybody changing the settings. A full bucket may be emptied.
     #[must_use]
-    pub fn is_passing(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         matches!(
             self,
             Self::Unreachable { .. } | Self::Busy { .. } | Self::Full { .. }

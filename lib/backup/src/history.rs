@@ -108,7 +108,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use super::*;
-    use crate::{Catalogue, Memory, Name, Stretch, Time};
+    use crate::{Catalogue, LogRange, Memory, Name, Time};
 
     /// Objects with the same name in several histories stay apart, and all histories are found.
     #[tokio::test]
@@ -117,7 +117,7 @@ mod tests {
         let histories = [History::ORIGINAL, History(0xab), History(u64::MAX)];
         for (history, count) in histories.into_iter().zip([1, 2500, 3]) {
             for index in 1..=count {
-                let name = Name::Log(Stretch {
+                let name = Name::Log(LogRange {
                     cluster,
                     first: index,
                     last: index,

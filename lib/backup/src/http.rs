@@ -32,7 +32,7 @@ pub(crate) use proxy::{Proxies, Proxy};
 pub type Body = Full<Bytes>;
 
 /// A connection that moves no bytes for this long is closed.
-const SILENCE: Duration = Duration::from_secs(10);
+const INACTIVITY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The wait for a response grows up to this limit for a server that accepts connections but responds slowly.
 const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A connection that was idle for longer is not reused: a firewall may have dropped it.
@@ -108,7 +108,7 @@ impl Connections {
             credentials,
             proxies: Proxies::default(),
             idle: Mutex::default(),
-            response_timeout: Mutex::new(SILENCE),
+            response_timeout: Mutex::new(INACTIVITY_TIMEOUT),
         }
     }
 
@@ -117,7 +117,7 @@ impl Connections {
         Self { proxies, ..self }
     }
 
-    /// Sends a request to `HOST` or `HOST:PORT` and returns the response, whose body may have up to `most` bytes. The request's URI is a
+    /// Sends a request to `HOST` or `HOST:PORT` and returns the response, whose body may have up to `limit` bytes. The request's URI is a
     /// path, and the caller sets the `Host` header.
     ///
     /// # Errors
@@ -126,9 +126,9 @@ impl Connections {
         &self,
         host: &str,
         request: Request<Body>,
-        most: usize,
+        limit: usize,
     ) -> Result<Response, String> {
-        let response = self.send(host, request, most).await;
+        let response = self.send(host, request, limit).await;
         response.map_err(|fault| fault.to_string())
     }
 
@@ -176,7 +176,7 @@ impl Connections {
         let timeout = *self.response_timeout.lock();
         let (response, latency) = connection.send(request, timeout, limit).await?;
         let needed = (latency * 2).max(timeout * 3 / 4);
-        *self.response_timeout.lock() = needed.clamp(SILENCE, MAX_RESPONSE_TIMEOUT);
+        *self.response_timeout.lock() = needed.clamp(INACTIVITY_TIMEOUT, MAX_RESPONSE_TIMEOUT);
         let mut idle = self.idle.lock();
         if idle.len() < MAX_IDLE_CONNECTIONS {
             idle.push((host.to_owned(), connection));

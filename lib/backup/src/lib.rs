@@ -47,26 +47,35 @@ mod bucket;
 mod catalogue;
 mod chain;
 mod config;
+mod deprecated;
 mod error;
 mod history;
 pub mod http;
 mod mac;
 mod name;
-mod piece;
+mod object;
 mod sys;
 mod time;
 
 pub use bucket::{
-    Answer, Bucket, Faults, Folder, MAX_OBJECT_BYTES, Memory, Object, Page, S3, list_all,
+    Bucket, BucketFuture, Faults, Folder, MAX_OBJECT_BYTES, Memory, Object, Page, S3, list_all,
 };
 pub use catalogue::{
-    Archive, Catalogue, ClockStep, Frontier, Moment, Plan, Refusal, Span, Target, TimeSearch,
-    Trouble, Until,
+    Archive, Catalogue, ClockStep, Defect, Frontier, Plan, PlanError, RestorePoint, Span, Target,
+    TimeSearch, Until,
 };
 pub use chain::{ChainCheck, Conflict, Link, LogObject, Origin};
-pub use config::{Config, Place, Store, duration};
+pub use config::{Config, Location, Store, duration};
 pub use error::Error;
 pub use history::{History, InvalidHistory};
-pub use name::{Cluster, End, MAX_ENTRIES, Name, NotAName, Part, Snapshot, Stretch};
-pub use piece::{Codec, Entry, Key, MAX_CONTENT_BYTES, Piece, Summary};
-pub use time::{CLOCK_TOLERANCE, NotATime, Time};
+pub use name::{Cluster, End, InvalidName, LogRange, MAX_ENTRIES, Name, Part, Snapshot};
+pub use object::{Codec, EncodedObject, Entry, Key, MAX_CONTENT_BYTES, Summary};
+pub use time::{CLOCK_TOLERANCE, InvalidTime, Time};
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::{
+    BucketFuture as Answer, Defect as Trouble, EncodedObject as Piece, InvalidName as NotAName,
+    InvalidTime as NotATime, Location as Place, LogRange as Stretch, PlanError as Refusal,
+    RestorePoint as Moment,
+};

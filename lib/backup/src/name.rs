@@ -60,7 +60,7 @@ pub struct Part {
 
 /// A stretch of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Stretch {
+pub struct LogRange {
     /// Whose log it is.
     pub cluster: Cluster,
     /// Index of the first entry, from 1.
@@ -75,7 +75,7 @@ pub struct Stretch {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Name {
     /// Entries of the log.
-    Log(Stretch),
+    Log(LogRange),
     /// A part of a snapshot.
     Part(Part),
     /// Says that a snapshot is complete.
@@ -85,7 +85,7 @@ pub enum Name {
 /// A text that is not the name of an object in a backup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not the name of an object in a backup")]
-pub struct NotAName(String);
+pub struct InvalidName(String);
 
 impl Cluster {
     /// What all names of its objects begin with.
@@ -108,12 +108,12 @@ impl fmt::Debug for Cluster {
 }
 
 impl FromStr for Cluster {
-    type Err = NotAName;
+    type Err = InvalidName;
 
-    fn from_str(text: &str) -> Result<Self, NotAName> {
+    fn from_str(text: &str) -> Result<Self, InvalidName> {
         let number = u128::from_str_radix(text, 16).ok().map(Self);
         let number = number.filter(|number| number.to_string() == text);
-        number.ok_or_else(|| NotAName(text.to_owned()))
+        number.ok_or_else(|| InvalidName(text.to_owned()))
     }
 }
 
@@ -154,7 +154,7 @@ impl fmt::Display for Part {
     }
 }
 
-impl fmt::Display for Stretch {
+impl fmt::Display for LogRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let until = self.until.compact();
         write!(
@@ -176,12 +176,12 @@ impl fmt::Display for Name {
 }
 
 impl FromStr for Name {
-    type Err = NotAName;
+    type Err = InvalidName;
 
-    fn from_str(text: &str) -> Result<Self, NotAName> {
+    fn from_str(text: &str) -> Result<Self, InvalidName> {
         // What reads another way of writing the same is caught by writing it again.
         let name = read(text).filter(|name| name.is_possible() && name.to_string() == text);
-        name.ok_or_else(|| NotAName(text.to_owned()))
+        name.ok_or_else(|| InvalidName(text.to_owned()))
     }
 }
 
@@ -190,7 +190,7 @@ impl Name {
     #[must_use]
     pub fn cluster(&self) -> Cluster {
         match self {
-            Self::Log(stretch) => stretch.cluster,
+            Self::Log(range) => range.cluster,
             Self::Part(part) => part.snapshot.cluster,
             Self::End(end) => end.snapshot.cluster,
         }
@@ -200,11 +200,11 @@ impl Name {
         let is_snapshot =
             |snapshot: &Snapshot| snapshot.base <= snapshot.index && snapshot.index <= LAST_INDEX;
         match self {
-            Self::Log(stretch) => {
-                0 < stretch.first
-                    && stretch.first <= stretch.last
-                    && stretch.last - stretch.first < MAX_ENTRIES
-                    && stretch.last <= LAST_INDEX
+            Self::Log(range) => {
+                0 < range.first
+                    && range.first <= range.last
+                    && range.last - range.first < MAX_ENTRIES
+                    && range.last <= LAST_INDEX
             }
             Self::Part(part) => is_snapshot(&part.snapshot),
             Self::End(end) => {
@@ -221,7 +221,7 @@ fn read(text: &str) -> Option<Name> {
     let cluster = cluster.parse().ok()?;
     if let Some(rest) = rest.strip_prefix("log/") {
         let mut words = rest.splitn(3, '-');
-        return Some(Name::Log(Stretch {
+        return Some(Name::Log(LogRange {
             cluster,
             first: words.next()?.parse().ok()?,
             last: words.next()?.parse().ok()?,
@@ -267,7 +267,7 @@ mod tests {
         };
         let time = Time::from_micros(1_797_516_185_123_456);
         let names = [
-            Name::Log(Stretch {
+            Name::Log(LogRange {
                 cluster,
                 first: 1201,
                 last: 1250,

@@ -25,7 +25,7 @@ pub struct Time(u64);
 #[error(
     "{0:?} is no time: expected one like 2026-12-17 14:03:05, which is UTC, or with an offset: 2026-12-17T15:03:05+01:00"
 )]
-pub struct NotATime(String);
+pub struct InvalidTime(String);
 
 impl Time {
     /// The moment so many microseconds after the beginning of 1970. There is none after the year 9999.
@@ -113,11 +113,11 @@ impl fmt::Display for Time {
 }
 
 impl FromStr for Time {
-    type Err = NotATime;
+    type Err = InvalidTime;
 
     /// Reads `YYYY-MM-DD[( |T)HH:MM[:SS[.FRACTION]]][Z|±HH:MM]`. Without an offset it is UTC.
-    fn from_str(text: &str) -> Result<Self, NotATime> {
-        read(text.trim()).ok_or_else(|| NotATime(text.to_owned()))
+    fn from_str(text: &str) -> Result<Self, InvalidTime> {
+        read(text.trim()).ok_or_else(|| InvalidTime(text.to_owned()))
     }
 }
 
@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn as_people_write_them() {
+    fn parses_user_input() {
         let known = Time::from_micros(1_797_516_185 * SECOND);
         for text in [
             "2026-12-17 14:03:05",

@@ -45,7 +45,7 @@ impl<'d> Commands<'d> {
 
     /// Applies the command that the reader stands before.
     pub fn apply(&mut self, reader: &mut FileReader) -> Result<()> {
-        let place = reader.place();
+        let place = reader.location();
         let [format, kind, ..] = reader.array::<8>()?;
         if format != 1 {
             return Err(place.expected(format!("a command of format 1, not {format}")));
@@ -64,7 +64,7 @@ impl<'d> Commands<'d> {
     }
 
     fn frames(&mut self, reader: &mut FileReader) -> Result<()> {
-        let place = reader.place();
+        let place = reader.location();
         let (frames, commits) = Frames::read(reader)?;
         if !commits {
             if self.pending.len() == MAX_PENDING {
@@ -98,7 +98,7 @@ impl Frames {
         let _truncate = reader.u32()?;
         let [commits, ..] = reader.array::<4>()?;
         let count = u64::from(reader.u32()?);
-        let place = reader.place();
+        let place = reader.location();
         let page_bytes = reader.u16()?;
         if page_bytes < 512 || !page_bytes.is_power_of_two() {
             let expected = format!("a page size, a power of two from 512 on, not {page_bytes}");
@@ -122,17 +122,17 @@ impl Frames {
 
     fn write(&self, reader: &mut FileReader, to: &mut Transaction<'_>) -> Result<()> {
         /// Numbers that are read at once.
-        const AT_ONCE: u16 = 512;
+        const BATCH_PAGES: u16 = 512;
         let mut page = vec![0; self.page_bytes];
         let pages_at = self.numbers_at + self.count * 8;
-        for first in (0..self.count).step_by(AT_ONCE.into()) {
+        for first in (0..self.count).step_by(BATCH_PAGES.into()) {
             reader.seek(self.numbers_at + first * 8)?;
-            let numbers: Vec<u64> = (first..self.count.min(first + u64::from(AT_ONCE)))
+            let numbers: Vec<u64> = (first..self.count.min(first + u64::from(BATCH_PAGES)))
                 .map(|_| reader.u64())
                 .collect::<Result<_>>()?;
             reader.seek(pages_at + first * self.page_bytes as u64)?;
             for number in numbers {
-                let place = reader.place();
+                let place = reader.location();
                 reader.fill(&mut page)?;
                 to.write(number, &page, &place)?;
             }

@@ -10,7 +10,7 @@ use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::error::{Error, Place, Result};
+use crate::error::{Error, Location, Result};
 use crate::sys;
 
 const BUFFER_BYTES: usize = 256 << 10;
@@ -61,9 +61,9 @@ pub(crate) struct Transaction<'d> {
     /// How many pages are there.
     present: u64,
     /// The highest page that there may be.
-    most: u64,
+    max_page: u64,
     /// How many pages page 1 says there are, and where.
-    says: Option<(u64, Place)>,
+    declared_size: Option<(u64, Location)>,
 }
 
 impl Databases {
@@ -95,7 +95,7 @@ impl Databases {
     }
 
     /// Begins a transaction of up to so many pages, which is read from `place` on.
-    pub fn begin(&mut self, name: &str, pages: u64, place: &Place) -> Result<Transaction<'_>> {
+    pub fn begin(&mut self, name: &str, pages: u64, place: &Location) -> Result<Transaction<'_>> {
         let state = match self.found.get(name) {
             Some(state) => state.clone(),
             None if self.found.len() == MAX_DATABASES => {
@@ -117,8 +117,8 @@ impl Databases {
             position: 0,
             present: state.pages,
             // SQLite leaves out one page, the one with the bytes that it locks.
-            most: state.pages + pages + 1,
-            says: None,
+            max_page: state.pages + pages + 1,
+            declared_size: None,
             state,
             databases: self,
         })
@@ -173,11 +173,11 @@ impl State {
 impl Transaction<'_> {
     /// Says that there are more pages than it was begun for.
     pub fn allow(&mut self, pages: u64) {
-        self.most += pages;
+        self.max_page += pages;
     }
 
     /// Writes a page, which was read at `place`.
-    pub fn write(&mut self, number: u64, page: &[u8], place: &Place) -> Result<()> {
+    pub fn write(&mut self, number: u64, page: &[u8], place: &Location) -> Result<()> {
         if self.state.page_bytes == 0 {
             self.state.page_bytes = page.len();
         }
@@ -186,14 +186,14 @@ impl Transaction<'_> {
             let expected = format!("pages of {expected} bytes as before, not of {found}");
             return Err(place.clone().expected(expected));
         }
-        if !(1..=self.most).contains(&number) {
-            let expected = format!("a page from 1 to {}, not {number}", self.most);
+        if !(1..=self.max_page).contains(&number) {
+            let expected = format!("a page from 1 to {}, not {number}", self.max_page);
             return Err(place.clone().expected(expected));
         }
         if number == 1
             && let Some(size) = page.get(SIZE).and_then(|size| size.first_chunk())
         {
-            self.says = Some((u32::from_be_bytes(*size).into(), place.clone()));
+            self.declared_size = Some((u32::from_be_bytes(*size).into(), place.clone()));
         }
         let at = (number - 1) * page.len() as u64;
         if let Some(file) = &mut self.file {
@@ -205,8 +205,8 @@ impl Transaction<'_> {
     }
 
     /// Has the transaction count, which ends at `place`.
-    pub fn commit(mut self, place: &Place) -> Result<()> {
-        if let Some((pages, place)) = self.says.take() {
+    pub fn commit(mut self, place: &Location) -> Result<()> {
+        if let Some((pages, place)) = self.declared_size.take() {
             if pages == 0 {
                 return self.databases.remove(&self.name);
             }
@@ -243,7 +243,7 @@ impl Transaction<'_> {
             .unwrap_or_else(|| Path::new("").into());
         Error::Io {
             doing: "write",
-            place: Place {
+            place: Location {
                 path,
                 offset: self.position,
                 unpacked: false,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::command::Commands;
 use crate::databases::{Database, Databases};
-use crate::error::{Place, Result};
+use crate::error::{Location, Result};
 use crate::listing::{Closed, Listing, Snapshot};
 use crate::lock::Lock;
 use crate::members::{self, Member};
@@ -34,7 +34,7 @@ pub struct Directory {
     segments: Vec<Segment>,
     last_entry: Option<Position>,
     members: Vec<Member>,
-    cut_off: Option<Place>,
+    torn_write: Option<Location>,
     /// Held for as long as the directory is read.
     _lock: Option<Lock>,
 }
@@ -69,7 +69,7 @@ impl Directory {
             segments: Vec::new(),
             last_entry: covered,
             members: members.unwrap_or_default(),
-            cut_off: None,
+            torn_write: None,
         };
         log.read(&listing)?;
         Ok(Some(Self {
@@ -79,7 +79,7 @@ impl Directory {
             segments: log.segments,
             last_entry: log.last_entry,
             members: log.members,
-            cut_off: log.cut_off,
+            torn_write: log.torn_write,
             _lock: lock,
         }))
     }
@@ -111,8 +111,15 @@ impl Directory {
     /// Where a crash has cut off the last write, if that is to be seen. What was written there was acknowledged to nobody, and is left
     /// out.
     #[must_use]
-    pub fn cut_off(&self) -> Option<&Place> {
-        self.cut_off.as_ref()
+    pub fn torn_write(&self) -> Option<&Location> {
+        self.torn_write.as_ref()
+    }
+
+    // The former name, kept for compatibility.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cut_off(&self) -> Option<&Location> {
+        self.torn_write()
     }
 
     /// The names of the databases, in order. That reads all of them.
@@ -160,7 +167,7 @@ struct Log {
     segments: Vec<Segment>,
     last_entry: Option<Position>,
     members: Vec<Member>,
-    cut_off: Option<Place>,
+    torn_write: Option<Location>,
 }
 
 impl Log {
@@ -186,10 +193,10 @@ impl Log {
         }
         let mut newest = None;
         for open in &listing.open {
-            let before = self.cut_off.take();
+            let before = self.torn_write.take();
             let visit = |entry, reader: &mut FileReader| self.visit(entry, reader);
-            let (segment, cut_off) = Segment::recover(&open.path, next, visit)?;
-            self.cut_off = cut_off.or_else(|| before.clone());
+            let (segment, torn_write) = Segment::recover(&open.path, next, visit)?;
+            self.torn_write = torn_write.or_else(|| before.clone());
             let Some(segment) = segment else { continue };
             // They are written one after the other.
             if let Some(before) = before {
@@ -215,7 +222,7 @@ impl Log {
         }
         // Every log begins with the members. If this one does not, a snapshot is missing, and these are later entries.
         if entry.index == 1 && entry.kind != Kind::Configuration {
-            return Err(reader.place().expected("entry 1, a configuration"));
+            return Err(reader.location().expected("entry 1, a configuration"));
         }
         self.last_entry = Some(Position {
             term: entry.term,
@@ -236,8 +243,8 @@ fn chain(closed: &[Closed]) -> &[Closed] {
     closed.get(skipped..).unwrap_or_default()
 }
 
-fn begin(path: &Arc<Path>) -> Place {
-    Place {
+fn begin(path: &Arc<Path>) -> Location {
+    Location {
         path: Arc::clone(path),
         offset: 0,
         unpacked: false,

@@ -10,7 +10,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// A byte of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct Location {
     /// The file.
     pub path: Arc<Path>,
     /// The byte, from 0.
@@ -19,7 +19,7 @@ pub struct Place {
     pub unpacked: bool,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { path, offset, .. } = self;
         let unpacked = if self.unpacked {
@@ -39,7 +39,7 @@ pub enum Error {
     #[error("{place}: expected {expected}")]
     Damaged {
         /// Where that shows.
-        place: Place,
+        place: Location,
         /// What should be there, and mostly what is there instead.
         expected: String,
     },
@@ -49,7 +49,7 @@ pub enum Error {
         /// What was being done: "read" or "write".
         doing: &'static str,
         /// To what.
-        place: Place,
+        place: Location,
         /// The system's reason.
         source: io::Error,
     },
@@ -64,7 +64,7 @@ pub enum Error {
 impl Error {
     /// An error of the system, at the beginning of a file or directory.
     pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
-        let place = Place {
+        let place = Location {
             path: path.into(),
             offset: 0,
             unpacked: false,
@@ -77,7 +77,7 @@ impl Error {
     }
 }
 
-impl Place {
+impl Location {
     /// The error that something else should be here.
     pub(crate) fn expected(self, expected: impl Into<String>) -> Error {
         Error::Damaged {

@@ -54,6 +54,10 @@ mod wal;
 
 pub use databases::Database;
 pub use directory::{Directory, Position};
-pub use error::{Error, Place, Result};
+pub use error::{Error, Location, Result};
 pub use members::{Member, Role};
 pub use metadata::Vote;
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::Location as Place;

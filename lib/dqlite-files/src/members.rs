@@ -33,10 +33,10 @@ pub enum Role {
 /// Reads a configuration, up to the end that is set.
 pub(crate) fn read<R: Read>(reader: &mut Reader<R>) -> Result<Vec<Member>> {
     if reader.left() > MAX_BYTES {
-        let place = reader.place();
+        let place = reader.location();
         return Err(place.expected(format!("a configuration of at most {MAX_BYTES} bytes")));
     }
-    let place = reader.place();
+    let place = reader.location();
     let format = reader.u8()?;
     if format != 1 {
         return Err(place.expected(format!("a configuration of format 1, not {format}")));
@@ -46,7 +46,7 @@ pub(crate) fn read<R: Read>(reader: &mut Reader<R>) -> Result<Vec<Member>> {
     for _ in 0..count {
         let id = reader.u64()?;
         let address = reader.text()?;
-        let place = reader.place();
+        let place = reader.location();
         let role = match reader.u8()? {
             0 => Role::Standby,
             1 => Role::Voter,

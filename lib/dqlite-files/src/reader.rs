@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crc::{Algorithm, Crc, Table};
 
-use crate::error::{Error, Place, Result};
+use crate::error::{Error, Location, Result};
 
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -33,7 +33,7 @@ pub(crate) static CHECKSUM: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&AL
 #[derive(Debug)]
 pub(crate) struct Reader<R> {
     inner: R,
-    place: Place,
+    place: Location,
     end: u64,
 }
 
@@ -84,7 +84,7 @@ impl FileReader {
 
 impl<R: Read> Reader<R> {
     pub fn new(inner: R, path: Arc<Path>, end: u64, unpacked: bool) -> Self {
-        let place = Place {
+        let place = Location {
             path,
             offset: 0,
             unpacked,
@@ -93,7 +93,7 @@ impl<R: Read> Reader<R> {
     }
 
     /// Where the next field is.
-    pub fn place(&self) -> Place {
+    pub fn location(&self) -> Location {
         self.place.clone()
     }
 
@@ -143,7 +143,7 @@ impl<R: Read> Reader<R> {
 
     /// Says that something ends before `wanted` more bytes.
     pub fn too_short(&self, wanted: u64) -> Error {
-        self.place()
+        self.location()
             .expected(format!("{wanted} more bytes, which are not there"))
     }
 
@@ -153,11 +153,11 @@ impl<R: Read> Reader<R> {
             .get_ref()
             .is_some_and(|inner| inner.is::<lz4_flex::frame::Error>())
         {
-            return self.place().expected("intact LZ4 data");
+            return self.location().expected("intact LZ4 data");
         }
         Error::Io {
             doing: "read",
-            place: self.place(),
+            place: self.location(),
             source,
         }
     }
@@ -186,7 +186,7 @@ impl<R: Read> Reader<R> {
 
     /// A `u64` that has to be 1: the version of all of dqlite's formats.
     pub fn format(&mut self) -> Result<()> {
-        let place = self.place();
+        let place = self.location();
         match self.u64()? {
             1 => Ok(()),
             other => Err(place.expected(format!("format 1, not {other}"))),
@@ -195,7 +195,7 @@ impl<R: Read> Reader<R> {
 
     /// A text that ends with a NUL.
     pub fn text(&mut self) -> Result<String> {
-        let place = self.place();
+        let place = self.location();
         let mut bytes = Vec::new();
         loop {
             match self.u8()? {

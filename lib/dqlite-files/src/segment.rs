@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::error::{Error, Place, Result};
+use crate::error::{Error, Location, Result};
 use crate::reader::{FileReader, Reader};
 
 /// Most entries in a batch. dqlite reads no more either: as many of the smallest kind fill a segment.
@@ -35,7 +35,7 @@ pub(crate) struct Segment {
     pub is_closed: bool,
 }
 
-struct Head {
+struct EntryHeader {
     term: u64,
     kind: Kind,
     bytes: u32,
@@ -43,7 +43,7 @@ struct Head {
 
 /// What is where a batch may begin.
 enum Found {
-    Batch(Vec<Head>),
+    Batch(Vec<EntryHeader>),
     /// The end of the file, or zeros.
     Nothing,
 }
@@ -55,18 +55,18 @@ impl Segment {
         reader.format()?;
         let mut index = self.first;
         while index <= self.last {
-            let place = reader.place();
-            let Found::Batch(heads) = batch(&mut reader)? else {
+            let place = reader.location();
+            let Found::Batch(headers) = batch(&mut reader)? else {
                 let missing = self.last - index + 1;
                 return Err(place.expected(format!("{missing} more entries")));
             };
-            if heads.len() as u64 > self.last - index + 1 {
+            if headers.len() as u64 > self.last - index + 1 {
                 return Err(place.expected(format!("no entry after that with index {}", self.last)));
             }
-            index = visit_batch(&mut reader, heads, index, &mut visit)?;
+            index = visit_batch(&mut reader, headers, index, &mut visit)?;
         }
         if self.is_closed && reader.left() > 0 {
-            return Err(reader.place().expected("the end of the file"));
+            return Err(reader.location().expected("the end of the file"));
         }
         Ok(())
     }
@@ -77,9 +77,9 @@ impl Segment {
         path: &Arc<Path>,
         first: u64,
         mut visit: impl FnMut(Entry, &mut FileReader) -> Result<()>,
-    ) -> Result<(Option<Self>, Option<Place>)> {
+    ) -> Result<(Option<Self>, Option<Location>)> {
         let mut reader = Reader::open(path)?;
-        let place = reader.place();
+        let place = reader.location();
         if reader.end() < 8 {
             return Ok((None, (reader.end() > 0).then_some(place)));
         }
@@ -89,11 +89,11 @@ impl Segment {
             other => return Err(place.expected(format!("format 1, not {other}"))),
         }
         let mut next = first;
-        let cut_off = loop {
-            let place = reader.place();
+        let torn_write = loop {
+            let place = reader.location();
             match batch(&mut reader) {
-                Ok(Found::Batch(heads)) => {
-                    next = visit_batch(&mut reader, heads, next, &mut visit)?;
+                Ok(Found::Batch(headers)) => {
+                    next = visit_batch(&mut reader, headers, next, &mut visit)?;
                 }
                 Ok(Found::Nothing) => break None,
                 // A crash has cut the last write off, which was promised to nobody.
@@ -107,7 +107,7 @@ impl Segment {
             last: next - 1,
             is_closed: false,
         });
-        Ok((segment, cut_off))
+        Ok((segment, torn_write))
     }
 }
 
@@ -116,10 +116,10 @@ fn batch(reader: &mut FileReader) -> Result<Found> {
     if reader.left() == 0 {
         return Ok(Found::Nothing);
     }
-    let place = reader.place();
+    let place = reader.location();
     let header_sum = reader.u32()?;
     let data_sum = reader.u32()?;
-    let counted = reader.place();
+    let counted = reader.location();
     let count = reader.u64()?;
     if (header_sum, data_sum, count) == (0, 0, 0) {
         return Ok(Found::Nothing);
@@ -135,10 +135,10 @@ fn batch(reader: &mut FileReader) -> Result<Found> {
         return Err(place.expected("the checksum of the header that follows"));
     }
     reader.seek(counted.offset + 8)?;
-    let mut heads = Vec::new();
+    let mut headers = Vec::new();
     let mut data_bytes = 0;
     for _ in 0..count {
-        let place = reader.place();
+        let place = reader.location();
         let term = reader.u64()?;
         let [kind, ..] = reader.array::<4>()?;
         let bytes = reader.u32()?;
@@ -151,23 +151,23 @@ fn batch(reader: &mut FileReader) -> Result<Found> {
             }
         };
         data_bytes += u64::from(bytes);
-        heads.push(Head { term, kind, bytes });
+        headers.push(EntryHeader { term, kind, bytes });
     }
     if reader.checksum(data_bytes)? != data_sum {
         return Err(place.expected("the checksum of the data that follows"));
     }
-    Ok(Found::Batch(heads))
+    Ok(Found::Batch(headers))
 }
 
 /// Gives the entries of a batch to `visit`. Returns the index after the last one.
 fn visit_batch(
     reader: &mut FileReader,
-    heads: Vec<Head>,
+    headers: Vec<EntryHeader>,
     first: u64,
     visit: &mut impl FnMut(Entry, &mut FileReader) -> Result<()>,
 ) -> Result<u64> {
     let mut index = first;
-    for Head { term, kind, bytes } in heads {
+    for EntryHeader { term, kind, bytes } in headers {
         let end = reader.offset() + u64::from(bytes);
         let end_of_file = reader.set_end(end);
         visit(Entry { index, term, kind }, reader)?;
@@ -175,7 +175,7 @@ fn visit_batch(
         reader.seek(end)?;
         index = index
             .checked_add(1)
-            .ok_or_else(|| reader.place().expected("an index below 2^64"))?;
+            .ok_or_else(|| reader.location().expected("an index below 2^64"))?;
     }
     Ok(index)
 }

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Read};
 use lz4_flex::frame::FrameDecoder;
 
 use crate::databases::Databases;
-use crate::error::{Place, Result};
+use crate::error::{Location, Result};
 use crate::listing::Snapshot;
 use crate::members::{self, Member};
 use crate::reader::{FileReader, Reader};
@@ -21,13 +21,13 @@ impl Snapshot {
     pub fn members(&self) -> Result<Vec<Member>> {
         let mut reader = Reader::open(&self.meta)?;
         reader.format()?;
-        let place = reader.place();
+        let place = reader.location();
         let sum = reader.u64()?;
         if reader.left() > members::MAX_BYTES {
-            let most = members::MAX_BYTES;
+            let limit = members::MAX_BYTES;
             return Err(reader
-                .place()
-                .expected(format!("at most {most} more bytes")));
+                .location()
+                .expected(format!("at most {limit} more bytes")));
         }
         if u64::from(reader.checksum(reader.left())?) != sum {
             return Err(place.expected("the checksum of what follows"));
@@ -52,13 +52,13 @@ impl Snapshot {
         reader.seek(0)?;
         if begins != LZ4_MAGIC {
             restore(&mut reader, databases)?;
-            return expect_end(reader.left() == 0, reader.place());
+            return expect_end(reader.left() == 0, reader.location());
         }
-        let packed = FrameDecoder::new(Packed {
+        let compressed = FrameDecoder::new(CompressedFile {
             file: reader,
             has_ended: false,
         });
-        let mut reader = Reader::new(packed, self.path.clone(), u64::MAX, true);
+        let mut reader = Reader::new(compressed, self.path.clone(), u64::MAX, true);
         restore(&mut reader, databases)?;
         // The frame's end has the checksum of all that was unpacked, and is looked at only if one asks for more.
         let more = match reader.inner().read(&mut [0]) {
@@ -66,17 +66,17 @@ impl Snapshot {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => 0,
             more => more.map_err(|error| reader.failed(error))?,
         };
-        expect_end(more == 0, reader.place())?;
-        let packed = reader.inner().get_ref();
-        let place = packed.file.place();
-        match packed.has_ended {
+        expect_end(more == 0, reader.location())?;
+        let compressed = reader.inner().get_ref();
+        let place = compressed.file.location();
+        match compressed.has_ended {
             true => Err(place.expected("the end of the LZ4 frame")),
-            false => expect_end(packed.file.left() == 0, place),
+            false => expect_end(compressed.file.left() == 0, place),
         }
     }
 }
 
-fn expect_end(is_there: bool, place: Place) -> Result<()> {
+fn expect_end(is_there: bool, place: Location) -> Result<()> {
     match is_there {
         true => Ok(()),
         false => Err(place.expected("the end of the snapshot")),
@@ -93,7 +93,7 @@ fn restore<R: Read>(reader: &mut Reader<R>, databases: &mut Databases) -> Result
 }
 
 fn restore_database<R: Read>(reader: &mut Reader<R>, databases: &mut Databases) -> Result<()> {
-    let begins = reader.place();
+    let begins = reader.location();
     let name = reader.padded_text()?;
     let main_bytes = reader.u64()?;
     let wal_bytes = reader.u64()?;
@@ -102,7 +102,7 @@ fn restore_database<R: Read>(reader: &mut Reader<R>, databases: &mut Databases) 
         return Ok(());
     }
     let mut page = Vec::new();
-    let mut place = reader.place();
+    let mut place = reader.location();
     let mut pages = 0;
     if main_bytes > 0 {
         page = reader.array::<512>()?.to_vec();
@@ -122,7 +122,7 @@ fn restore_database<R: Read>(reader: &mut Reader<R>, databases: &mut Databases) 
     let mut transaction = databases.begin(&name, pages, &begins)?;
     for number in 1..=pages {
         if number > 1 {
-            place = reader.place();
+            place = reader.location();
             reader.fill(&mut page)?;
         }
         transaction.write(number, &page, &place)?;
@@ -145,12 +145,12 @@ fn page_bytes(page: &[u8]) -> usize {
 }
 
 /// The file that is unpacked. `FrameDecoder` takes one that ends too early for one that ends.
-struct Packed {
+struct CompressedFile {
     file: FileReader,
     has_ended: bool,
 }
 
-impl Read for Packed {
+impl Read for CompressedFile {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.file.read_some(buffer)?;
         self.has_ended |= read == 0 && !buffer.is_empty();

@@ -198,7 +198,7 @@ pub fn snapshot(databases: &[(&str, Vec<u8>, Vec<u8>)]) -> Vec<u8> {
 ///
 /// # Errors
 /// When it cannot be compressed.
-pub fn packed(snapshot: &[u8]) -> io::Result<Vec<u8>> {
+pub fn compressed(snapshot: &[u8]) -> io::Result<Vec<u8>> {
     let info = FrameInfo::new()
         .block_size(BlockSize::Max64KB)
         .block_mode(BlockMode::Linked)
@@ -288,3 +288,7 @@ fn checksum(bytes: &[u8]) -> u32 {
         })
     })
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::compressed as packed;

@@ -15,12 +15,12 @@ const MAGIC: u32 = 0x377f_0682;
 
 /// SQLite's checksum of a log: two sums, over words in the order of bytes that the header says.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sum {
+pub(crate) struct Checksum {
     is_big_endian: bool,
     values: (u32, u32),
 }
 
-impl Sum {
+impl Checksum {
     pub fn new(is_big_endian: bool) -> Self {
         Self {
             is_big_endian,
@@ -51,13 +51,13 @@ pub(crate) struct Header {
     page_bytes: usize,
     frames: u64,
     salts: [u8; 8],
-    sum: Sum,
+    sum: Checksum,
 }
 
 impl Header {
     /// Reads the header of a log of so many bytes.
     pub fn read<R: Read>(reader: &mut Reader<R>, bytes: u64) -> Result<Self> {
-        let place = reader.place();
+        let place = reader.location();
         let header = reader.array::<32>()?;
         let number = |at: usize| {
             let field = header.get(at..).and_then(|field| field.first_chunk());
@@ -66,9 +66,9 @@ impl Header {
         if number(0) & !1 != MAGIC {
             return Err(place.expected("the beginning of a write-ahead log of SQLite"));
         }
-        let mut sum = Sum::new(number(0) & 1 == 1);
-        let (summed, stands) = header.split_at(24);
-        if sum.add(summed) != stands {
+        let mut sum = Checksum::new(number(0) & 1 == 1);
+        let (summed, stored) = header.split_at(24);
+        if sum.add(summed) != stored {
             return Err(place.expected("the checksum of the log's header"));
         }
         let page_bytes = number(8);
@@ -103,16 +103,16 @@ impl Header {
         let mut page = vec![0; self.page_bytes];
         let mut is_whole = true;
         for _ in 0..self.frames {
-            let place = reader.place();
+            let place = reader.location();
             let counted = reader.array::<8>()?;
             let salts = reader.array::<8>()?;
-            let stands = reader.array::<8>()?;
+            let stored = reader.array::<8>()?;
             reader.fill(&mut page)?;
             if salts != self.salts {
                 return Err(place.expected("a page that belongs to this log, by its salts"));
             }
             sum.add(&counted);
-            if sum.add(&page) != stands {
+            if sum.add(&page) != stored {
                 return Err(place.expected("the checksum of a page in a log"));
             }
             let [n0, n1, n2, n3, commit @ ..] = counted;
@@ -122,7 +122,7 @@ impl Header {
         match is_whole {
             true => Ok(()),
             false => Err(reader
-                .place()
+                .location()
                 .expected("a log that ends with a whole transaction")),
         }
     }

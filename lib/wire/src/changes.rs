@@ -6,17 +6,17 @@
 //!
 //! For people and programs that read no such bytes each change is also a line of JSON ([`json`]).
 
+mod encoding;
 mod history;
 pub mod json;
 mod position;
-mod stored;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 pub use self::history::{FullPosition, History, InvalidPosition};
-pub use self::position::{NoPosition, Position};
+pub use self::position::{InvalidBarePosition, Position};
 use crate::{Value, WireError};
 
 /// Some changes of one transaction, in their order. None at all say how far the feed has been read.
@@ -104,12 +104,19 @@ pub struct Definition {
 impl RowChange {
     /// `insert`, `update` or `delete`.
     #[must_use]
-    pub fn deed(&self) -> &'static str {
+    pub fn operation(&self) -> &'static str {
         match (&self.before, &self.after) {
             (None, _) => "insert",
             (Some(_), Some(_)) => "update",
             (Some(_), None) => "delete",
         }
+    }
+
+    // The former name, kept for compatibility.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn deed(&self) -> &'static str {
+        self.operation()
     }
 }
 
@@ -142,7 +149,7 @@ impl Changes {
     /// # Errors
     /// [`WireError::TooLarge`].
     pub fn encode(&self) -> Result<Bytes, WireError> {
-        stored::encode(self)
+        encoding::encode(self)
     }
 
     /// Reads what [`encode`](Self::encode) has written.
@@ -150,6 +157,10 @@ impl Changes {
     /// # Errors
     /// [`WireError::Changes`].
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        stored::decode(bytes).ok_or(WireError::Changes)
+        encoding::decode(bytes).ok_or(WireError::Changes)
     }
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::InvalidBarePosition as NoPosition;

@@ -122,15 +122,15 @@ impl Reader {
         Ok(bytes)
     }
 
-    /// A `u64` count of things that take at least `least_bytes` each, checked against what is left.
+    /// A `u64` count of things that take at least `min_bytes` each, checked against what is left.
     pub(crate) fn count(
         &mut self,
         what: &'static str,
-        least_bytes: usize,
+        min_bytes: usize,
     ) -> Result<usize, WireError> {
         let count = self.u64(what)?;
         match usize::try_from(count) {
-            Ok(n) if n <= self.remaining() / least_bytes => Ok(n),
+            Ok(n) if n <= self.remaining() / min_bytes => Ok(n),
             _ => Err(WireError::CountTooLarge { what, count }),
         }
     }
@@ -146,7 +146,7 @@ pub(crate) fn put_u64(out: &mut BytesMut, value: u64) {
 
 /// A text; fails if it holds the very byte that ends it.
 pub(crate) fn put_text(out: &mut BytesMut, text: &str) -> Result<(), WireError> {
-    if holds_nul(text) {
+    if contains_nul(text) {
         return Err(WireError::NulInText);
     }
     put_terminated(out, text);
@@ -154,7 +154,7 @@ pub(crate) fn put_text(out: &mut BytesMut, text: &str) -> Result<(), WireError> 
 }
 
 /// A text that has to go out in any case: cut at a NUL.
-pub(crate) fn put_text_cut(out: &mut BytesMut, text: &str) {
+pub(crate) fn put_text_truncated(out: &mut BytesMut, text: &str) {
     put_terminated(out, text.split('\0').next().unwrap_or_default());
 }
 
@@ -166,7 +166,7 @@ fn put_terminated(out: &mut BytesMut, text: &str) {
 }
 
 /// Whether a text holds a NUL. Without an early exit the loop is vectorized.
-pub(crate) fn holds_nul(text: &str) -> bool {
+pub(crate) fn contains_nul(text: &str) -> bool {
     text.bytes().fold(false, |found, byte| found | (byte == 0))
 }
 

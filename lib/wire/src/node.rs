@@ -97,11 +97,11 @@ impl NodesFormat {
     }
 
     pub(crate) fn decode_nodes(self, reader: &mut Reader) -> Result<Vec<NodeInfo>, WireError> {
-        let least_bytes = match self {
+        let min_bytes = match self {
             Self::V0 => 16,
             Self::V1 => 24,
         };
-        let count = reader.count("nodes", least_bytes)?;
+        let count = reader.count("nodes", min_bytes)?;
         let mut nodes = Vec::with_capacity(count);
         for _ in 0..count {
             let id = reader.u64("a node id")?;

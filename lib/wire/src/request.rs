@@ -59,7 +59,7 @@ const CHANGES_FROM_POSITION: u64 = 2;
 const CHANGES_UNTIL_NOW: u64 = 4;
 const CHANGES_WITH_USERS: u64 = 8;
 /// Most names that PREPARE_IMPORT and CHANGES take.
-const MOST_NAMES: u64 = 4096;
+const MAX_NAMES: u64 = 4096;
 
 /// A request of a client.
 #[derive(Debug, Clone, PartialEq)]
@@ -440,7 +440,7 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
 /// Some names, with their number before them.
 fn names(r: &mut Reader) -> Result<Vec<String>, WireError> {
     let names = r.u64("a number of names")?;
-    if names > MOST_NAMES {
+    if names > MAX_NAMES {
         return Err(WireError::CountTooLarge {
             what: "names",
             count: names,

@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 
 use crate::changes::{FullPosition, History, Position};
 use crate::field::{
-    Reader, len_u64, put_blob, put_message, put_text, put_text_cut, put_u32, put_u64,
+    Reader, len_u64, put_blob, put_message, put_text, put_text_truncated, put_u32, put_u64,
 };
 use crate::rows::RowsBatch;
 use crate::{ErrorCode, Header, NodeInfo, NodesFormat, WireError};
@@ -330,7 +330,7 @@ impl Response {
         match self {
             Self::Failure { code, message } => {
                 put_u64(out, code.0);
-                put_text_cut(out, message);
+                put_text_truncated(out, message);
             }
             Self::Leader { id, address } => {
                 put_u64(out, *id);

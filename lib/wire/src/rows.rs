@@ -9,7 +9,9 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::field::{Reader, len_u64, padding, put_header, put_text_cut, put_u64, seal_message};
+use crate::field::{
+    Reader, len_u64, padding, put_header, put_text_truncated, put_u64, seal_message,
+};
 use crate::response::kind;
 use crate::tuple::{decode_row, encode_row, put_row_types, row_len};
 use crate::value::{Content, Value, ValueRef};
@@ -80,7 +82,7 @@ impl RowsBatch {
 fn put_columns<S: AsRef<str>>(columns: &[S], out: &mut BytesMut) {
     put_u64(out, len_u64(columns.len()));
     for name in columns {
-        put_text_cut(out, name.as_ref());
+        put_text_truncated(out, name.as_ref());
     }
 }
 

@@ -10,7 +10,7 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::WireError;
-use crate::field::{Reader, holds_nul, put_blob, put_text, put_u64};
+use crate::field::{Reader, contains_nul, put_blob, put_text, put_u64};
 
 /// The type codes that stand before values in tuples.
 pub(crate) mod kind {
@@ -192,7 +192,7 @@ impl<'a> ValueRef<'a> {
     /// a blob of the same bytes, so that nothing is lost.
     pub(crate) fn as_cell(self) -> Self {
         match self {
-            Self::Text(text) | Self::Iso8601(text) if holds_nul(text) => {
+            Self::Text(text) | Self::Iso8601(text) if contains_nul(text) => {
                 Self::Blob(text.as_bytes())
             }
             other => other,

@@ -2,35 +2,35 @@
 
 use std::collections::BTreeMap;
 
-use super::side::Side;
-use super::{Transaction, loose};
+use super::version::Version;
+use super::{Transaction, overflow_updates};
 use crate::error::Error;
-use crate::format::table_page::{Form, Node};
+use crate::format::table_page::{PageKind, TablePage};
 
 /// For how many pages the last owner is remembered.
-const GUESSES: usize = 1 << 14;
+const OWNER_CACHE_SLOTS: usize = 1 << 14;
 /// From how many pages on a transaction that has written half of the database is taken for one that has written all of it: each table is read
 /// from its root then, instead of being looked for from each leaf.
 const MANY_PAGES: usize = 1024;
 
 /// The table to which a page belonged when it was last written, with others that have the same place here.
 #[derive(Debug, Default)]
-pub(super) struct Guesses {
+pub(super) struct OwnerCache {
     roots: Vec<u32>,
     last: u32,
 }
 
-impl Guesses {
+impl OwnerCache {
     fn of(&self, page: u32) -> u32 {
-        let known = self.roots.get(page as usize % GUESSES).copied();
+        let known = self.roots.get(page as usize % OWNER_CACHE_SLOTS).copied();
         known.filter(|root| *root != 0).unwrap_or(self.last)
     }
 
     fn note(&mut self, page: u32, root: u32) {
         if self.roots.is_empty() {
-            self.roots.resize(GUESSES, 0);
+            self.roots.resize(OWNER_CACHE_SLOTS, 0);
         }
-        if let Some(guess) = self.roots.get_mut(page as usize % GUESSES) {
+        if let Some(guess) = self.roots.get_mut(page as usize % OWNER_CACHE_SLOTS) {
             *guess = root;
         }
         self.last = root;
@@ -49,72 +49,78 @@ pub(super) struct Touched {
     is_everything: bool,
     /// By their roots: what was theirs, and what is.
     trees: BTreeMap<u32, [Written; 2]>,
-    has_loose: bool,
+    has_overflow_updates: bool,
 }
 
 impl Touched {
     pub(super) fn find(
         transaction: &Transaction<'_>,
-        before: &Side<'_>,
-        after: &Side<'_>,
-        guesses: &mut Guesses,
+        before: &Version<'_>,
+        after: &Version<'_>,
+        owners: &mut OwnerCache,
     ) -> Result<Self, Error> {
         let mut touched = Self::default();
         let pages = before.pages().max(after.pages()) as usize;
         let written = transaction.changed.len();
         if written > MANY_PAGES && written > pages / 2 || before.pages() == 0 {
             touched.is_everything = true;
-            touched.has_loose = true;
+            touched.has_overflow_updates = true;
             return Ok(touched);
         }
-        let mut searches = [before, after].map(|side| Search { side, free: None });
-        let mut loose = Vec::new();
+        let mut searches = [before, after].map(|version| Search {
+            version,
+            free: None,
+        });
+        let mut overflow_candidates = Vec::new();
         for page in transaction.changed {
             let mut others = 0;
             for (which, search) in searches.iter_mut().enumerate() {
-                if !search.side.has(*page) {
+                if !search.version.has(*page) {
                     continue;
                 }
-                let node = search.side.node(*page)?;
-                let form = node.form();
-                others += usize::from(form == Form::Other);
-                if !matches!(form, Form::Leaf | Form::Interior) {
+                let node = search.version.node(*page)?;
+                let kind = node.kind();
+                others += usize::from(kind == PageKind::Other);
+                if !matches!(kind, PageKind::Leaf | PageKind::Interior) {
                     continue;
                 }
-                let Some(root) = search.owner(transaction, *page, &node, guesses)? else {
+                let Some(root) = search.owner(transaction, *page, &node, owners)? else {
                     continue;
                 };
                 let written = touched.trees.entry(root).or_default().get_mut(which);
                 if let Some(written) = written {
-                    match form {
-                        Form::Leaf => written.leaves.push(*page),
+                    match kind {
+                        PageKind::Leaf => written.leaves.push(*page),
                         _ => written.interior.push(*page),
                     }
                 }
             }
             if others == 2 {
-                loose.push(*page);
+                overflow_candidates.push(*page);
             }
         }
         for search in &mut searches {
-            if !loose.is_empty() {
+            if !overflow_candidates.is_empty() {
                 let free = search.free(transaction)?;
-                loose.retain(|page| free.binary_search(page).is_err());
+                overflow_candidates.retain(|page| free.binary_search(page).is_err());
             }
         }
-        if loose.is_empty() {
+        if overflow_candidates.is_empty() {
             return Ok(touched);
         }
         // Few transactions come to this, so the whole free list may be read.
         let free = [before.free(|_| true)?, after.free(|_| true)?];
-        loose.retain(|page| free.iter().all(|free| free.binary_search(page).is_err()));
-        touched.has_loose = !loose.is_empty();
-        for (root, leaf) in loose::leaves(transaction, before, after, loose, &free[1])? {
+        overflow_candidates
+            .retain(|page| free.iter().all(|free| free.binary_search(page).is_err()));
+        touched.has_overflow_updates = !overflow_candidates.is_empty();
+        for (root, leaf) in
+            overflow_updates::leaves(transaction, before, after, overflow_candidates, &free[1])?
+        {
             let [was, is] = touched.trees.entry(root).or_default();
             was.leaves.push(leaf);
             let key = before.node(leaf)?.first_key().unwrap_or_default();
             let has_root = after.schema().roots().binary_search(&root).is_ok();
-            if has_root && after.has(leaf) && after.leads(root, key, leaf)? {
+            if has_root && after.has(leaf) && after.path_contains(root, key, leaf)? {
                 is.leaves.push(leaf);
             }
         }
@@ -137,31 +143,31 @@ impl Touched {
     }
 
     /// Whether a row may have changed of which the part in its leaf has not.
-    pub(super) fn has_loose(&self) -> bool {
-        self.has_loose
+    pub(super) fn has_overflow_updates(&self) -> bool {
+        self.has_overflow_updates
     }
 
     /// The leaves of a table, before and after, in which all rows are that have changed.
     pub(super) fn leaves(
         &self,
         transaction: &Transaction<'_>,
-        before: &Side<'_>,
-        after: &Side<'_>,
+        before: &Version<'_>,
+        after: &Version<'_>,
         root: u32,
     ) -> Result<(Vec<u32>, Vec<u32>), Error> {
         let Some([was, is]) = self.trees.get(&root) else {
             return Ok(Default::default());
         };
         let children = (children(before, was)?, children(after, is)?);
-        let lost = |side: &Side<'_>, written: &Written, own: &[u32], others: &[u32]| {
+        let lost = |version: &Version<'_>, written: &Written, own: &[u32], others: &[u32]| {
             let mut leaves = written.leaves.clone();
             let is_unwritten = |page: u32| !transaction.has_changed(page);
             for child in own {
                 if others.binary_search(child).is_err() && is_unwritten(*child) {
-                    leaves.extend(side.leaves(*child, is_unwritten)?);
+                    leaves.extend(version.leaves(*child, is_unwritten)?);
                 }
             }
-            in_order(side, leaves)
+            in_order(version, leaves)
         };
         Ok((
             lost(before, was, &children.0, &children.1)?,
@@ -170,10 +176,10 @@ impl Touched {
     }
 }
 
-fn children(side: &Side<'_>, written: &Written) -> Result<Vec<u32>, Error> {
+fn children(version: &Version<'_>, written: &Written) -> Result<Vec<u32>, Error> {
     let mut all = Vec::new();
     for page in &written.interior {
-        all.extend(side.node(*page)?.children().flatten());
+        all.extend(version.node(*page)?.children().flatten());
     }
     all.sort_unstable();
     all.dedup();
@@ -181,11 +187,11 @@ fn children(side: &Side<'_>, written: &Written) -> Result<Vec<u32>, Error> {
 }
 
 /// Puts leaves into the order of their rows, each once.
-fn in_order(side: &Side<'_>, leaves: Vec<u32>) -> Result<Vec<u32>, Error> {
+fn in_order(version: &Version<'_>, leaves: Vec<u32>) -> Result<Vec<u32>, Error> {
     let mut keyed = Vec::with_capacity(leaves.len());
     for leaf in leaves {
         // One without rows is as good as none.
-        if let Some(key) = side.node(leaf)?.first_key() {
+        if let Some(key) = version.node(leaf)?.first_key() {
             keyed.push((key, leaf));
         }
     }
@@ -195,7 +201,7 @@ fn in_order(side: &Side<'_>, leaves: Vec<u32>) -> Result<Vec<u32>, Error> {
 }
 
 struct Search<'f, 's> {
-    side: &'f Side<'s>,
+    version: &'f Version<'s>,
     /// The pages that are known to be free, once they were asked for.
     free: Option<Vec<u32>>,
 }
@@ -204,7 +210,7 @@ impl Search<'_, '_> {
     /// The pages that the transaction has taken from the free list, or put there.
     fn free(&mut self, transaction: &Transaction<'_>) -> Result<&[u32], Error> {
         if self.free.is_none() {
-            self.free = Some(self.side.free(|page| transaction.has_changed(page))?);
+            self.free = Some(self.version.free(|page| transaction.has_changed(page))?);
         }
         Ok(self.free.as_deref().unwrap_or_default())
     }
@@ -214,11 +220,11 @@ impl Search<'_, '_> {
         &mut self,
         transaction: &Transaction<'_>,
         page: u32,
-        node: &Node,
-        guesses: &mut Guesses,
+        node: &TablePage,
+        owners: &mut OwnerCache,
     ) -> Result<Option<u32>, Error> {
-        let side = self.side;
-        let roots = side.schema().roots();
+        let version = self.version;
+        let roots = version.schema().roots();
         let is_root = |page: u32| roots.binary_search(&page).is_ok();
         if is_root(page) {
             return Ok(Some(page));
@@ -227,17 +233,17 @@ impl Search<'_, '_> {
         let Some(key) = node.first_key() else {
             return Ok(None);
         };
-        let guess = guesses.of(page);
-        if is_root(guess) && side.leads(guess, key, page)? {
-            guesses.note(page, guess);
+        let guess = owners.of(page);
+        if is_root(guess) && version.path_contains(guess, key, page)? {
+            owners.note(page, guess);
             return Ok(Some(guess));
         }
         if self.free(transaction)?.binary_search(&page).is_ok() {
             return Ok(None);
         }
         for root in roots.iter().filter(|root| **root != guess) {
-            if side.leads(*root, key, page)? {
-                guesses.note(page, *root);
+            if version.path_contains(*root, key, page)? {
+                owners.note(page, *root);
                 return Ok(Some(*root));
             }
         }

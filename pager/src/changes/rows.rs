@@ -3,19 +3,19 @@
 use std::cmp::Ordering;
 
 use super::Transaction;
-use super::side::{Side, unsound};
+use super::version::{Version, unsound};
 use crate::error::Error;
-use crate::format::table_page::{Cell, Node};
+use crate::format::table_page::{Cell, TablePage};
 use crate::format::u32_at;
 
 /// Where a row is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct RowLocation {
     page: u32,
     cell: u16,
 }
 
-impl Place {
+impl RowLocation {
     fn next(self) -> Self {
         Self {
             cell: self.cell.saturating_add(1),
@@ -32,24 +32,24 @@ struct Run<P> {
 }
 
 /// Rows that were next to each other, and still are.
-type Pair = (Place, Place);
+type Pair = (RowLocation, RowLocation);
 
 /// The rows of a table that a transaction has changed, by their row ids, each in the order of these.
 ///
 /// Rows that lie side by side take no more memory than one.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Rows {
-    gone: Vec<Run<Place>>,
+    deleted: Vec<Run<RowLocation>>,
     changed: Vec<Run<Pair>>,
-    come: Vec<Run<Place>>,
+    inserted: Vec<Run<RowLocation>>,
 }
 
-fn add<P: Copy + PartialEq>(runs: &mut Vec<Run<P>>, place: P, next: impl Fn(P) -> P) {
+fn add<P: Copy + PartialEq>(runs: &mut Vec<Run<P>>, location: P, next: impl Fn(P) -> P) {
     match runs.last_mut() {
-        Some(run) if next(run.last) == place => run.last = place,
+        Some(run) if next(run.last) == location => run.last = location,
         _ => runs.push(Run {
-            first: place,
-            last: place,
+            first: location,
+            last: location,
         }),
     }
 }
@@ -57,8 +57,8 @@ fn add<P: Copy + PartialEq>(runs: &mut Vec<Run<P>>, place: P, next: impl Fn(P) -
 fn each<P: Copy + PartialEq>(runs: &[Run<P>], next: fn(P) -> P) -> impl Iterator<Item = P> + '_ {
     runs.iter().flat_map(move |run| {
         let last = run.last;
-        std::iter::successors(Some(run.first), move |place| {
-            (*place != last).then(|| next(*place))
+        std::iter::successors(Some(run.first), move |location| {
+            (*location != last).then(|| next(*location))
         })
     })
 }
@@ -69,92 +69,92 @@ fn next_pair((old, new): Pair) -> Pair {
 
 impl Rows {
     /// Where the rows were that are no longer there.
-    pub fn gone(&self) -> impl Iterator<Item = Place> + '_ {
-        each(&self.gone, Place::next)
+    pub fn deleted(&self) -> impl Iterator<Item = RowLocation> + '_ {
+        each(&self.deleted, RowLocation::next)
     }
 
     /// Where the rows were, and where they are, whose record is another one.
-    pub fn changed(&self) -> impl Iterator<Item = (Place, Place)> + '_ {
+    pub fn changed(&self) -> impl Iterator<Item = (RowLocation, RowLocation)> + '_ {
         each(&self.changed, next_pair)
     }
 
     /// Where the rows are that are new.
-    pub fn come(&self) -> impl Iterator<Item = Place> + '_ {
-        each(&self.come, Place::next)
+    pub fn inserted(&self) -> impl Iterator<Item = RowLocation> + '_ {
+        each(&self.inserted, RowLocation::next)
     }
 
     /// Adds a row that is no longer there.
-    pub fn add_gone(&mut self, place: Place) {
-        add(&mut self.gone, place, Place::next);
+    pub fn add_deleted(&mut self, location: RowLocation) {
+        add(&mut self.deleted, location, RowLocation::next);
     }
 
     /// Adds a row with another record.
-    pub fn add_changed(&mut self, from: Place, to: Place) {
+    pub fn add_changed(&mut self, from: RowLocation, to: RowLocation) {
         add(&mut self.changed, (from, to), next_pair);
     }
 
     /// Adds a new row.
-    pub fn add_come(&mut self, place: Place) {
-        add(&mut self.come, place, Place::next);
+    pub fn add_inserted(&mut self, location: RowLocation) {
+        add(&mut self.inserted, location, RowLocation::next);
     }
 
     /// How many places have to be remembered for these rows.
     #[must_use]
-    pub fn places(&self) -> usize {
-        self.gone.len() + 2 * self.changed.len() + self.come.len()
+    pub fn stored_locations(&self) -> usize {
+        self.deleted.len() + 2 * self.changed.len() + self.inserted.len()
     }
 
     /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.places() == 0
+        self.stored_locations() == 0
     }
 }
 
-/// Compares the rows in leaves of the two sides, which are in the order of their rows. `can_be_behind`: whether a row may have changed
+/// Compares the rows in leaves of the two sides, which are in the order of their rows. `check_overflow`: whether a row may have changed
 /// of which the part in its leaf is the same.
 pub(super) fn compare(
     transaction: &Transaction<'_>,
-    (before, old): (&Side<'_>, &[u32]),
-    (after, new): (&Side<'_>, &[u32]),
-    can_be_behind: bool,
-    max_places: usize,
+    (before, old): (&Version<'_>, &[u32]),
+    (after, new): (&Version<'_>, &[u32]),
+    check_overflow: bool,
+    max_locations: usize,
 ) -> Result<Rows, Error> {
     let mut rows = Rows::default();
     let (mut old, mut new) = (Cursor::new(before, old)?, Cursor::new(after, new)?);
     loop {
         let order = match (&old.at, &new.at) {
-            (Some((place, one)), Some((to, other))) => match one.row_id.cmp(&other.row_id) {
+            (Some((location, one)), Some((to, other))) => match one.row_id.cmp(&other.row_id) {
                 Ordering::Less => {
-                    rows.add_gone(*place);
+                    rows.add_deleted(*location);
                     Ordering::Less
                 }
                 Ordering::Greater => {
-                    rows.add_come(*to);
+                    rows.add_inserted(*to);
                     Ordering::Greater
                 }
                 Ordering::Equal => {
-                    if differ(transaction, &old, one, &new, other, can_be_behind)? {
-                        rows.add_changed(*place, *to);
+                    if differ(transaction, &old, one, &new, other, check_overflow)? {
+                        rows.add_changed(*location, *to);
                     }
                     Ordering::Equal
                 }
             },
-            (Some((place, _)), None) => {
-                rows.add_gone(*place);
+            (Some((location, _)), None) => {
+                rows.add_deleted(*location);
                 Ordering::Less
             }
-            (None, Some((place, _))) => {
-                rows.add_come(*place);
+            (None, Some((location, _))) => {
+                rows.add_inserted(*location);
                 Ordering::Greater
             }
             (None, None) => return Ok(rows),
         };
-        if rows.places() > max_places {
+        if rows.stored_locations() > max_locations {
             return Err(Error::TooLarge {
                 what: "a transaction in places of changed rows",
-                len: rows.places() as u64,
-                max: max_places as u64,
+                len: rows.stored_locations() as u64,
+                max: max_locations as u64,
             });
         }
         if order.is_le() {
@@ -173,15 +173,15 @@ fn differ(
     one: &Cell,
     new: &Cursor<'_, '_>,
     other: &Cell,
-    can_be_behind: bool,
+    check_overflow: bool,
 ) -> Result<bool, Error> {
     if one.total != other.total || old.local(one) != new.local(other) {
         return Ok(true);
     }
-    if one.overflow.is_none() || one.overflow == other.overflow && !can_be_behind {
+    if one.overflow.is_none() || one.overflow == other.overflow && !check_overflow {
         return Ok(false);
     }
-    let (mut one, mut other) = (Chain::new(old.side, one), Chain::new(new.side, other));
+    let (mut one, mut other) = (Chain::new(old.version, one), Chain::new(new.version, other));
     loop {
         // A page that both have and that was not written is the same.
         let is_same = one.next == other.next && !transaction.has_changed(one.next);
@@ -195,7 +195,7 @@ fn differ(
 
 /// The part of a record that lies outside of its leaf, page by page.
 pub(super) struct Chain<'c, 's> {
-    side: &'c Side<'s>,
+    version: &'c Version<'s>,
     from: u32,
     /// The next page.
     pub(super) next: u32,
@@ -205,7 +205,7 @@ pub(super) struct Chain<'c, 's> {
 
 /// A page of it.
 pub(super) struct Part {
-    node: Node,
+    node: TablePage,
     len: usize,
 }
 
@@ -216,13 +216,18 @@ impl Part {
 }
 
 impl<'c, 's> Chain<'c, 's> {
-    pub(super) fn new(side: &'c Side<'s>, cell: &Cell) -> Self {
-        Self::behind(side, cell.overflow, cell.total, cell.local.len())
+    pub(super) fn new(version: &'c Version<'s>, cell: &Cell) -> Self {
+        Self::from_parts(version, cell.overflow, cell.total, cell.local.len())
     }
 
-    pub(super) fn behind(side: &'c Side<'s>, first: Option<u32>, total: u64, local: usize) -> Self {
+    pub(super) fn from_parts(
+        version: &'c Version<'s>,
+        first: Option<u32>,
+        total: u64,
+        local: usize,
+    ) -> Self {
         Self {
-            side,
+            version,
             from: 0,
             next: first.unwrap_or_default(),
             left: first.map_or(0, |_| total.saturating_sub(local as u64)),
@@ -236,10 +241,10 @@ impl<'c, 's> Chain<'c, 's> {
         if self.next == 0 {
             return Err(unsound(self.from, "an overflow chain ends early"));
         }
-        let node = self.side.node(self.next)?;
+        let node = self.version.node(self.next)?;
         let bytes = node.usable().len().saturating_sub(4);
         // Only what is there can be asked for: no more than all pages hold.
-        if bytes == 0 || self.left / bytes as u64 > u64::from(self.side.pages()) {
+        if bytes == 0 || self.left / bytes as u64 > u64::from(self.version.pages()) {
             return Err(unsound(self.next, "a record is larger than the database"));
         }
         let len = usize::try_from(self.left).map_or(bytes, |left| left.min(bytes));
@@ -252,42 +257,46 @@ impl<'c, 's> Chain<'c, 's> {
 
 /// Reads a record in place of what `record` holds.
 pub(super) fn gather(
-    side: &Side<'_>,
-    node: &Node,
+    version: &Version<'_>,
+    node: &TablePage,
     cell: &Cell,
     record: &mut Vec<u8>,
 ) -> Result<(), Error> {
     record.clear();
     record.extend_from_slice(node.local(cell));
-    let mut chain = Chain::new(side, cell);
+    let mut chain = Chain::new(version, cell);
     while let Some(part) = chain.part()? {
         record.extend_from_slice(part.content());
     }
     Ok(())
 }
 
-pub(super) fn read(side: &Side<'_>, place: Place, record: &mut Vec<u8>) -> Result<i64, Error> {
-    let node = side.node(place.page)?;
-    let cell = node.row(place.cell.into());
-    let cell = cell.ok_or_else(|| unsound(place.page, "a row goes past its page"))?;
-    gather(side, &node, &cell, record)?;
+pub(super) fn read(
+    version: &Version<'_>,
+    location: RowLocation,
+    record: &mut Vec<u8>,
+) -> Result<i64, Error> {
+    let node = version.node(location.page)?;
+    let cell = node.row(location.cell.into());
+    let cell = cell.ok_or_else(|| unsound(location.page, "a row goes past its page"))?;
+    gather(version, &node, &cell, record)?;
     Ok(cell.row_id)
 }
 
 /// Goes through the rows of some leaves.
 struct Cursor<'c, 's> {
-    side: &'c Side<'s>,
+    version: &'c Version<'s>,
     leaves: std::slice::Iter<'c, u32>,
     page: u32,
-    node: Option<Node>,
+    node: Option<TablePage>,
     next: u16,
-    at: Option<(Place, Cell)>,
+    at: Option<(RowLocation, Cell)>,
 }
 
 impl<'c, 's> Cursor<'c, 's> {
-    fn new(side: &'c Side<'s>, leaves: &'c [u32]) -> Result<Self, Error> {
+    fn new(version: &'c Version<'s>, leaves: &'c [u32]) -> Result<Self, Error> {
         let mut cursor = Self {
-            side,
+            version,
             leaves: leaves.iter(),
             page: 0,
             node: None,
@@ -311,19 +320,19 @@ impl<'c, 's> Cursor<'c, 's> {
             {
                 let row = node.row(self.next.into());
                 let row = row.ok_or_else(|| unsound(self.page, "a row goes past its page"))?;
-                let place = Place {
+                let location = RowLocation {
                     page: self.page,
                     cell: self.next,
                 };
                 self.next += 1;
-                self.at = Some((place, row));
+                self.at = Some((location, row));
                 return Ok(());
             }
             let Some(page) = self.leaves.next() else {
                 return Ok(());
             };
             (self.page, self.next) = (*page, 0);
-            self.node = Some(self.side.node(*page)?);
+            self.node = Some(self.version.node(*page)?);
         }
     }
 }

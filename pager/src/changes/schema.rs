@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::side::{Side, unsound};
+use super::version::{Version, unsound};
 use super::{Transaction, rows};
 use crate::content::{Encoding, Value, values};
 use crate::error::Error;
@@ -34,17 +34,18 @@ impl Schema {
         &self.roots
     }
 
-    pub(super) fn read(side: &Side<'_>) -> Result<Self, Error> {
+    pub(super) fn read(version: &Version<'_>) -> Result<Self, Error> {
         let mut schema = Self::default();
-        let leaves = side.leaves(1, |page| {
+        let leaves = version.leaves(1, |page| {
             schema.pages.push(page);
             true
         })?;
         schema.pages.sort_unstable();
-        let encoding = Encoding::from_code(RawHeader::new(side.node(1)?.whole()).text_encoding());
+        let encoding =
+            Encoding::from_code(RawHeader::new(version.node(1)?.whole()).text_encoding());
         let (mut record, mut bytes) = (Vec::new(), 0);
         for leaf in leaves {
-            let node = side.node(leaf)?;
+            let node = version.node(leaf)?;
             for cell in 0..node.len() {
                 let cell = node.row(cell);
                 let cell = cell.ok_or_else(|| unsound(leaf, "a row goes past its page"))?;
@@ -56,24 +57,24 @@ impl Schema {
                         max: MAX_BYTES,
                     });
                 }
-                rows::gather(side, &node, &cell, &mut record)?;
+                rows::gather(version, &node, &cell, &mut record)?;
                 let entry = entry(&record, encoding).map_err(|why| unsound(leaf, why))?;
                 schema.entries.push(entry);
             }
         }
         let tables = schema.entries.iter().filter(|entry| entry.kind == "table");
         let roots = tables.filter_map(|table| u32::try_from(table.root).ok());
-        schema.roots = roots.filter(|root| side.has(*root)).chain([1]).collect();
+        schema.roots = roots.filter(|root| version.has(*root)).chain([1]).collect();
         schema.roots.sort_unstable();
         schema.roots.dedup();
         Ok(schema)
     }
 
     /// The same schema, if a transaction has not written to it. It was read `before`.
-    pub(super) fn still(
+    pub(super) fn if_unchanged(
         self: &Arc<Self>,
         transaction: &Transaction<'_>,
-        before: &Side<'_>,
+        before: &Version<'_>,
     ) -> Result<Option<Arc<Self>>, Error> {
         if before.pages() == 0 || transaction.after.pages() == 0 {
             return Ok(None);

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::text::Encoding;
+use super::encoding::Encoding;
 use crate::error::Error;
 use crate::format::{Cell, Header, MAX_DEPTH, Payload, TreeKind, TreePage, u32_at};
 use crate::validate::{Opened, Problem, Source, header};
@@ -66,7 +66,7 @@ impl<'s> Content<'s> {
             content: self,
             path: Vec::new(),
             spare: Vec::new(),
-            due: Some(root),
+            next_child: Some(root),
             kind: None,
             read: 0,
             at: None,
@@ -94,7 +94,7 @@ pub struct Tree<'c> {
     /// The bytes of a page that was read, for the next one.
     spare: Vec<u8>,
     /// The page to go down to next.
-    due: Option<u32>,
+    next_child: Option<u32>,
     kind: Option<TreeKind>,
     /// Pages read so far. In a sound database no page has two uses, so there are no more than the database has.
     read: u32,
@@ -118,7 +118,7 @@ impl Tree<'_> {
     pub fn advance(&mut self) -> Result<bool, Error> {
         self.at = None;
         loop {
-            if let Some(child) = self.due.take() {
+            if let Some(child) = self.next_child.take() {
                 self.descend(child)?;
             }
             let Some(visit) = self.path.last_mut() else {
@@ -137,7 +137,7 @@ impl Tree<'_> {
             match (child, cell) {
                 (Some(child), _) if child <= cells => {
                     let cell = visit.parsed.cells.get(child);
-                    self.due = cell.map_or(visit.parsed.last_child, |cell| cell.child);
+                    self.next_child = cell.map_or(visit.parsed.last_child, |cell| cell.child);
                 }
                 (_, Some(cell)) if cell < cells => {
                     self.at = Some(cell);

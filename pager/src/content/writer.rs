@@ -69,11 +69,11 @@ impl<W: Write + Seek> Builder<W> {
 
     /// Begins the next tree. It has to be [finished](TreeBuilder::finish) before another is begun.
     pub fn tree(&mut self, kind: TreeKind) -> TreeBuilder<'_, W> {
-        self.tree_behind(0, kind)
+        self.tree_with_offset(0, kind)
     }
 
     /// Begins a tree that leaves the first bytes of every page free.
-    fn tree_behind(&mut self, header: usize, kind: TreeKind) -> TreeBuilder<'_, W> {
+    fn tree_with_offset(&mut self, header: usize, kind: TreeKind) -> TreeBuilder<'_, W> {
         TreeBuilder {
             builder: self,
             kind,
@@ -98,7 +98,7 @@ impl<W: Write + Seek> Builder<W> {
         settings: &Settings,
     ) -> Result<W, Error> {
         // Pages of the schema have room for the header, so that the root can be the first page.
-        let mut tree = self.tree_behind(HEADER_BYTES, TreeKind::Table);
+        let mut tree = self.tree_with_offset(HEADER_BYTES, TreeKind::Table);
         let mut record = Vec::new();
         for (row_id, row) in (1..).zip(schema) {
             record.clear();
@@ -280,7 +280,7 @@ fn u16_of(number: usize) -> [u8; 2] {
 struct Level {
     node: Node,
     /// A cell for which it has none, with the child before it.
-    beyond: Option<(Option<u32>, Vec<u8>)>,
+    held_back: Option<(Option<u32>, Vec<u8>)>,
 }
 
 /// A tree in the making; see [`Builder::tree`].
@@ -366,8 +366,8 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
                     (first, vec![0; 4])
                 }
             };
-            let room = self.builder.page_size - page.len();
-            let (now, later) = rest.split_at(room.min(rest.len()));
+            let capacity = self.builder.page_size - page.len();
+            let (now, later) = rest.split_at(capacity.min(rest.len()));
             page.extend_from_slice(now);
             self.overflow = Some((number, page));
             rest = later;
@@ -410,7 +410,7 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
 
     /// Adds a row. The level above is told the last row id of each leaf.
     fn add_row(&mut self, cell: &[u8]) -> Result<(), Error> {
-        if !self.has_room(0, cell.len()) {
+        if !self.fits(0, cell.len()) {
             let page = self.write_level(0, None)?;
             let mut key = Vec::new();
             put_varint(
@@ -431,16 +431,19 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         if level == self.levels.len() {
             self.levels.push(Level::default());
         }
-        let has_room = self.has_room(level, cell.len());
-        let beyond = self.levels.get_mut(level).and_then(|it| it.beyond.take());
-        let is_beyond = beyond.is_none() && !has_room;
-        if let Some((last_child, between)) = beyond {
+        let fits = self.fits(level, cell.len());
+        let held_back = self
+            .levels
+            .get_mut(level)
+            .and_then(|it| it.held_back.take());
+        let hold_back = held_back.is_none() && !fits;
+        if let Some((last_child, between)) = held_back {
             let page = self.write_level(level, last_child)?;
             self.add(level + 1, Some(page), &between)?;
         }
         if let Some(level) = self.levels.get_mut(level) {
-            if is_beyond {
-                level.beyond = Some((child, cell.to_vec()));
+            if hold_back {
+                level.held_back = Some((child, cell.to_vec()));
             } else {
                 level.node.push(child, cell);
             }
@@ -448,11 +451,11 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         Ok(())
     }
 
-    fn has_room(&self, level: usize, cell: usize) -> bool {
-        let room = self.builder.page_size - self.header;
+    fn fits(&self, level: usize, cell: usize) -> bool {
+        let capacity = self.builder.page_size - self.header;
         // A single cell may be too large for the schema's first page, but for no other.
         self.levels.get(level).is_none_or(|it| {
-            it.node.cells.is_empty() || it.node.bytes_with(Some(cell), level == 0) <= room
+            it.node.cells.is_empty() || it.node.bytes_with(Some(cell), level == 0) <= capacity
         })
     }
 
@@ -468,8 +471,11 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         let mut child = None;
         let mut level = 0;
         loop {
-            let beyond = self.levels.get_mut(level).and_then(|it| it.beyond.take());
-            if let Some((before, cell)) = beyond {
+            let held_back = self
+                .levels
+                .get_mut(level)
+                .and_then(|it| it.held_back.take());
+            if let Some((before, cell)) = held_back {
                 // Two pages, each with a cell: the last one of the full page goes between them.
                 let node = self.levels.get_mut(level).map(|it| &mut it.node);
                 if let Some((last_child, between)) = node.and_then(|node| node.pop(level == 0)) {

@@ -51,7 +51,7 @@ pub struct Cell {
     /// The record, of all but an interior page of a table.
     pub payload: Option<Payload>,
     /// Where the cell lies in the page.
-    place: Range<usize>,
+    range: Range<usize>,
 }
 
 /// The location of a cell's payload.
@@ -102,19 +102,19 @@ pub(super) fn header_offset(page_no: u32) -> usize {
 }
 
 fn parse(bytes: &[u8], header: usize) -> Result<TreePage, String> {
-    let cut_off = || "the page is too short".to_owned();
+    let truncated = || "the page is too short".to_owned();
     let (kind, is_leaf) = match bytes.get(header).copied() {
         Some(page_type::INDEX_INTERIOR) => (TreeKind::Index, false),
         Some(page_type::TABLE_INTERIOR) => (TreeKind::Table, false),
         Some(page_type::INDEX_LEAF) => (TreeKind::Index, true),
         Some(page_type::TABLE_LEAF) => (TreeKind::Table, true),
         Some(other) => return Err(format!("there is no b-tree page of type {other}")),
-        None => return Err(cut_off()),
+        None => return Err(truncated()),
     };
     let field = |at: usize| {
         u16_at(bytes, header + at)
             .map(usize::from)
-            .ok_or_else(cut_off)
+            .ok_or_else(truncated)
     };
     let first_free_block = field(1)?;
     let count = field(3)?;
@@ -125,7 +125,7 @@ fn parse(bytes: &[u8], header: usize) -> Result<TreePage, String> {
     let last_child = if is_leaf {
         None
     } else {
-        Some(u32_at(bytes, header + 8).ok_or_else(cut_off)?)
+        Some(u32_at(bytes, header + 8).ok_or_else(truncated)?)
     };
     let pointers = header + if is_leaf { 8 } else { 12 };
     if content < pointers + 2 * count || content > bytes.len() {
@@ -133,7 +133,7 @@ fn parse(bytes: &[u8], header: usize) -> Result<TreePage, String> {
     }
     let mut cells = Vec::with_capacity(count);
     for number in 0..count {
-        let at = usize::from(u16_at(bytes, pointers + 2 * number).ok_or_else(cut_off)?);
+        let at = usize::from(u16_at(bytes, pointers + 2 * number).ok_or_else(truncated)?);
         if at < content {
             return Err(format!("cell {number} begins before the page's content"));
         }
@@ -148,10 +148,10 @@ fn parse(bytes: &[u8], header: usize) -> Result<TreePage, String> {
         }
         cells.push(cell);
     }
-    let mut places: Vec<_> = cells.iter().map(|cell| cell.place.clone()).collect();
-    free_blocks(bytes, first_free_block, content, &mut places)?;
-    let fragments = bytes.get(header + 7).copied().ok_or_else(cut_off)?;
-    check_places(places, content, bytes.len(), fragments)?;
+    let mut ranges: Vec<_> = cells.iter().map(|cell| cell.range.clone()).collect();
+    free_blocks(bytes, first_free_block, content, &mut ranges)?;
+    let fragments = bytes.get(header + 7).copied().ok_or_else(truncated)?;
+    check_ranges(ranges, content, bytes.len(), fragments)?;
     Ok(TreePage {
         kind,
         is_leaf,
@@ -189,7 +189,7 @@ fn parse_cell(bytes: &[u8], at: usize, kind: TreeKind, is_leaf: bool) -> Option<
         child,
         key,
         payload,
-        place: at..end,
+        range: at..end,
     })
 }
 
@@ -214,7 +214,7 @@ fn free_blocks(
     bytes: &[u8],
     first: usize,
     content: usize,
-    places: &mut Vec<Range<usize>>,
+    ranges: &mut Vec<Range<usize>>,
 ) -> Result<(), String> {
     let mut at = first;
     let mut least = content;
@@ -229,7 +229,7 @@ fn free_blocks(
         if len < MIN_CELL_BYTES || end > bytes.len() {
             return Err(wrong());
         }
-        places.push(at..end);
+        ranges.push(at..end);
         // Free blocks that touch would be one, and a smaller gap is no cell.
         least = end + MIN_CELL_BYTES;
         at = next;
@@ -238,21 +238,21 @@ fn free_blocks(
 }
 
 /// Cells and free blocks must not overlap, and what lies between them is what the header says.
-fn check_places(
-    mut places: Vec<Range<usize>>,
+fn check_ranges(
+    mut ranges: Vec<Range<usize>>,
     content: usize,
     usable: usize,
     fragments: u8,
 ) -> Result<(), String> {
-    places.sort_unstable_by_key(|place| place.start);
+    ranges.sort_unstable_by_key(|range| range.start);
     let mut end = content;
     let mut between = 0;
-    for place in places {
-        if place.start < end {
-            return Err(format!("byte {} has two uses", place.start));
+    for range in ranges {
+        if range.start < end {
+            return Err(format!("byte {} has two uses", range.start));
         }
-        between += place.start - end;
-        end = place.end;
+        between += range.start - end;
+        end = range.end;
     }
     between += usable - end;
     if between != usize::from(fragments) {

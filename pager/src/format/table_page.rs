@@ -9,7 +9,7 @@ use super::{Payload, TreeKind, page_type, u16_at, u32_at};
 
 /// What a page is, by its first byte. Whatever has another use may look like any of these.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum PageKind {
     /// Rows of a table.
     Leaf,
     /// The way to them.
@@ -20,7 +20,7 @@ pub(crate) enum Form {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Node {
+pub(crate) struct TablePage {
     bytes: Arc<[u8]>,
     /// How many of them are SQLite's.
     usable: usize,
@@ -39,7 +39,7 @@ pub(crate) struct Cell {
     pub(crate) overflow: Option<u32>,
 }
 
-impl Node {
+impl TablePage {
     pub(crate) fn new(number: u32, bytes: Arc<[u8]>, reserved: usize) -> Self {
         Self {
             usable: bytes.len().saturating_sub(reserved),
@@ -58,12 +58,12 @@ impl Node {
         self.bytes.get(..self.usable).unwrap_or_default()
     }
 
-    pub(crate) fn form(&self) -> Form {
+    pub(crate) fn kind(&self) -> PageKind {
         match self.bytes.get(self.header).copied() {
-            Some(page_type::TABLE_LEAF) => Form::Leaf,
-            Some(page_type::TABLE_INTERIOR) => Form::Interior,
-            Some(page_type::INDEX_INTERIOR | page_type::INDEX_LEAF) => Form::Index,
-            _ => Form::Other,
+            Some(page_type::TABLE_LEAF) => PageKind::Leaf,
+            Some(page_type::TABLE_INTERIOR) => PageKind::Interior,
+            Some(page_type::INDEX_INTERIOR | page_type::INDEX_LEAF) => PageKind::Index,
+            _ => PageKind::Other,
         }
     }
 
@@ -73,7 +73,7 @@ impl Node {
     }
 
     fn cell_at(&self, cell: usize) -> Option<usize> {
-        let pointers = self.header + if self.form() == Form::Leaf { 8 } else { 12 };
+        let pointers = self.header + if self.kind() == PageKind::Leaf { 8 } else { 12 };
         u16_at(self.usable(), pointers + 2 * cell).map(usize::from)
     }
 
@@ -97,9 +97,9 @@ impl Node {
 
     /// The first row id of a leaf, or the first of an interior page, below which there are rows.
     pub(crate) fn first_key(&self) -> Option<i64> {
-        match self.form() {
-            Form::Leaf if self.len() > 0 => self.row(0).map(|row| row.row_id),
-            Form::Interior if self.len() > 0 => self.key(0),
+        match self.kind() {
+            PageKind::Leaf if self.len() > 0 => self.row(0).map(|row| row.row_id),
+            PageKind::Interior if self.len() > 0 => self.key(0),
             _ => None,
         }
     }
@@ -124,7 +124,7 @@ impl Node {
     }
 
     /// The child below which the row with this id is, if there is one.
-    pub(crate) fn towards(&self, row_id: i64) -> Option<u32> {
+    pub(crate) fn child_for(&self, row_id: i64) -> Option<u32> {
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low.midpoint(high);

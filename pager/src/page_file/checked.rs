@@ -14,15 +14,17 @@ use ferrolite_wal::backend::BackendFile;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::PageFile;
+use crate::checksums::{
+    CHECKSUMS_SUFFIX, ChecksumFile, PageChecksum, UNKNOWN_INDEX, page_checksum,
+};
+use crate::corruption::CorruptPage;
 use crate::directory::Directory;
 use crate::error::Error;
 use crate::format::is_page_size;
 use crate::mark::CheckpointMark;
-use crate::rot::Rot;
-use crate::sums::{PageSum, SUMS_SUFFIX, Sums, UNKNOWN_INDEX, page_sum};
 
 /// Most rotten pages of one file that are remembered. Each is found again when it is read.
-const MAX_ROTTEN: usize = 1024;
+const MAX_CORRUPT_PAGES: usize = 1024;
 
 #[derive(Debug)]
 pub(super) struct Checked {
@@ -31,9 +33,9 @@ pub(super) struct Checked {
     mark: Option<Arc<CheckpointMark>>,
     /// What the mark said of [installs](CheckpointMark::installs) when the file was opened.
     installs: u64,
-    sums: RwLock<Sums>,
+    checksums: RwLock<ChecksumFile>,
     writing: Mutex<()>,
-    rotten: Mutex<BTreeMap<u32, Rot>>,
+    corrupt_pages: Mutex<BTreeMap<u32, CorruptPage>>,
 }
 
 /// A page, and what is known of it.
@@ -43,7 +45,7 @@ pub struct CheckedPage {
     /// Its bytes.
     pub bytes: Vec<u8>,
     /// Its sum and log index, which agree with the bytes; `None` for a page that nothing is known of.
-    pub sum: Option<PageSum>,
+    pub sum: Option<PageChecksum>,
 }
 
 impl Checked {
@@ -59,14 +61,14 @@ impl Checked {
                 reason: "SQLite has no such page size",
             });
         }
-        let sums_name = format!("{name}{SUMS_SUFFIX}");
+        let checksums_name = format!("{name}{CHECKSUMS_SUFFIX}");
         let existing = directory.open(name, false)?;
-        if existing.is_none() && directory.remove(&sums_name)? {
+        if existing.is_none() && directory.remove(&checksums_name)? {
             // Durable before there is a database again: these sums were of another.
             directory.sync()?;
         }
-        let is_new = directory.open(&sums_name, false)?.is_none();
-        let sums = Sums::open(directory, &sums_name, page_size, is_new)?;
+        let is_new = directory.open(&checksums_name, false)?.is_none();
+        let checksums = ChecksumFile::open(directory, &checksums_name, page_size, is_new)?;
         let file = match existing {
             Some(ref file) => Arc::clone(file),
             None => directory.create(name)?,
@@ -75,9 +77,9 @@ impl Checked {
             page_size,
             installs: mark.as_ref().map_or(0, |mark| mark.installs()),
             mark,
-            sums: RwLock::new(sums),
+            checksums: RwLock::new(checksums),
             writing: Mutex::new(()),
-            rotten: Mutex::default(),
+            corrupt_pages: Mutex::default(),
         };
         Ok((file, checked, is_new || existing.is_none()))
     }
@@ -97,16 +99,16 @@ impl Checked {
         self.mark.as_ref().is_none_or(|mark| index <= mark.target())
     }
 
-    fn lookup(&self, page_no: u32) -> io::Result<Option<PageSum>> {
-        let cached = self.sums.read().cached(page_no);
+    fn lookup(&self, page_no: u32) -> io::Result<Option<PageChecksum>> {
+        let cached = self.checksums.read().cached(page_no);
         match cached {
             Some(entry) => Ok(entry),
-            None => self.change(|sums| sums.get(page_no)),
+            None => self.change(|checksums| checksums.get(page_no)),
         }
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Sums) -> T) -> T {
-        change(&mut self.sums.write())
+    fn change<T>(&self, change: impl FnOnce(&mut ChecksumFile) -> T) -> T {
+        change(&mut self.checksums.write())
     }
 
     /// Where a page begins.
@@ -134,44 +136,44 @@ impl Checked {
         file: &PageFile,
         page_no: u32,
         page: &mut [u8],
-    ) -> io::Result<(usize, Option<PageSum>)> {
+    ) -> io::Result<(usize, Option<PageChecksum>)> {
         let position = self.position(page_no);
         let read = file.read_raw(position, page)?;
         let entry = self.lookup(page_no)?;
-        if agrees(page_no, page, read, entry) {
+        if matches_checksum(page_no, page, read, entry) {
             return Ok((read, entry));
         }
-        self.read_undisturbed(file, page_no, page)
+        self.read_exclusive(file, page_no, page)
     }
 
     /// [`read_page`](Self::read_page) while nobody writes: what is found is final.
-    fn read_undisturbed(
+    fn read_exclusive(
         &self,
         file: &PageFile,
         page_no: u32,
         page: &mut [u8],
-    ) -> io::Result<(usize, Option<PageSum>)> {
+    ) -> io::Result<(usize, Option<PageChecksum>)> {
         let position = self.position(page_no);
         let _no_writer = self.writing.lock();
         let read = file.read_raw(position, page)?;
         let entry = self.lookup(page_no)?;
         match entry {
-            Some(known) if !agrees(page_no, page, read, entry) => {
+            Some(known) if !matches_checksum(page_no, page, read, entry) => {
                 if self.mark.as_ref().is_some_and(|mark| mark.is_interrupted()) {
                     return Ok((read, None));
                 }
-                let rot = Rot {
+                let corrupt = CorruptPage {
                     path: file.path.display().to_string(),
                     page_no,
                     index: known.index,
                     expected: known.sum,
-                    found: (read == page.len()).then(|| page_sum(page_no, page)),
+                    found: (read == page.len()).then(|| page_checksum(page_no, page)),
                 };
-                let mut rotten = self.rotten.lock();
-                if rotten.len() < MAX_ROTTEN {
-                    rotten.insert(page_no, rot.clone());
+                let mut corrupt_pages = self.corrupt_pages.lock();
+                if corrupt_pages.len() < MAX_CORRUPT_PAGES {
+                    corrupt_pages.insert(page_no, corrupt.clone());
                 }
-                Err(rot.into_io())
+                Err(corrupt.into_io())
             }
             _ => Ok((read, entry)),
         }
@@ -229,11 +231,11 @@ impl Checked {
             "{}: pages of entry {index} are written before the mark says so",
             file.path.display()
         );
-        self.write_alone(file, pos, buf, index, &self.writing.lock())
+        self.write_locked(file, pos, buf, index, &self.writing.lock())
     }
 
     /// [`write_at`](Self::write_at) of somebody who is the only writer.
-    fn write_alone(
+    fn write_locked(
         &self,
         file: &PageFile,
         pos: u64,
@@ -263,28 +265,28 @@ impl Checked {
             // Of a page that could not be written, nobody knows what it is.
             let sum = match (&written, whole) {
                 (Err(_), _) => None,
-                (Ok(()), Some(page)) => Some(page_sum(page_no, page)),
-                (Ok(()), None) => self.sum_of_file(file, page_no)?,
+                (Ok(()), Some(page)) => Some(page_checksum(page_no, page)),
+                (Ok(()), None) => self.checksum_on_disk(file, page_no)?,
             };
-            let entry = sum.map(|sum| PageSum {
+            let entry = sum.map(|sum| PageChecksum {
                 sum,
                 index,
                 adopted: false,
             });
             file.latch(
                 "note the sum of a page of",
-                self.change(|sums| sums.set(page_no, entry)),
+                self.change(|checksums| checksums.set(page_no, entry)),
             )?;
-            self.rotten.lock().remove(&page_no);
+            self.corrupt_pages.lock().remove(&page_no);
         }
         written
     }
 
     /// The sum of a page as it is in the file, if there is all of it.
-    fn sum_of_file(&self, file: &PageFile, page_no: u32) -> io::Result<Option<u32>> {
+    fn checksum_on_disk(&self, file: &PageFile, page_no: u32) -> io::Result<Option<u32>> {
         let mut page = vec![0; self.page_size as usize];
         let read = file.read_raw(self.position(page_no), &mut page)?;
-        Ok((read == page.len()).then(|| page_sum(page_no, &page)))
+        Ok((read == page.len()).then(|| page_checksum(page_no, &page)))
     }
 
     pub(super) fn truncate(&self, file: &PageFile, len: u64) -> io::Result<()> {
@@ -302,32 +304,37 @@ impl Checked {
 
     fn forget_after(&self, file: &PageFile, pages: u32) -> io::Result<()> {
         file.check()?;
-        file.latch("forget sums of", self.change(|sums| sums.cut(pages)))?;
-        self.rotten.lock().retain(|page_no, _| *page_no <= pages);
+        file.latch(
+            "forget sums of",
+            self.change(|checksums| checksums.cut(pages)),
+        )?;
+        self.corrupt_pages
+            .lock()
+            .retain(|page_no, _| *page_no <= pages);
         Ok(())
     }
 
-    pub(super) fn is_at_rest(&self) -> bool {
-        self.rotten.lock().is_empty() && self.change(|sums| sums.is_at_rest())
+    pub(super) fn is_clean(&self) -> bool {
+        self.corrupt_pages.lock().is_empty() && self.change(|checksums| checksums.is_clean())
     }
 
-    pub(super) fn write_sums(&self) -> io::Result<()> {
-        self.change(Sums::flush)
+    pub(super) fn write_checksums(&self) -> io::Result<()> {
+        self.change(ChecksumFile::flush)
     }
 
     pub(super) fn resume_unsynced(&self) {
-        self.change(Sums::resume_unsynced);
+        self.change(ChecksumFile::resume_unsynced);
     }
 
     /// Writes the sums out, and returns their file if it has to be synced.
     pub(super) fn flush(&self) -> io::Result<Option<Arc<dyn BackendFile>>> {
-        self.change(|sums| sums.flush().map(|()| sums.take_unsynced()))
+        self.change(|checksums| checksums.flush().map(|()| checksums.take_unsynced()))
     }
 }
 
 /// Whether a page is what is known of it. Only `read` bytes of it are in the file.
-fn agrees(page_no: u32, page: &[u8], read: usize, entry: Option<PageSum>) -> bool {
-    entry.is_none_or(|known| read == page.len() && page_sum(page_no, page) == known.sum)
+fn matches_checksum(page_no: u32, page: &[u8], read: usize, entry: Option<PageChecksum>) -> bool {
+    entry.is_none_or(|known| read == page.len() && page_checksum(page_no, page) == known.sum)
 }
 
 impl PageFile {
@@ -349,15 +356,15 @@ impl PageFile {
     /// [`Error::Io`]; [`Error::Refused`] for a file that was opened without sums.
     pub fn pages(&self) -> Result<u32, Error> {
         let page_size = u64::from(self.checked()?.page_size);
-        let len = self.len().map_err(|e| self.failed_to("measure", e))?;
+        let len = self.len().map_err(|e| self.wrap_error("measure", e))?;
         Ok(u32::try_from(len / page_size).unwrap_or(u32::MAX))
     }
 
     /// No page after this one is known of: a file that ends before a known page has lost it.
     pub(crate) fn known_pages(&self) -> Result<u32, Error> {
         self.checked()?
-            .change(Sums::known_pages)
-            .map_err(|e| self.failed_to("read the sums of", e))
+            .change(ChecksumFile::known_pages)
+            .map_err(|e| self.wrap_error("read the sums of", e))
     }
 
     /// Reads a page of a checked file, with its sum and log index.
@@ -375,7 +382,7 @@ impl PageFile {
         let mut bytes = vec![0; checked.page_size as usize];
         let (read, sum) = match checked.read_page(self, page_no, &mut bytes) {
             Ok(found) => found,
-            Err(e) => return Err(self.failed_to("read", e)),
+            Err(e) => return Err(self.wrap_error("read", e)),
         };
         if read < bytes.len() {
             return Err(none);
@@ -387,18 +394,18 @@ impl PageFile {
     ///
     /// # Errors
     /// [`Error::Io`]; [`Error::Refused`] for a file that was opened without sums.
-    pub fn page_sum(&self, page_no: u32) -> Result<Option<PageSum>, Error> {
+    pub fn page_checksum(&self, page_no: u32) -> Result<Option<PageChecksum>, Error> {
         self.checked()?
             .lookup(page_no)
-            .map_err(|e| self.failed_to("read the sums of", e))
+            .map_err(|e| self.wrap_error("read the sums of", e))
     }
 
     /// Pages that reads have found rotten since the file was opened, and that were not written since.
     #[must_use]
-    pub fn rotten(&self) -> Vec<Rot> {
+    pub fn corrupt_pages(&self) -> Vec<CorruptPage> {
         self.checked
             .as_ref()
-            .map(|checked| checked.rotten.lock().values().cloned().collect())
+            .map(|checked| checked.corrupt_pages.lock().values().cloned().collect())
             .unwrap_or_default()
     }
 
@@ -410,23 +417,23 @@ impl PageFile {
     pub fn adopt(&self, page_no: u32) -> Result<bool, Error> {
         let checked = self.checked()?;
         let _writing = checked.writing.lock();
-        if page_no == 0 || self.page_sum(page_no)?.is_some() {
+        if page_no == 0 || self.page_checksum(page_no)?.is_some() {
             return Ok(false);
         }
         let sum = checked
-            .sum_of_file(self, page_no)
-            .map_err(|e| self.failed_to("read", e))?;
+            .checksum_on_disk(self, page_no)
+            .map_err(|e| self.wrap_error("read", e))?;
         let Some(sum) = sum else {
             return Ok(false);
         };
-        let entry = PageSum {
+        let entry = PageChecksum {
             sum,
             index: checked.target(),
             adopted: true,
         };
-        let noted = checked.change(|sums| sums.set(page_no, Some(entry)));
+        let noted = checked.change(|checksums| checksums.set(page_no, Some(entry)));
         self.latch("note the sum of a page of", noted)
-            .map_err(|e| self.failed_to("adopt a page of", e))?;
+            .map_err(|e| self.wrap_error("adopt a page of", e))?;
         Ok(true)
     }
 
@@ -443,13 +450,13 @@ impl PageFile {
         let checked = self.checked()?;
         // Held from the comparison on: a page that a checkpoint writes meanwhile is not to be undone.
         let writing = checked.writing.lock();
-        let Some(known) = self.page_sum(page_no)? else {
+        let Some(known) = self.page_checksum(page_no)? else {
             return Err(Error::Refused {
                 reason: "nothing is known of the page",
             });
         };
-        let is_it = |known: PageSum| {
-            bytes.len() == checked.page_size as usize && page_sum(page_no, bytes) == known.sum
+        let is_it = |known: PageChecksum| {
+            bytes.len() == checked.page_size as usize && page_checksum(page_no, bytes) == known.sum
         };
         if !is_it(known) {
             return Err(Error::OtherPage {
@@ -460,11 +467,11 @@ impl PageFile {
             });
         }
         let position = checked.position(page_no);
-        let written = checked.write_alone(self, position, bytes, known.index, &writing);
+        let written = checked.write_locked(self, position, bytes, known.index, &writing);
         drop(writing);
         written
             .and_then(|()| self.sync())
-            .map_err(|e| self.failed_to("repair", e))
+            .map_err(|e| self.wrap_error("repair", e))
     }
 
     /// The pages that an entry after `base` may have written, as ranges in order: those whose log index is greater, and
@@ -476,7 +483,7 @@ impl PageFile {
         let mut ranges: Vec<RangeInclusive<u32>> = Vec::new();
         for page_no in 1..=self.pages()? {
             if self
-                .page_sum(page_no)?
+                .page_checksum(page_no)?
                 .is_some_and(|known| known.index <= base)
             {
                 continue;
@@ -492,10 +499,10 @@ impl PageFile {
     /// Sectors of the sums file, by the byte at which they begin, that were found damaged since the file was opened. What
     /// they said of their pages is not known any more; nothing else is lost.
     #[must_use]
-    pub fn damaged_sums(&self) -> Vec<u64> {
+    pub fn damaged_checksum_sectors(&self) -> Vec<u64> {
         self.checked
             .as_ref()
-            .map(|checked| checked.change(|sums| sums.damaged_sectors()))
+            .map(|checked| checked.change(|checksums| checksums.damaged_sectors()))
             .unwrap_or_default()
     }
 
@@ -519,9 +526,9 @@ impl PageFile {
                 None => UNKNOWN_INDEX,
                 Some(checked) => {
                     let mut known = checked.lookup(page_no)?;
-                    if !agrees(page_no, page, there, known) {
+                    if !matches_checksum(page_no, page, there, known) {
                         page.fill(0);
-                        known = checked.read_undisturbed(self, page_no, page)?.1;
+                        known = checked.read_exclusive(self, page_no, page)?.1;
                     }
                     // Asked for after the page was read, the target is above whatever wrote it.
                     known.map_or_else(|| checked.target(), |known| known.index)
@@ -537,12 +544,12 @@ impl PageFile {
         let checked = self.checked()?;
         checked
             .write_at(self, checked.position(page_no), page, index)
-            .map_err(|e| self.failed_to("write", e))
+            .map_err(|e| self.wrap_error("write", e))
     }
 
-    pub(crate) fn failed_to(&self, operation: &'static str, error: io::Error) -> Error {
-        match Rot::of(&error) {
-            Some(rot) => Error::Rot(rot.clone()),
+    pub(crate) fn wrap_error(&self, operation: &'static str, error: io::Error) -> Error {
+        match CorruptPage::of(&error) {
+            Some(corrupt) => Error::Rot(corrupt.clone()),
             None => Error::io(operation, &self.path, error),
         }
     }

@@ -12,8 +12,8 @@ use ferrolite_wal::backend::{Backend, FaultBackend, FaultKind, Operation};
 use proptest::prelude::*;
 
 use super::*;
-use crate::rot::Rot;
-use crate::sums::PageSum;
+use crate::checksums::PageChecksum;
+use crate::corruption::CorruptPage;
 
 fn open(dir: &tempfile::TempDir) -> PageFile {
     PageFile::open(&dir.path().join("a.sqlite")).unwrap()
@@ -246,7 +246,7 @@ fn impossible_transactions_are_refused() {
 
 /// Sums and indexes outlive a sync and a reopening, and say what wrote each page last.
 #[test]
-fn pages_are_known_by_sum_and_index() {
+fn pages_have_a_checksum_and_an_index() {
     let (_, mark, databases) = disk();
     let file = open_checked(&databases, &mark);
     commit(&mark, &file, 3, &[(1, 1), (2, 2)], 4);
@@ -256,7 +256,7 @@ fn pages_are_known_by_sum_and_index() {
     file.sync().unwrap();
     mark.finish(9).unwrap();
     let file = open_checked(&databases, &mark);
-    let index = |no| file.page_sum(no).unwrap().map(|known| known.index);
+    let index = |no| file.page_checksum(no).unwrap().map(|known| known.index);
     assert_eq!(
         [index(1), index(2), index(3), index(4), index(5)],
         [Some(3), Some(5), None, Some(9), None]
@@ -269,7 +269,7 @@ fn pages_are_known_by_sum_and_index() {
     );
     // What was never written is taken as it is, once, and known as that.
     assert!(file.adopt(3).unwrap() && !file.adopt(3).unwrap() && !file.adopt(5).unwrap());
-    assert!(file.page_sum(3).unwrap().unwrap().adopted);
+    assert!(file.page_checksum(3).unwrap().unwrap().adopted);
     // What is cut off is forgotten, and does not come back with the length.
     commit(&mark, &file, 10, &[(1, 8)], 1);
     file.truncate(4 * 512).unwrap();
@@ -301,20 +301,20 @@ fn odd_lengths_are_checked() {
         assert_eq!(buf[..read], expected[pos as usize..end], "{len} from {pos}");
     }
     file.write_at(1536, &[5; 100]).unwrap(); // no whole page: nothing can be known of it
-    assert_eq!(file.page_sum(4).unwrap(), None);
+    assert_eq!(file.page_checksum(4).unwrap(), None);
     let mut buf = [0; 200];
     assert_eq!(file.read_at(1500, &mut buf).unwrap(), 136);
     assert_eq!(file.read_at(u64::MAX - 10, &mut buf).unwrap(), 0);
     assert!(file.write_at(1 << 45, &buf).is_err());
     disk.directory("databases").flip_bit("a.sqlite", 8 * 1000);
     let error = file.read_at(520, &mut [0; 4]).unwrap_err();
-    assert_eq!(Rot::of(&error).unwrap().page_no, 2);
+    assert_eq!(CorruptPage::of(&error).unwrap().page_no, 2);
 }
 
 /// Rot is an error, never data; every such page is remembered; the bytes of before put it right, and no others do, however
 /// new they say they are.
 #[test]
-fn rot_is_found_and_repaired() {
+fn corruption_is_detected_and_repaired() {
     let (disk, mark, databases) = disk();
     let file = open_checked(&databases, &mark);
     commit(&mark, &file, 3, &[(1, 1), (2, 2), (3, 3)], 3);
@@ -323,10 +323,10 @@ fn rot_is_found_and_repaired() {
         .flip_bit("a.sqlite", 512 * 8 + 77);
     assert_eq!(file.read_page(1).unwrap().bytes, page(1));
     let error = file.read_page(2).unwrap_err();
-    assert!(error.is_rot() && error.is_damaged(), "{error}");
+    assert!(error.is_corrupt_page() && error.is_damaged(), "{error}");
     let error = file.read_at(0, &mut [0; 3 * 512]).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::InvalidData);
-    let [rot] = &file.rotten()[..] else {
+    let [rot] = &file.corrupt_pages()[..] else {
         panic!("one page")
     };
     assert_eq!((rot.page_no, rot.index), (2, 3));
@@ -335,7 +335,7 @@ fn rot_is_found_and_repaired() {
     }
     file.repair(2, &page(2), 0).unwrap();
     assert_eq!(file.read_page(2).unwrap().sum.unwrap().index, 3);
-    assert!(file.rotten().is_empty());
+    assert!(file.corrupt_pages().is_empty());
     disk.crash(|_| false);
     let mark = Arc::new(CheckpointMark::open(&disk).unwrap());
     let file = open_checked(&databases, &mark);
@@ -345,7 +345,7 @@ fn rot_is_found_and_repaired() {
 
 /// A file that a disk made shorter is rotten where it ends.
 #[test]
-fn a_lost_end_is_rot() {
+fn a_truncated_file_is_corrupt() {
     let (disk, mark, databases) = disk();
     let file = open_checked(&databases, &mark);
     commit(&mark, &file, 3, &[(1, 1), (2, 2)], 2);
@@ -353,7 +353,7 @@ fn a_lost_end_is_rot() {
     let bare = disk.directory("databases").open("a.sqlite", false).unwrap();
     bare.set_len(600).unwrap();
     let error = file.read_at(512, &mut [0; 512]).unwrap_err();
-    assert_eq!(Rot::of(&error).unwrap().found, None);
+    assert_eq!(CorruptPage::of(&error).unwrap().found, None);
 }
 
 /// Pages are not written before the mark covers them: a crash would leave them in files that are believed.
@@ -381,7 +381,7 @@ fn a_replaced_file_is_not_written_to() {
 
 /// While a checkpoint may have been cut short, what differs is not called rot; afterwards it is.
 #[test]
-fn an_interrupted_checkpoint_proves_nothing() {
+fn mismatches_are_ignored_after_an_interrupted_checkpoint() {
     let (disk, mark, databases) = disk();
     let file = open_checked(&databases, &mark);
     commit(&mark, &file, 3, &[(1, 1), (2, 2)], 2);
@@ -401,13 +401,13 @@ fn an_interrupted_checkpoint_proves_nothing() {
     assert!(file.read_page(2).is_ok());
     mark.finish(5).unwrap();
     assert!(!mark.is_interrupted());
-    assert!(file.read_page(2).unwrap_err().is_rot());
+    assert!(file.read_page(2).unwrap_err().is_corrupt_page());
     assert_eq!(file.read_page(1).unwrap().sum.unwrap().index, 5);
 }
 
 /// The sums of a database that is gone are not those of the next one of its name.
 #[test]
-fn sums_without_a_database_do_not_count() {
+fn orphaned_checksums_are_ignored() {
     let (disk, mark, databases) = disk();
     commit(&mark, &open_checked(&databases, &mark), 3, &[(1, 1)], 1);
     let file = open_checked(&databases, &mark);
@@ -416,13 +416,13 @@ fn sums_without_a_database_do_not_count() {
     drop(file);
     disk.directory("databases").remove("a.sqlite").unwrap();
     let file = open_checked(&databases, &mark);
-    assert_eq!(file.page_sum(1).unwrap(), None);
+    assert_eq!(file.page_checksum(1).unwrap(), None);
     assert_eq!(file.read_at(0, &mut [0; 512]).unwrap(), 0);
 }
 
 /// A program that writes without sums does not leave wrong ones behind; one that only reads leaves them.
 #[test]
-fn bare_writes_drop_the_sums() {
+fn unchecked_writes_remove_the_checksums() {
     let (_, mark, databases) = disk();
     let file = open_checked(&databases, &mark);
     commit(&mark, &file, 3, &[(1, 1)], 1);
@@ -431,7 +431,7 @@ fn bare_writes_drop_the_sums() {
     bare.read_at(0, &mut [0; 512]).unwrap();
     assert_eq!(
         open_checked(&databases, &mark)
-            .page_sum(1)
+            .page_checksum(1)
             .unwrap()
             .unwrap()
             .index,
@@ -439,13 +439,13 @@ fn bare_writes_drop_the_sums() {
     );
     bare.write_at(0, &page(2)).unwrap();
     let file = open_checked(&databases, &mark);
-    assert_eq!(file.page_sum(1).unwrap(), None);
+    assert_eq!(file.page_checksum(1).unwrap(), None);
     assert_eq!(file.read_page(1).unwrap().bytes, page(2));
 }
 
 /// Sums of a newer format, or of other pages, are not overwritten.
 #[test]
-fn foreign_sums_are_refused() {
+fn incompatible_checksums_are_rejected() {
     let (disk, mark, databases) = disk();
     drop(open_checked(&databases, &mark));
     let other = PageFile::open_checked_in(&databases, "a.sqlite", 4096, Arc::clone(&mark));
@@ -476,24 +476,32 @@ fn every_flipped_bit_is_found_or_harmless() {
             let disk = disk.fork();
             disk.directory("databases").flip_bit(name, bit);
             let file = open_checked(&self::databases(&disk), &mark);
-            let rotten = (1..=3)
+            let corrupt_pages = (1..=3)
                 .filter(|no| match file.read_page(*no) {
                     Ok(found) => {
                         assert_eq!(found.bytes, page(*no as u8), "bit {bit} of {name}");
                         false
                     }
                     Err(error) => {
-                        assert!(error.is_rot(), "{error}");
+                        assert!(error.is_corrupt_page(), "{error}");
                         true
                     }
                 })
                 .count();
             let in_database = name == "a.sqlite";
-            assert_eq!(rotten, usize::from(in_database), "bit {bit} of {name}");
+            assert_eq!(
+                corrupt_pages,
+                usize::from(in_database),
+                "bit {bit} of {name}"
+            );
             // Rot of the sums takes nothing away, and is seen as what it is.
             let sector = [bit / 8 / 512 * 512];
             let damaged: &[u64] = if in_database { &[] } else { &sector };
-            assert_eq!(file.damaged_sums(), damaged, "bit {bit} of {name}");
+            assert_eq!(
+                file.damaged_checksum_sectors(),
+                damaged,
+                "bit {bit} of {name}"
+            );
         }
     }
 }
@@ -501,7 +509,7 @@ fn every_flipped_bit_is_found_or_harmless() {
 /// A reader beside a writer sees one of the contents that the page had, never an error: the sum and the page are not
 /// changed at one instant.
 #[test]
-fn readers_beside_a_writer_see_no_rot() {
+fn concurrent_readers_see_no_corruption() {
     let dir = tempfile::tempdir().unwrap();
     let mark = Arc::new(CheckpointMark::open(&FaultBackend::new()).unwrap());
     let path = dir.path().join("a.sqlite");
@@ -555,7 +563,7 @@ proptest! {
     /// A checked file holds what a vector of bytes would, and knows of every page its sum and the index that wrote it, or
     /// nothing; never something wrong.
     #[test]
-    fn equals_its_twin(steps in prop::collection::vec(step(), 0..60)) {
+    fn matches_the_model(steps in prop::collection::vec(step(), 0..60)) {
         let (_, mark, databases) = disk();
         let mut file = open_checked(&databases, &mark);
         let (mut bytes, mut indexes) = (Vec::<u8>::new(), BTreeMap::<u32, u64>::new());
@@ -608,7 +616,7 @@ proptest! {
                 let found = file.read_page(no).unwrap();
                 let image = &bytes[(no as usize - 1) * 512..no as usize * 512];
                 prop_assert_eq!(&found.bytes, image);
-                prop_assert_eq!(found.sum.map(|PageSum { index, .. }| index), indexes.get(&no).copied());
+                prop_assert_eq!(found.sum.map(|PageChecksum { index, .. }| index), indexes.get(&no).copied());
             }
         }
     }

@@ -4,10 +4,10 @@
 //! integers are little-endian.
 
 use crate::bytes::{self, PREFIX_BYTES, Reader};
+use crate::checksums::UNKNOWN_INDEX;
 use crate::error::Error;
 use crate::format::is_page_size;
 use crate::naming;
-use crate::sums::UNKNOWN_INDEX;
 
 /// First bytes of a stream.
 const MAGIC: [u8; 8] = *b"FERRSNAP";
@@ -25,7 +25,7 @@ const PAGE_FIELDS_BYTES: usize = 12;
 
 /// What the first record says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct StreamHeader {
     pub version: u32,
     /// Bytes of a page, the same for all databases.
     pub page_size: u32,
@@ -37,7 +37,7 @@ pub(super) struct Head {
     pub base: u64,
 }
 
-impl Head {
+impl StreamHeader {
     /// Bytes of the record.
     pub(super) fn bytes(version: u32) -> usize {
         PREFIX_BYTES + 20 + if version == BARE_VERSION { 0 } else { 8 }
@@ -55,7 +55,7 @@ impl Head {
     }
 
     /// Reads a head, and advances `reader` past it if it is good.
-    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Head, Error> {
+    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<StreamHeader, Error> {
         let refuse = |reason| Error::Stream { offset: 0, reason };
         let cut_off = || refuse("the head is cut off");
         let mut fields = *reader;
@@ -74,8 +74,10 @@ impl Head {
         if version < BARE_VERSION {
             return Err(refuse("there is no such version"));
         }
-        let record = reader.take(Head::bytes(version)).ok_or_else(cut_off)?;
-        let head = Head {
+        let record = reader
+            .take(StreamHeader::bytes(version))
+            .ok_or_else(cut_off)?;
+        let header = StreamHeader {
             version,
             page_size: fields.u32().ok_or_else(cut_off)?,
             databases: fields.u32().ok_or_else(cut_off)?,
@@ -90,13 +92,13 @@ impl Head {
         if covered.is_none_or(|(covered, _)| crc32fast::hash(covered) != checksum) {
             return Err(refuse("the checksum of the head is wrong"));
         }
-        if !is_page_size(head.page_size) {
+        if !is_page_size(header.page_size) {
             return Err(refuse("SQLite has no such page size"));
         }
-        if head.databases > MAX_DATABASES {
+        if header.databases > MAX_DATABASES {
             return Err(refuse("there are too many databases"));
         }
-        Ok(head)
+        Ok(header)
     }
 
     /// Bytes of a page's record.
@@ -175,14 +177,14 @@ impl Database {
     /// Reads the record of database number `ordinal`, counted from 0, which begins at `offset` of the stream.
     pub(super) fn decode(
         reader: &mut Reader<'_>,
-        head: &Head,
+        header: &StreamHeader,
         ordinal: u32,
         offset: u64,
     ) -> Result<Database, Error> {
         let refuse = |reason| Error::Stream { offset, reason };
         let mut fields = *reader;
         let database =
-            Database::decode_fields(&mut fields, head.version, head.base).map_err(refuse)?;
+            Database::decode_fields(&mut fields, header.version, header.base).map_err(refuse)?;
         let covered = reader
             .take(reader.len() - fields.len())
             .ok_or_else(|| refuse("the record of a database is cut off"))?;
@@ -260,7 +262,7 @@ pub(super) fn page_record_bytes(version: u32, page_size: u32) -> u64 {
 
 /// Bytes of a stream; `None` when no one can count them.
 pub(super) fn total_bytes(databases: &[Database], version: u32, page_size: u32) -> Option<u64> {
-    let mut total = Head::bytes(version) as u64;
+    let mut total = StreamHeader::bytes(version) as u64;
     for database in databases {
         let record = page_record_bytes(version, page_size);
         let pages = u64::from(database.records).checked_mul(record)?;

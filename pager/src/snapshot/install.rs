@@ -5,8 +5,8 @@
 //!
 //! ```text
 //! apply   databases that the snapshot does not have are removed, and what SQLite left beside any of them;
-//!         of all pages: every file that still lies in incoming/ is renamed over the live one, sums first;
-//!         of changed pages: they are written to the live files, with their sums, and these synced;
+//!         of all pages: every file that still lies in incoming/ is renamed over the live one, checksums first;
+//!         of changed pages: they are written to the live files, with their checksums, and these synced;
 //!         both directories are synced
 //! …       the caller sets its own state from `meta`
 //! clear   `complete` is removed, then the directory
@@ -21,13 +21,13 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::format::{Database, MAX_DATABASES};
-use super::part::ChangedPages;
+use super::staging::ChangedPages;
 use crate::bytes::{self, Reader};
-use crate::directory::{BESIDE, Directory};
+use crate::checksums::CHECKSUMS_SUFFIX;
+use crate::directory::{Directory, SIDECAR_SUFFIXES};
 use crate::error::Error;
 use crate::format::is_page_size;
 use crate::naming;
-use crate::sums::SUMS_SUFFIX;
 
 /// First bytes of the file `complete`.
 const MAGIC: [u8; 8] = *b"FERRINST";
@@ -48,7 +48,7 @@ const MAX_COMPLETE_BYTES: usize = 64 << 20;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Complete {
     /// Whether the sums of whole files lie beside them.
-    pub has_sums: bool,
+    pub has_checksums: bool,
     pub id: u64,
     pub page_size: u32,
     /// The index since which pages have changed; 0 for whole files.
@@ -143,7 +143,7 @@ impl Complete {
             return Err(damaged("bytes follow its end"));
         }
         Ok(Complete {
-            has_sums: version > BARE_VERSION,
+            has_checksums: version > BARE_VERSION,
             id,
             page_size,
             base,
@@ -285,13 +285,13 @@ impl PendingInstall {
         let mut wanted = HashSet::new();
         for database in &self.complete.databases {
             let file = naming::file_name(&database.name)?;
-            let sums = format!("{file}{SUMS_SUFFIX}");
+            let checksums = format!("{file}{CHECKSUMS_SUFFIX}");
             // The sums go first: where they are gone and the file is not, or the other way round, a crash came between.
-            if self.complete.has_sums {
-                if self.directory.open(&sums, false)?.is_some() {
-                    moves.push(sums.clone());
+            if self.complete.has_checksums {
+                if self.directory.open(&checksums, false)?.is_some() {
+                    moves.push(checksums.clone());
                 }
-                wanted.insert(sums);
+                wanted.insert(checksums);
             }
             match self.directory.len_of(&file)? {
                 Some(len) => {
@@ -329,7 +329,7 @@ impl PendingInstall {
             let file = naming::file_name(&database.name)?;
             // Opened again below: there may be more databases than file descriptors.
             open(&file, database)?.check()?;
-            wanted.insert(format!("{file}{SUMS_SUFFIX}"));
+            wanted.insert(format!("{file}{CHECKSUMS_SUFFIX}"));
             wanted.insert(file.clone());
             changes.push((file, database));
         }
@@ -362,7 +362,9 @@ impl PendingInstall {
 /// Removes databases, and what may lie beside any database, unless it is `wanted`.
 fn remove_others(databases: &Directory, wanted: &HashSet<String>) -> Result<(), Error> {
     for file in databases.names()? {
-        let beside = BESIDE.iter().find_map(|suffix| file.strip_suffix(suffix));
+        let beside = SIDECAR_SUFFIXES
+            .iter()
+            .find_map(|suffix| file.strip_suffix(suffix));
         let is_database = naming::database_name(beside.unwrap_or(&file)).is_some();
         if is_database && !wanted.contains(&file) {
             databases.remove(&file)?;

@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 use std::path::Path;
 
-use super::format::{Database, Head, total_bytes};
+use super::format::{Database, StreamHeader, total_bytes};
 use super::install::{self, Complete};
-use super::part::Incoming;
+use super::staging::Incoming;
 use crate::bytes::Reader;
 use crate::directory::Directory;
 use crate::error::Error;
@@ -24,7 +24,7 @@ pub struct SnapshotSink {
     /// Bytes of the stream that came and were good.
     offset: u64,
     /// The first record, once it came.
-    head: Option<Head>,
+    header: Option<StreamHeader>,
     /// What the head announced, as far as it came.
     databases: Vec<Database>,
     names: HashSet<String>,
@@ -70,7 +70,7 @@ impl SnapshotSink {
             id,
             own_base,
             offset: 0,
-            head: None,
+            header: None,
             databases: Vec::new(),
             names: HashSet::new(),
             current: None,
@@ -108,21 +108,21 @@ impl SnapshotSink {
     /// Bytes of the whole stream, once its first record came.
     #[must_use]
     pub fn total(&self) -> Option<u64> {
-        self.head.map(|head| head.total)
+        self.header.map(|header| header.total)
     }
 
     /// Whether all of the stream came.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        self.complete_head().is_some()
+        self.complete_header().is_some()
     }
 
     /// The head, once everything that it announces has come: the length alone proves nothing, because a head with
     /// a wrong one ends where it says.
-    fn complete_head(&self) -> Option<Head> {
-        self.head.filter(|head| {
-            head.total == self.offset
-                && u32::try_from(self.databases.len()) == Ok(head.databases)
+    fn complete_header(&self) -> Option<StreamHeader> {
+        self.header.filter(|header| {
+            header.total == self.offset
+                && u32::try_from(self.databases.len()) == Ok(header.databases)
                 && self.current.is_none()
         })
     }
@@ -162,70 +162,70 @@ impl SnapshotSink {
     fn record(&mut self, reader: &mut Reader<'_>) -> Result<(), Error> {
         let offset = self.offset;
         let refuse = |reason| Err(Error::Stream { offset, reason });
-        let Some(head) = self.head else {
-            let head = Head::decode(reader)?;
-            if head.base > self.own_base {
+        let Some(header) = self.header else {
+            let header = StreamHeader::decode(reader)?;
+            if header.base > self.own_base {
                 return refuse("it is of changes since an index that this node does not have");
             }
-            if head.databases == 0 {
-                check_total(&[], head, offset)?;
+            if header.databases == 0 {
+                check_total(&[], header, offset)?;
             }
-            self.head = Some(head);
+            self.header = Some(header);
             return Ok(());
         };
         if let Some(current) = &mut self.current {
-            let result = current.pages(&head, reader, &mut self.offset);
+            let result = current.pages(&header, reader, &mut self.offset);
             if current.is_filled() {
-                self.open_next(&head)?;
+                self.open_next(&header)?;
             }
             return result;
         }
-        if self.databases.len() == head.databases as usize {
+        if self.databases.len() == header.databases as usize {
             return refuse("bytes follow the end");
         }
         let ordinal = u32::try_from(self.databases.len()).unwrap_or(u32::MAX);
-        let database = Database::decode(reader, &head, ordinal, offset)?;
+        let database = Database::decode(reader, &header, ordinal, offset)?;
         if self.names.contains(&database.name) {
             return refuse("two databases have one name");
         }
         let name = database.name.clone();
         self.databases.push(database);
-        if self.databases.len() == head.databases as usize {
-            if let Err(error) = check_total(&self.databases, head, offset) {
+        if self.databases.len() == header.databases as usize {
+            if let Err(error) = check_total(&self.databases, header, offset) {
                 self.databases.pop();
                 return Err(error);
             }
-            self.open_next(&head)?;
+            self.open_next(&header)?;
         }
         self.names.insert(name);
         Ok(())
     }
 
     /// Puts the filled file away, and goes to the next database of which pages come. After the last one, all files are durable.
-    fn open_next(&mut self, head: &Head) -> Result<(), Error> {
+    fn open_next(&mut self, header: &StreamHeader) -> Result<(), Error> {
         let mut ordinal = 0;
         if let Some(filled) = self.current.take() {
             ordinal = filled.ordinal() + 1;
-            self.put_away(filled)?;
+            self.queue_for_sync(filled)?;
         }
         while let Some(database) = self.databases.get(ordinal as usize) {
             let incoming = if self.is_wanted(database) {
                 let name = naming::file_name(&database.name)?;
-                Incoming::create(&self.directory, &name, head, ordinal, database)?
+                Incoming::create(&self.directory, &name, header, ordinal, database)?
             } else {
-                Incoming::pass_by(&self.directory, ordinal, database)
+                Incoming::discarding(&self.directory, ordinal, database)
             };
             if !incoming.is_filled() {
                 self.current = Some(incoming);
                 return Ok(());
             }
-            self.put_away(incoming)?;
+            self.queue_for_sync(incoming)?;
             ordinal += 1;
         }
         self.sync_filled()
     }
 
-    fn put_away(&mut self, mut filled: Incoming) -> Result<(), Error> {
+    fn queue_for_sync(&mut self, mut filled: Incoming) -> Result<(), Error> {
         filled.free_buffer();
         self.filled.push(filled);
         if self.filled.len() < self.directory.concurrency() {
@@ -251,10 +251,10 @@ impl SnapshotSink {
         if let Some(error) = &self.failed {
             return Err(error.clone());
         }
-        let Some(head) = self.complete_head() else {
+        let Some(header) = self.complete_header() else {
             return Err(Error::Incomplete {
                 received: self.offset,
-                total: self.head.map(|head| head.total),
+                total: self.header.map(|header| header.total),
             });
         };
         // Every file was synced when the last page came; their names were not.
@@ -265,10 +265,10 @@ impl SnapshotSink {
             .filter(|database| self.is_wanted(database));
         let databases = kept.cloned().collect();
         let complete = Complete {
-            has_sums: true,
+            has_checksums: true,
             id: self.id,
-            page_size: head.page_size,
-            base: head.base,
+            page_size: header.page_size,
+            base: header.base,
             meta: meta.to_vec(),
             databases,
         };
@@ -278,8 +278,8 @@ impl SnapshotSink {
 
 /// Whether the length in the head is the one that follows from the databases; the last record that says so is at
 /// `offset`.
-fn check_total(databases: &[Database], head: Head, offset: u64) -> Result<(), Error> {
-    if total_bytes(databases, head.version, head.page_size) == Some(head.total) {
+fn check_total(databases: &[Database], header: StreamHeader, offset: u64) -> Result<(), Error> {
+    if total_bytes(databases, header.version, header.page_size) == Some(header.total) {
         return Ok(());
     }
     Err(Error::Stream {
@@ -300,17 +300,17 @@ mod tests {
     fn a_head_alone_is_not_complete() {
         let directory = tempfile::tempdir().unwrap();
         for databases in [1, 7] {
-            let mut head = Head {
+            let mut header = StreamHeader {
                 version: STREAM_VERSION,
                 page_size: 4096,
                 databases,
                 total: 0,
                 base: 0,
             };
-            head.total = head.encode().len() as u64;
+            header.total = header.encode().len() as u64;
             let mut sink = SnapshotSink::begin(directory.path(), 1).unwrap();
             // Whether it is refused now or at the end is the sink's choice.
-            let taken = sink.write(0, &head.encode());
+            let taken = sink.write(0, &header.encode());
             assert!(taken.is_err() || !sink.is_complete());
             assert!(sink.finish(b"").is_err());
         }

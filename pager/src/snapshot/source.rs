@@ -5,12 +5,14 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use super::format::{Database, Head, MAX_DATABASES, PageRecord, STREAM_VERSION, total_bytes};
+use super::format::{
+    Database, MAX_DATABASES, PageRecord, STREAM_VERSION, StreamHeader, total_bytes,
+};
+use crate::checksums::UNKNOWN_INDEX;
 use crate::error::Error;
 use crate::format::is_page_size;
 use crate::naming;
 use crate::page_file::PageFile;
-use crate::sums::UNKNOWN_INDEX;
 
 /// Most bytes that one read gives, whatever was asked for.
 const MAX_CHUNK_BYTES: usize = 16 << 20;
@@ -33,7 +35,7 @@ pub trait DatabaseFiles: std::fmt::Debug + Send + Sync {
 /// demand](Self::on_demand). Reads may come in any order, from any thread.
 #[derive(Debug)]
 pub struct SnapshotSource {
-    head: Head,
+    header: StreamHeader,
     /// In the order of the stream.
     databases: Vec<Part>,
     /// Opens the files that are not held open.
@@ -41,7 +43,7 @@ pub struct SnapshotSource {
 }
 
 /// A database that was chosen: its name, its file, its pages, and those of them that are sent, in order.
-type Chosen = (String, Option<Arc<PageFile>>, u32, Vec<RangeInclusive<u32>>);
+type Selected = (String, Option<Arc<PageFile>>, u32, Vec<RangeInclusive<u32>>);
 
 /// One database, and where it stands in the stream.
 #[derive(Debug)]
@@ -135,7 +137,7 @@ impl SnapshotSource {
         })
     }
 
-    fn freeze(base: u64, page_size: u32, parts: Vec<Chosen>) -> Result<SnapshotSource, Error> {
+    fn freeze(base: u64, page_size: u32, parts: Vec<Selected>) -> Result<SnapshotSource, Error> {
         if !is_page_size(page_size) {
             return Err(Error::Refused {
                 reason: "SQLite has no such page size",
@@ -186,14 +188,14 @@ impl SnapshotSource {
         let total = total_bytes(&list, STREAM_VERSION, page_size).ok_or(Error::Refused {
             reason: "the snapshot is longer than can be counted",
         })?;
-        let head = Head {
+        let header = StreamHeader {
             version: STREAM_VERSION,
             page_size,
             databases: count,
             total,
             base,
         };
-        let mut record_at = Head::bytes(STREAM_VERSION) as u64;
+        let mut record_at = StreamHeader::bytes(STREAM_VERSION) as u64;
         let records = list
             .iter()
             .map(|database| database.record_bytes(STREAM_VERSION));
@@ -201,10 +203,10 @@ impl SnapshotSource {
         for part in &mut databases {
             (part.record_at, part.pages_at) = (record_at, pages_at);
             record_at += part.database.record_bytes(STREAM_VERSION);
-            pages_at += u64::from(part.database.records) * head.page_record_bytes();
+            pages_at += u64::from(part.database.records) * header.page_record_bytes();
         }
         Ok(SnapshotSource {
-            head,
+            header,
             databases,
             files: None,
         })
@@ -213,14 +215,14 @@ impl SnapshotSource {
     /// The log index since which pages have changed; 0 when all pages are sent.
     #[must_use]
     pub fn base(&self) -> u64 {
-        self.head.base
+        self.header.base
     }
 
     /// Bytes of the whole stream. Never 0.
     #[must_use]
     #[allow(clippy::len_without_is_empty)] // there is always a head
     pub fn len(&self) -> u64 {
-        self.head.total
+        self.header.total
     }
 
     /// Reads whole records from byte `offset` of the stream on: as many as fit into `max` bytes, but one at
@@ -245,11 +247,11 @@ impl SnapshotSource {
         chunk.clear();
         let max = max.min(MAX_CHUNK_BYTES);
         let mut at = offset;
-        while at < self.head.total {
+        while at < self.header.total {
             let room = max.saturating_sub(chunk.len());
             let len = chunk.len();
             if at == 0 {
-                chunk.extend_from_slice(&self.head.encode());
+                chunk.extend_from_slice(&self.header.encode());
             } else if let Some((ordinal, part)) = self.record_at(at) {
                 chunk.extend_from_slice(&part.database.encode(ordinal));
             } else {
@@ -270,13 +272,13 @@ impl SnapshotSource {
             }
             at += (chunk.len() - len) as u64;
         }
-        if at > self.head.total {
+        if at > self.header.total {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
                 format!("byte {at} is past the end of the snapshot"),
             ));
         }
-        Ok(at == self.head.total)
+        Ok(at == self.header.total)
     }
 
     /// The file of a database; `None` if it was deleted after the snapshot began.
@@ -312,7 +314,7 @@ impl SnapshotSource {
             .checked_sub(1)?;
         let part = self.databases.get(ordinal)?;
         let within = at.checked_sub(part.pages_at)?;
-        let record = self.head.page_record_bytes();
+        let record = self.header.page_record_bytes();
         if within % record != 0 {
             return None;
         }
@@ -331,12 +333,12 @@ impl SnapshotSource {
         room: usize,
         chunk: &mut Vec<u8>,
     ) -> io::Result<()> {
-        let record = usize::try_from(self.head.page_record_bytes()).unwrap_or(usize::MAX);
+        let record = usize::try_from(self.header.page_record_bytes()).unwrap_or(usize::MAX);
         let must = chunk.is_empty();
         let fit = (room / record).max(usize::from(must));
         let mut left = fit.min((part.database.records - before) as usize);
         chunk.reserve(left * record);
-        let page_bytes = self.head.page_size as usize;
+        let page_bytes = self.header.page_size as usize;
         let mut run = vec![0; page_bytes.max(RUN_BYTES)];
         let mut before = before;
         let file = self.file_of(part)?;

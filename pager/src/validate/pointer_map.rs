@@ -1,6 +1,6 @@
 //! The pointer map of an auto-vacuum database (section 1.8): for every page, what it is and who points to it.
 
-use super::survey::Survey;
+use super::page_usage::PageUsage;
 use crate::auto_vacuum::pointer_map_pages;
 use crate::error::Error;
 use crate::format::{POINTER_MAP_ENTRY_BYTES, u32_at};
@@ -33,38 +33,38 @@ impl Pointer {
 }
 
 /// Notes the pages of the map, if there is one.
-pub(super) fn claim(survey: &mut Survey<'_>) {
-    if !survey.header.is_auto_vacuum() {
-        if survey.header.incremental_vacuum {
-            survey.problem(1, "incremental vacuum without auto-vacuum");
+pub(super) fn claim(usage: &mut PageUsage<'_>) {
+    if !usage.header.is_auto_vacuum() {
+        if usage.header.incremental_vacuum {
+            usage.problem(1, "incremental vacuum without auto-vacuum");
         }
         return;
     }
-    let (page_size, usable) = (survey.header.page_size, survey.header.usable_bytes());
-    for page in pointer_map_pages(page_size, usable, survey.pages) {
-        survey.claim(page, 1, "of the pointer map");
+    let (page_size, usable) = (usage.header.page_size, usage.header.usable_bytes());
+    for page in pointer_map_pages(page_size, usable, usage.pages) {
+        usage.claim(page, 1, "of the pointer map");
     }
 }
 
 /// Checks the entry of `page`, which is in the database.
-pub(super) fn expect(survey: &mut Survey<'_>, page: u32, pointer: Pointer) -> Result<(), Error> {
+pub(super) fn expect(usage: &mut PageUsage<'_>, page: u32, pointer: Pointer) -> Result<(), Error> {
     // Page 1 has no entry.
     let Some(after) = page
         .checked_sub(2)
-        .filter(|_| survey.header.is_auto_vacuum())
+        .filter(|_| usage.header.is_auto_vacuum())
     else {
         return Ok(());
     };
-    let mut map = after - after % u32::try_from(stride(survey)).unwrap_or(u32::MAX) + 2;
-    if u64::from(map) == survey.lock_byte_page() {
+    let mut map = after - after % u32::try_from(stride(usage)).unwrap_or(u32::MAX) + 2;
+    if u64::from(map) == usage.lock_byte_page() {
         map += 1;
     }
     let Some(position) = page.checked_sub(map + 1) else {
-        survey.problem(page, "it is where the pointer map ought to be");
+        usage.problem(page, "it is where the pointer map ought to be");
         return Ok(());
     };
     let mut entry = [0; POINTER_MAP_ENTRY_BYTES as usize];
-    survey.read_at(
+    usage.read_at(
         map,
         u64::from(position * POINTER_MAP_ENTRY_BYTES),
         &mut entry,
@@ -75,7 +75,7 @@ pub(super) fn expect(survey: &mut Survey<'_>, page: u32, pointer: Pointer) -> Re
     );
     if found != pointer.fields() {
         let (kind, parent) = found;
-        survey.problem(
+        usage.problem(
             map,
             format!("the pointer map says type {kind} below {parent} of page {page}, which is {pointer:?}"),
         );
@@ -84,6 +84,6 @@ pub(super) fn expect(survey: &mut Survey<'_>, page: u32, pointer: Pointer) -> Re
 }
 
 /// Pages from one page of the map to the next.
-fn stride(survey: &Survey<'_>) -> u64 {
-    u64::from(survey.header.usable_bytes() / POINTER_MAP_ENTRY_BYTES) + 1
+fn stride(usage: &PageUsage<'_>) -> u64 {
+    u64::from(usage.header.usable_bytes() / POINTER_MAP_ENTRY_BYTES) + 1
 }

@@ -1,8 +1,8 @@
 //! The schema (section 2.6): the table at page 1, whose rows name the roots of all other trees.
 
-use super::survey::Survey;
-use super::texts;
+use super::page_usage::PageUsage;
 use super::tree;
+use super::utf8;
 use crate::content::Encoding;
 use crate::error::Error;
 use crate::format::{TreeKind, record};
@@ -39,20 +39,20 @@ struct Root {
 }
 
 /// Walks the schema and all the trees that it names.
-pub(super) fn walk(survey: &mut Survey<'_>) -> Result<(), Error> {
+pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
     let mut roots = Vec::new();
-    let encoding = Encoding::of(&survey.header);
-    tree::walk(survey, 1, 1, Some(TreeKind::Table), &mut |survey, row| {
-        let whole = tree::gather(survey, row, MAX_ROW_BYTES)?;
+    let encoding = Encoding::of(&usage.header);
+    tree::walk(usage, 1, 1, Some(TreeKind::Table), &mut |usage, row| {
+        let whole = tree::gather(usage, row, MAX_ROW_BYTES)?;
         match read(&whole, row.payload.total) {
             Ok(entry) if entry.root == 0 => {}
             // Each tree has a page of its own, so no sound schema needs more memory than that.
-            Ok(_) if roots.len() >= survey.pages as usize => {
-                survey.problem(row.page, "the schema names more trees than there are pages");
+            Ok(_) if roots.len() >= usage.pages as usize => {
+                usage.problem(row.page, "the schema names more trees than there are pages");
             }
             Ok(entry) => {
                 let is_index = encoding.read_lossy(entry.kind) == "index";
-                let wants_texts = !is_index && survey.texts.is_some();
+                let wants_texts = !is_index && usage.texts.is_some();
                 roots.push(Root {
                     page: u32::try_from(entry.root).unwrap_or_default(),
                     from: row.page,
@@ -60,26 +60,26 @@ pub(super) fn walk(survey: &mut Survey<'_>) -> Result<(), Error> {
                     table: wants_texts.then(|| encoding.read_lossy(entry.name).into_owned()),
                 });
             }
-            Err(description) => survey.problem(row.page, description),
+            Err(description) => usage.problem(row.page, description),
         }
         Ok(())
     })?;
     let largest = roots.iter().map(|root| root.page).max().unwrap_or(1);
-    if survey.header.is_auto_vacuum() && survey.header.largest_root_page != largest {
-        let said = survey.header.largest_root_page;
-        survey.problem(
+    if usage.header.is_auto_vacuum() && usage.header.largest_root_page != largest {
+        let said = usage.header.largest_root_page;
+        usage.problem(
             1,
             format!("the largest root page is {largest}, the header says {said}"),
         );
     }
     for root in roots {
         tree::walk(
-            survey,
+            usage,
             root.page,
             root.from,
             root.kind,
-            &mut |survey, row| match &root.table {
-                Some(table) => texts::look(survey, table, row),
+            &mut |usage, row| match &root.table {
+                Some(table) => utf8::check_row(usage, table, row),
                 None => Ok(()),
             },
         )?;
@@ -88,13 +88,13 @@ pub(super) fn walk(survey: &mut Survey<'_>) -> Result<(), Error> {
 }
 
 /// The rows of the schema, in their order.
-pub(super) fn entries(survey: &mut Survey<'_>) -> Result<Vec<SchemaEntry>, Error> {
+pub(super) fn entries(usage: &mut PageUsage<'_>) -> Result<Vec<SchemaEntry>, Error> {
     let mut entries = Vec::new();
     let mut bytes = 0;
-    let encoding = Encoding::of(&survey.header);
+    let encoding = Encoding::of(&usage.header);
     let text = |bytes: &[u8]| encoding.read_lossy(bytes).into_owned();
-    tree::walk(survey, 1, 1, Some(TreeKind::Table), &mut |survey, row| {
-        let whole = tree::gather(survey, row, MAX_ROW_BYTES)?;
+    tree::walk(usage, 1, 1, Some(TreeKind::Table), &mut |usage, row| {
+        let whole = tree::gather(usage, row, MAX_ROW_BYTES)?;
         bytes += whole.len();
         match read(&whole, row.payload.total) {
             Ok(entry) if bytes <= MAX_SCHEMA_BYTES => {
@@ -108,7 +108,7 @@ pub(super) fn entries(survey: &mut Survey<'_>) -> Result<Vec<SchemaEntry>, Error
                 entries.push((row.key, entry));
             }
             Ok(_) => {}
-            Err(description) => survey.problem(row.page, description),
+            Err(description) => usage.problem(row.page, description),
         }
         Ok(())
     })?;

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
+use super::page_usage::PageUsage;
 use super::pointer_map::Pointer;
-use super::survey::Survey;
 use crate::error::Error;
 use crate::format::{MAX_DEPTH, Payload, TreeKind, TreePage, record, u32_at};
 
@@ -19,10 +19,10 @@ pub(super) struct Row<'a> {
 }
 
 /// What is done with each of them.
-pub(super) type OnRow<'f> = dyn FnMut(&mut Survey<'_>, &Row<'_>) -> Result<(), Error> + 'f;
+pub(super) type OnRow<'f> = dyn FnMut(&mut PageUsage<'_>, &Row<'_>) -> Result<(), Error> + 'f;
 
 /// A page that has to be looked at, and what is known of it.
-struct Due {
+struct PendingPage {
     page: u32,
     depth: u32,
     /// All row ids in it are greater than this …
@@ -33,45 +33,45 @@ struct Due {
 
 /// Walks the tree whose root the page `from` names.
 pub(super) fn walk(
-    survey: &mut Survey<'_>,
+    usage: &mut PageUsage<'_>,
     root: u32,
     from: u32,
     expected: Option<TreeKind>,
     row: &mut OnRow<'_>,
 ) -> Result<(), Error> {
-    if !survey.claim(root, from, "the root of a b-tree") {
+    if !usage.claim(root, from, "the root of a b-tree") {
         return Ok(());
     }
-    survey.trees += 1;
-    survey.expect_pointer(root, Pointer::Root)?;
+    usage.trees += 1;
+    usage.expect_pointer(root, Pointer::Root)?;
     let mut kind = expected;
     let mut leaf_depth = None;
     let mut bytes = Vec::new();
-    let mut due = vec![Due {
+    let mut pending = vec![PendingPage {
         page: root,
         depth: 1,
         above: None,
         at_most: None,
     }];
-    while let Some(visit) = due.pop() {
-        if survey.is_full() {
+    while let Some(visit) = pending.pop() {
+        if usage.is_full() {
             return Ok(());
         }
-        survey.tree_pages += 1;
-        survey.read(visit.page, &mut bytes)?;
+        usage.tree_pages += 1;
+        usage.read(visit.page, &mut bytes)?;
         let page = match TreePage::parse(&bytes, visit.page) {
             Ok(page) => page,
             Err(description) => {
-                survey.problem(visit.page, description);
+                usage.problem(visit.page, description);
                 continue;
             }
         };
         if let Some(description) = misplaced(&page, &visit, *kind.get_or_insert(page.kind)) {
-            survey.problem(visit.page, description);
+            usage.problem(visit.page, description);
             continue;
         }
         if page.is_leaf && *leaf_depth.get_or_insert(visit.depth) != visit.depth {
-            survey.problem(visit.page, "this leaf is not as deep as the others");
+            usage.problem(visit.page, "this leaf is not as deep as the others");
         }
         let mut above = visit.above;
         for cell in &page.cells {
@@ -80,10 +80,10 @@ pub(super) fn walk(
                     || visit.at_most.is_some_and(|at_most| *key > at_most)
             };
             if let Some(key) = cell.key.filter(out_of_order) {
-                survey.problem(visit.page, format!("row id {key} is out of order"));
+                usage.problem(visit.page, format!("row id {key} is out of order"));
             }
             if let Some(child) = cell.child {
-                descend(survey, &mut due, &visit, child, above, cell.key)?;
+                descend(usage, &mut pending, &visit, child, above, cell.key)?;
             }
             above = cell.key.or(above);
             if let Some(payload) = &cell.payload {
@@ -94,26 +94,26 @@ pub(super) fn walk(
                     local,
                     payload,
                 };
-                let mut sound = overflow(survey, visit.page, payload)?;
-                if sound && let Err(description) = columns(survey, &found, |_, _, _| {})? {
-                    survey.problem(visit.page, description);
+                let mut sound = overflow(usage, visit.page, payload)?;
+                if sound && let Err(description) = columns(usage, &found, |_, _, _| {})? {
+                    usage.problem(visit.page, description);
                     sound = false;
                 }
                 // Only now, so that no chain is read for two rows.
                 if sound {
-                    row(survey, &found)?;
+                    row(usage, &found)?;
                 }
             }
         }
         if let Some(child) = page.last_child {
-            descend(survey, &mut due, &visit, child, above, visit.at_most)?;
+            descend(usage, &mut pending, &visit, child, above, visit.at_most)?;
         }
     }
     Ok(())
 }
 
 /// Why a page cannot be where it is.
-fn misplaced(page: &TreePage, visit: &Due, kind: TreeKind) -> Option<String> {
+fn misplaced(page: &TreePage, visit: &PendingPage, kind: TreeKind) -> Option<String> {
     if page.kind != kind {
         return Some(format!(
             "a page of kind {:?} is in a tree of kind {kind:?}",
@@ -129,16 +129,16 @@ fn misplaced(page: &TreePage, visit: &Due, kind: TreeKind) -> Option<String> {
 
 /// Puts a child on the list of what is due.
 fn descend(
-    survey: &mut Survey<'_>,
-    due: &mut Vec<Due>,
-    visit: &Due,
+    usage: &mut PageUsage<'_>,
+    pending: &mut Vec<PendingPage>,
+    visit: &PendingPage,
     child: u32,
     above: Option<i64>,
     at_most: Option<i64>,
 ) -> Result<(), Error> {
-    if survey.claim(child, visit.page, "of a b-tree") {
-        survey.expect_pointer(child, Pointer::Tree(visit.page))?;
-        due.push(Due {
+    if usage.claim(child, visit.page, "of a b-tree") {
+        usage.expect_pointer(child, Pointer::Tree(visit.page))?;
+        pending.push(PendingPage {
             page: child,
             depth: visit.depth + 1,
             above,
@@ -149,29 +149,29 @@ fn descend(
 }
 
 /// Follows the chain of overflow pages of a cell in `page`, and says whether it is sound.
-fn overflow(survey: &mut Survey<'_>, page: u32, payload: &Payload) -> Result<bool, Error> {
+fn overflow(usage: &mut PageUsage<'_>, page: u32, payload: &Payload) -> Result<bool, Error> {
     let Some(first) = payload.overflow else {
         return Ok(true);
     };
     let (mut from, mut next) = (page, first);
     let mut pointer = Pointer::FirstOverflow(page);
-    for left in (0..overflow_pages(survey, payload)).rev() {
-        if !survey.claim(next, from, "an overflow page") {
+    for left in (0..overflow_pages(usage, payload)).rev() {
+        if !usage.claim(next, from, "an overflow page") {
             return Ok(false);
         }
-        survey.overflow_pages += 1;
-        survey.expect_pointer(next, pointer)?;
+        usage.overflow_pages += 1;
+        usage.expect_pointer(next, pointer)?;
         let mut link = [0; 4];
-        survey.read_at(next, 0, &mut link)?;
+        usage.read_at(next, 0, &mut link)?;
         (from, next) = (next, u32::from_be_bytes(link));
         pointer = Pointer::Overflow(from);
         if next == 0 && left > 0 {
-            survey.problem(from, format!("an overflow chain ends {left} pages early"));
+            usage.problem(from, format!("an overflow chain ends {left} pages early"));
             return Ok(false);
         }
     }
     if next != 0 {
-        survey.problem(from, "an overflow chain goes on behind its content");
+        usage.problem(from, "an overflow chain goes on behind its content");
     }
     Ok(next == 0)
 }
@@ -179,7 +179,7 @@ fn overflow(survey: &mut Survey<'_>, page: u32, payload: &Payload) -> Result<boo
 /// Calls `column` with number, type and place of each value of a row, or says why it is no record. The header alone may go on
 /// in overflow pages, which were found sound.
 pub(super) fn columns(
-    survey: &Survey<'_>,
+    usage: &PageUsage<'_>,
     row: &Row<'_>,
     column: impl FnMut(usize, u64, Range<u64>),
 ) -> Result<Result<(), &'static str>, Error> {
@@ -190,20 +190,20 @@ pub(super) fn columns(
     if needed <= row.local.len() {
         return Ok(record::columns(row.local, row.payload.total, column));
     }
-    let header = gather(survey, row, needed)?;
+    let header = gather(usage, row, needed)?;
     Ok(record::columns(&header, row.payload.total, column))
 }
 
 /// Pages that the part of a payload takes that is not in its cell.
-fn overflow_pages(survey: &Survey<'_>, payload: &Payload) -> u64 {
+fn overflow_pages(usage: &PageUsage<'_>, payload: &Payload) -> u64 {
     let outside = payload.total.saturating_sub(payload.local.len() as u64);
-    outside.div_ceil((survey.usable() as u64).saturating_sub(4).max(1))
+    outside.div_ceil((usage.usable() as u64).saturating_sub(4).max(1))
 }
 
 /// The whole payload, up to `max` bytes. Its chain was found sound.
-pub(super) fn gather(survey: &Survey<'_>, row: &Row<'_>, max: usize) -> Result<Vec<u8>, Error> {
+pub(super) fn gather(usage: &PageUsage<'_>, row: &Row<'_>, max: usize) -> Result<Vec<u8>, Error> {
     let mut whole = Vec::new();
-    read(survey, row, |_, bytes| {
+    read(usage, row, |_, bytes| {
         whole.extend_from_slice(bytes);
         whole.len() < max
     })?;
@@ -213,22 +213,22 @@ pub(super) fn gather(survey: &Survey<'_>, row: &Row<'_>, max: usize) -> Result<V
 
 /// Hands out a payload, part by part with the place where each begins, until `part` has enough. Its chain was found sound.
 pub(super) fn read(
-    survey: &Survey<'_>,
+    usage: &PageUsage<'_>,
     row: &Row<'_>,
     mut part: impl FnMut(u64, &[u8]) -> bool,
 ) -> Result<(), Error> {
     let total = row.payload.total;
     let mut at = row.local.len() as u64;
     let mut next = row.payload.overflow.unwrap_or_default();
-    let mut wants_more = part(0, row.local);
+    let mut more = part(0, row.local);
     let mut bytes = Vec::new();
-    while wants_more && at < total && next != 0 {
-        survey.read(next, &mut bytes)?;
+    while more && at < total && next != 0 {
+        usage.read(next, &mut bytes)?;
         next = u32_at(&bytes, 0).unwrap_or_default();
         let content = bytes.get(4..).unwrap_or_default();
         let left = usize::try_from(total - at).unwrap_or(usize::MAX);
         let content = content.get(..left).unwrap_or(content);
-        wants_more = part(at, content);
+        more = part(at, content);
         at += content.len() as u64;
     }
     Ok(())

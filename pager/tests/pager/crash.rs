@@ -14,7 +14,7 @@ use crate::node::{Content, Entry, Node, PAGE, disk, meta, truth};
 
 /// Up to this many unsynced parts, every choice is tried; beyond, choices are drawn.
 const EXHAUSTIVE_PARTS: usize = 4;
-const DRAWN: u64 = 12;
+const RANDOM_OUTCOMES: u64 = 12;
 
 /// A small deterministic generator (splitmix64).
 struct Rng(u64);
@@ -175,7 +175,7 @@ fn restart(disk: &FaultBackend, log: &[Entry], promised: Promised) -> Result<Con
     let writers = writers(log, done);
     for (name, file) in node.files().unwrap() {
         for page_no in 1..=file.pages().unwrap() {
-            let known = file.page_sum(page_no).unwrap();
+            let known = file.page_checksum(page_no).unwrap();
             let writer = writers.get(&(name.as_str(), page_no)).copied();
             if writer.is_some_and(|writer| known.is_none_or(|known| known.index < writer)) {
                 return Err(format!(
@@ -217,7 +217,7 @@ fn check(
 }
 
 /// What of the unsynced parts is kept, by the number of the draw: mostly lost, mostly kept, one hole, or one survivor.
-fn drawn(draw: u64, seed: u64, parts: usize) -> impl FnMut(usize) -> bool {
+fn random(draw: u64, seed: u64, parts: usize) -> impl FnMut(usize) -> bool {
     let mut rng = Rng(seed.wrapping_mul(1000) + draw);
     let odd = (rng.next() % parts.max(1) as u64) as usize;
     move |part| match draw % 4 {
@@ -252,8 +252,8 @@ fn explore(stop: u64, log: &[Entry], streams: &[Stream; 2]) -> u64 {
     } else {
         one("none".to_owned(), &mut |_| false);
         one("all".to_owned(), &mut |_| true);
-        for draw in 0..DRAWN {
-            one(format!("draw {draw}"), &mut drawn(draw, stop, parts));
+        for draw in 0..RANDOM_OUTCOMES {
+            one(format!("draw {draw}"), &mut random(draw, stop, parts));
         }
     }
     // Every third one: the starts after neighbouring stops have nearly the same to do.
@@ -266,7 +266,7 @@ fn explore(stop: u64, log: &[Entry], streams: &[Stream; 2]) -> u64 {
 /// A crash, and another one at every operation of the start after it.
 fn explore_the_start(stop: u64, crashed: &FaultBackend, log: &[Entry], promised: Promised) -> u64 {
     let first = crashed.fork();
-    first.crash(drawn(2, stop, crashed.unsynced()));
+    first.crash(random(2, stop, crashed.unsynced()));
     let mut states = 0;
     for second in 0.. {
         let disk = first.fork();
@@ -274,7 +274,7 @@ fn explore_the_start(stop: u64, crashed: &FaultBackend, log: &[Entry], promised:
         let is_done = Node::start(&disk, log).is_ok();
         states += 1;
         let parts = disk.unsynced();
-        let keep = drawn(second, stop * 100 + second, parts);
+        let keep = random(second, stop * 100 + second, parts);
         if let Err(reason) = check(&disk.fork(), log, promised, keep) {
             panic!("stopped at {stop}, then at {second} of the start: {reason}");
         }

@@ -51,20 +51,20 @@ fn value(mark: &CheckpointMark) -> (u64, u64) {
 proptest! {
     /// Any history says what the twin says, in memory and after a reopening.
     #[test]
-    fn equals_its_twin(steps in steps()) {
+    fn matches_the_model(steps in steps()) {
         let backend = MemBackend::new();
         let mut mark = CheckpointMark::open(&backend).unwrap();
-        let mut twin = (0, 0);
+        let mut model = (0, 0);
         for step in &steps {
             let result = run(step, &mark);
             prop_assert_eq!(result.is_err(), matches!(step, Step::Install(a, b) if a > b));
-            twin = expect(step, twin);
+            model = expect(step, model);
             if matches!(step, Step::Reopen) {
                 mark = CheckpointMark::open(&backend).unwrap();
             }
-            prop_assert_eq!(value(&mark), twin);
+            prop_assert_eq!(value(&mark), model);
         }
-        prop_assert_eq!(value(&CheckpointMark::open(&backend).unwrap()), twin);
+        prop_assert_eq!(value(&CheckpointMark::open(&backend).unwrap()), model);
     }
 }
 
@@ -170,7 +170,7 @@ fn interruption_ends_with_the_repetition() {
 
 /// Bytes that no mark ever had are damage, not indexes.
 #[test]
-fn nonsense_is_damage() {
+fn invalid_marks_are_corrupt() {
     use ferrolite_wal::{SlotFile, SlotKind};
     let kind = SlotKind {
         name: "checkpoint",

@@ -128,12 +128,12 @@ fn unknown_pages_are_adopted() {
     let files = vec![("old".to_owned(), open(&disk, "old"))];
     let (rot, _) = round(&mut scrubber, &files, 8);
     assert_eq!(rot, BTreeSet::from([("old".to_owned(), 2)]));
-    assert!(files[0].1.page_sum(1).unwrap().unwrap().adopted);
+    assert!(files[0].1.page_checksum(1).unwrap().unwrap().adopted);
 }
 
 /// A page that the disk does not give back, and one behind the end of a file that lost it, are as good as rotten.
 #[test]
-fn unreadable_pages_are_rot() {
+fn unreadable_pages_are_corrupt() {
     let (disk, files) = node([3, 3, 3]);
     let mut scrubber = Scrubber::new();
     disk.inject(

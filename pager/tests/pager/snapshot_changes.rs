@@ -73,7 +73,7 @@ fn sums(node: &mut Node) -> Vec<(String, u32, u64)> {
     let mut found = Vec::new();
     for (name, file) in node.files().unwrap() {
         for page_no in 1..=file.pages().unwrap() {
-            if let Some(sum) = file.page_sum(page_no).unwrap() {
+            if let Some(sum) = file.page_checksum(page_no).unwrap() {
                 found.push((name.clone(), sum.sum, sum.index));
             }
         }
@@ -243,7 +243,7 @@ fn damaged_changes_are_not_begun_with() {
     let file = lost.directory("databases").open("c.sqlite", false).unwrap();
     file.set_len(10 * PAGE as u64).unwrap();
     let error = Node::start(&lost, &log).unwrap().content().unwrap_err();
-    assert!(error.is_rot(), "{error}");
+    assert!(error.is_corrupt_page(), "{error}");
     assert_eq!(
         Node::start(&disk, &log).unwrap().content().unwrap(),
         truth(&log, 9)

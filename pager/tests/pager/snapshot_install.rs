@@ -144,7 +144,7 @@ fn installs() {
 /// Every state that a crash in `apply` or `clear` can leave, ends, after a start, as if nothing had happened.
 #[test]
 fn any_step_may_be_the_last() {
-    const BESIDE: [&str; 6] = [
+    const SIDECAR_SUFFIXES: [&str; 6] = [
         "gone.sqlite-sums",
         "kept.sqlite-wal",
         "kept.sqlite-shm",
@@ -160,7 +160,7 @@ fn any_step_may_be_the_last() {
     ];
     // The system may keep renames and removals in any combination.
     for moved in 0..1_u32 << MOVES.len() {
-        for removed in 0..1_u32 << BESIDE.len() {
+        for removed in 0..1_u32 << SIDECAR_SUFFIXES.len() {
             let node = Node::new();
             for (n, file) in MOVES
                 .iter()
@@ -170,7 +170,7 @@ fn any_step_may_be_the_last() {
                 fs::rename(node.incoming().join(file), node.databases().join(file))
                     .unwrap_or_else(|e| panic!("{n}: {e}"));
             }
-            for (_, file) in BESIDE
+            for (_, file) in SIDECAR_SUFFIXES
                 .iter()
                 .enumerate()
                 .filter(|(n, _)| removed >> n & 1 == 1)
@@ -218,7 +218,7 @@ fn without_the_decision_nothing_changes() {
 
 /// A decision cannot be lost by accident: not by another snapshot, not by throwing away, not by clearing too early.
 #[test]
-fn a_decision_stands() {
+fn a_committed_snapshot_is_kept() {
     let node = Node::new();
     assert!(
         SnapshotSink::begin(&node.incoming(), 78)

@@ -294,7 +294,7 @@ fn version_1_is_read() {
 
 /// Records with a good checksum that say what cannot be.
 #[test]
-fn lies_with_a_good_checksum_are_refused() {
+fn invalid_records_with_valid_checksums_are_rejected() {
     let dir = common::directory();
     let write = |records: &[Vec<u8>]| {
         let mut sink = SnapshotSink::begin(&dir.path().join("incoming"), 1).unwrap();

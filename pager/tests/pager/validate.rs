@@ -581,11 +581,11 @@ proptest! {
 /// free list of a large one has as many trunks as it needs.
 #[test]
 fn a_pointer_map_goes_to_the_free_list() {
-    use ferrolite_pager::auto_vacuum::{Freed, has_pointer_map, pointer_map_pages};
+    use ferrolite_pager::auto_vacuum::{FreedPages, has_pointer_map, pointer_map_pages};
 
     let free = |bytes: &[u8], pages: Vec<u32>| {
         let mut bytes = bytes.to_vec();
-        let freed = Freed::new(&mut bytes[..PAGE], pages);
+        let freed = FreedPages::new(&mut bytes[..PAGE], pages);
         for page in freed.pages() {
             let image = freed.image(*page).unwrap();
             bytes[at(*page as usize)..at(*page as usize + 1)].copy_from_slice(&image);
@@ -633,7 +633,7 @@ fn texts_of_other_encodings_are_found() {
         texts
     };
     for fixture in FIXTURES {
-        assert_eq!(texts(fixture), validate::ForeignTexts::default());
+        assert_eq!(texts(fixture), validate::InvalidTexts::default());
     }
     let mut bytes = build();
     assert_eq!(texts(&bytes).count, 0);

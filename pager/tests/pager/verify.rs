@@ -5,7 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ferrolite_pager::verify::{Damage, DamageKind, Incoming, Place, Verified, inspect, verify};
+use ferrolite_pager::verify::{
+    Damage, DamageKind, Incoming, Location, VerifyReport, inspect, verify,
+};
 use ferrolite_pager::{
     CheckpointMark, PageFile, SnapshotSink, SnapshotSource, write_transaction_at,
 };
@@ -53,7 +55,7 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 /// Verifies, and checks that the directory stays as it is.
-fn look(dir: &Path) -> (Verified, Vec<Damage>) {
+fn look(dir: &Path) -> (VerifyReport, Vec<Damage>) {
     let before = content(dir);
     let mut damage = Vec::new();
     let verified = verify(dir, |item| damage.push(item)).unwrap();
@@ -104,7 +106,7 @@ fn a_sound_directory() {
     );
     // A directory with nothing in it is not damaged.
     let empty = common::directory();
-    assert_eq!(look(empty.path()).0, Verified::default());
+    assert_eq!(look(empty.path()).0, VerifyReport::default());
     assert_eq!(inspect(empty.path()).unwrap().mark, None);
 }
 
@@ -121,7 +123,7 @@ fn every_flipped_bit_is_named() {
         assert_eq!(damage[0].file, file.display().to_string());
         assert_eq!(
             damage[0].place,
-            Place::Page(page_no),
+            Location::Page(page_no),
             "{bit}: {}",
             damage[0]
         );
@@ -144,7 +146,7 @@ fn every_flipped_bit_is_named() {
         let [damage] = &damage[..] else {
             panic!("{bit}: {damage:?}")
         };
-        assert_eq!(damage.place, Place::Offset((bit / 8 / 512 * 512) as u64));
+        assert_eq!(damage.place, Location::Offset((bit / 8 / 512 * 512) as u64));
         assert_eq!(damage.kind, DamageKind::Sums);
         let in_header = bit < 512 * 8;
         assert_eq!(verified.unverified_pages, if in_header { 0 } else { 9 });
@@ -183,7 +185,7 @@ fn files_that_are_wrong_as_a_whole() {
         .filter(|damage| matches!(damage.kind, DamageKind::Rot { found: None, .. }))
         .map(|damage| damage.place)
         .collect();
-    assert_eq!(ends, [Place::Page(8), Place::Page(9)]);
+    assert_eq!(ends, [Location::Page(8), Location::Page(9)]);
     assert!(
         damage
             .iter()
@@ -199,7 +201,7 @@ fn files_that_are_wrong_as_a_whole() {
     assert!(matches!(
         &damage[..],
         [Damage {
-            place: Place::File,
+            place: Location::File,
             kind: DamageKind::Structure(_),
             ..
         }]

@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Answer, Bucket, MAX_OBJECT_BYTES, Object, Page};
+use super::{Bucket, BucketFuture, MAX_OBJECT_BYTES, Object, Page};
 use crate::{Error, sys};
 
 /// What names of unfinished files end with. They begin with a dot, as no object's does.
-const UNFINISHED: &str = ".unfinished";
+const TEMPORARY_SUFFIX: &str = ".unfinished";
 /// When nobody writes to an unfinished file any more.
-const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_TEMPORARY_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A folder as a bucket: each object is a file, which is there whole or not at all.
 #[derive(Debug)]
@@ -42,38 +42,38 @@ impl Folder {
         Self { inner }
     }
 
-    fn act<'a, T: Send + 'static>(
+    fn run_blocking<'a, T: Send + 'static>(
         &'a self,
-        act: impl FnOnce(&Inner) -> Result<T, Error> + Send + 'static,
-    ) -> Answer<'a, T> {
+        operation: impl FnOnce(&Inner) -> Result<T, Error> + Send + 'static,
+    ) -> BucketFuture<'a, T> {
         let inner = Arc::clone(&self.inner);
         Box::pin(async move {
-            let done = tokio::task::spawn_blocking(move || act(&inner)).await;
+            let done = tokio::task::spawn_blocking(move || operation(&inner)).await;
             done.unwrap_or_else(|error| Err(self.inner.unreachable(error.to_string())))
         })
     }
 }
 
 impl Bucket for Folder {
-    fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> Answer<'a, ()> {
+    fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> BucketFuture<'a, ()> {
         let name = name.to_owned();
-        self.act(move |inner| inner.put(&name, &bytes))
+        self.run_blocking(move |inner| inner.put(&name, &bytes))
     }
 
-    fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Bytes> {
+    fn get<'a>(&'a self, name: &'a str) -> BucketFuture<'a, Bytes> {
         let name = name.to_owned();
-        self.act(move |inner| inner.get(&name))
+        self.run_blocking(move |inner| inner.get(&name))
     }
 
     /// All objects come at once.
-    fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> Answer<'a, Page> {
+    fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> BucketFuture<'a, Page> {
         let (prefix, after) = (prefix.to_owned(), after.to_owned());
-        self.act(move |inner| inner.list(&prefix, &after))
+        self.run_blocking(move |inner| inner.list(&prefix, &after))
     }
 
-    fn delete<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
+    fn delete<'a>(&'a self, name: &'a str) -> BucketFuture<'a, ()> {
         let name = name.to_owned();
-        self.act(move |inner| inner.delete(&name))
+        self.run_blocking(move |inner| inner.delete(&name))
     }
 }
 
@@ -90,14 +90,14 @@ impl Inner {
             drop(sweep(&self.root));
         }
         let folder = path.parent().unwrap_or(&self.root);
-        make(folder).map_err(failed)?;
-        let (unfinished, mut file) = begin(&path).map_err(failed)?;
+        create_directories(folder).map_err(failed)?;
+        let (temporary, mut file) = create_temporary(&path).map_err(failed)?;
         let written = file
             .write_all(bytes)
             .and_then(|()| file.sync_all())
-            .and_then(|()| fs::rename(&unfinished, &path));
+            .and_then(|()| fs::rename(&temporary, &path));
         if let Err(error) = written {
-            drop(fs::remove_file(&unfinished));
+            drop(fs::remove_file(&temporary));
             return Err(failed(error));
         }
         sys::sync_directory(folder).map_err(failed)
@@ -107,8 +107,8 @@ impl Inner {
         let failed = |error| self.failed(name, &error);
         let file = File::open(self.path(name)?).map_err(failed)?;
         let mut bytes = Vec::new();
-        let most = MAX_OBJECT_BYTES as u64 + 1;
-        file.take(most).read_to_end(&mut bytes).map_err(failed)?;
+        let limit = MAX_OBJECT_BYTES as u64 + 1;
+        file.take(limit).read_to_end(&mut bytes).map_err(failed)?;
         if bytes.len() > MAX_OBJECT_BYTES {
             return Err(Error::Damaged {
                 name: name.to_owned(),
@@ -121,13 +121,13 @@ impl Inner {
     fn list(&self, prefix: &str, after: &str) -> Result<Page, Error> {
         let mut objects = Vec::new();
         // What is in other folders has other names.
-        let begin = prefix.rsplit_once('/').map_or("", |(folder, _)| folder);
-        let folder = if begin.is_empty() {
+        let directory = prefix.rsplit_once('/').map_or("", |(folder, _)| folder);
+        let folder = if directory.is_empty() {
             self.root.clone()
         } else {
-            self.path(begin)?
+            self.path(directory)?
         };
-        let mut folders = vec![(folder, begin.to_owned())];
+        let mut folders = vec![(folder, directory.to_owned())];
         while let Some((folder, name)) = folders.pop() {
             let is_new = |error: &io::Error| error.kind() == ErrorKind::NotFound;
             let entries = match fs::read_dir(&folder) {
@@ -135,7 +135,7 @@ impl Inner {
                 entries => entries.map_err(|error| self.failed(&name, &error))?,
             };
             for entry in entries {
-                let found = entry.and_then(|entry| look(&entry, &name, after));
+                let found = entry.and_then(|entry| classify(&entry, &name, after));
                 match found {
                     Ok(Found::Folder(path, name)) => folders.push((path, name)),
                     Ok(Found::Object(object)) => objects.push(object),
@@ -217,7 +217,7 @@ enum Found {
 
 /// What an entry of the folder `parent` is. Its name has to be a text without a dot in front. Files up to `after` are
 /// skipped without a system call.
-fn look(entry: &DirEntry, parent: &str, after: &str) -> io::Result<Found> {
+fn classify(entry: &DirEntry, parent: &str, after: &str) -> io::Result<Found> {
     let own = entry.file_name();
     let Some(own) = own.to_str().filter(|own| !own.starts_with('.')) else {
         return Ok(Found::Nothing);
@@ -238,24 +238,24 @@ fn look(entry: &DirEntry, parent: &str, after: &str) -> io::Result<Found> {
 }
 
 /// A new file beside `path`, which nobody else writes to: two nodes may put the same object at the same time.
-fn begin(path: &Path) -> io::Result<(PathBuf, File)> {
+fn create_temporary(path: &Path) -> io::Result<(PathBuf, File)> {
     static NUMBER: AtomicU64 = AtomicU64::new(0);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     loop {
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-        let own = format!(".{name}.{}-{number}{UNFINISHED}", std::process::id());
-        let unfinished = path.with_file_name(own);
+        let own = format!(".{name}.{}-{number}{TEMPORARY_SUFFIX}", std::process::id());
+        let temporary = path.with_file_name(own);
         let mut options = sys::private_file_options();
-        let created = options.write(true).create_new(true).open(&unfinished);
+        let created = options.write(true).create_new(true).open(&temporary);
         match created {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-            created => return Ok((unfinished, created?)),
+            created => return Ok((temporary, created?)),
         }
     }
 }
 
 /// Makes a folder that will be there after a crash.
-fn make(folder: &Path) -> io::Result<()> {
+fn create_directories(folder: &Path) -> io::Result<()> {
     if folder.is_dir() {
         return Ok(());
     }
@@ -263,7 +263,7 @@ fn make(folder: &Path) -> io::Result<()> {
         .parent()
         .filter(|parent| !parent.as_os_str().is_empty());
     if let Some(parent) = parent {
-        make(parent)?;
+        create_directories(parent)?;
     }
     match sys::create_private_directory(folder) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
@@ -282,9 +282,9 @@ fn sweep(folder: &Path) -> io::Result<()> {
         }
         let name = entry.file_name();
         let name = name.to_string_lossy();
-        if name.starts_with('.') && name.ends_with(UNFINISHED) {
+        if name.starts_with('.') && name.ends_with(TEMPORARY_SUFFIX) {
             let age = entry.metadata()?.modified()?.elapsed();
-            if age.is_ok_and(|age| age > ABANDONED) {
+            if age.is_ok_and(|age| age > MAX_TEMPORARY_AGE) {
                 fs::remove_file(entry.path())?;
             }
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{Answer, Bucket, Object, Page};
+use super::{Bucket, BucketFuture, Object, Page};
 use crate::Error;
 
 /// Objects that are listed at once.
@@ -76,7 +76,7 @@ impl Memory {
     /// Turns a bit of an object around, if it has as many.
     pub fn damage(&self, name: &str, bit: usize) {
         if let Some(object) = self.state.lock().objects.get_mut(name) {
-            *object = turned(object, bit);
+            *object = with_flipped_bit(object, bit);
         }
     }
 
@@ -111,7 +111,7 @@ fn unreachable(why: &str) -> Error {
     }
 }
 
-fn turned(object: &Bytes, bit: usize) -> Bytes {
+fn with_flipped_bit(object: &Bytes, bit: usize) -> Bytes {
     let mut bytes = object.to_vec();
     if let Some(byte) = bytes.get_mut(bit / 8) {
         *byte ^= 1 << (bit % 8);
@@ -133,7 +133,7 @@ impl State {
         self.puts += 1;
         let happens = |one_in: u32| one_in > 0 && self.puts.is_multiple_of(one_in);
         let bytes = match happens(self.faults.damaged) {
-            true => turned(&bytes, bytes.len() * 4),
+            true => with_flipped_bit(&bytes, bytes.len() * 4),
             false => bytes,
         };
         let is_lost = happens(self.faults.lost);
@@ -168,11 +168,11 @@ impl State {
 }
 
 impl Bucket for Memory {
-    fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> Answer<'a, ()> {
+    fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> BucketFuture<'a, ()> {
         Box::pin(self.answer(move |state| state.put(name, bytes)))
     }
 
-    fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Bytes> {
+    fn get<'a>(&'a self, name: &'a str) -> BucketFuture<'a, Bytes> {
         Box::pin(self.answer(move |state| {
             let missing = || Error::Missing {
                 name: name.to_owned(),
@@ -181,11 +181,11 @@ impl Bucket for Memory {
         }))
     }
 
-    fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> Answer<'a, Page> {
+    fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> BucketFuture<'a, Page> {
         Box::pin(self.answer(move |state| Ok(state.list(prefix, after))))
     }
 
-    fn delete<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
+    fn delete<'a>(&'a self, name: &'a str) -> BucketFuture<'a, ()> {
         Box::pin(self.answer(move |state| {
             state.objects.remove(name);
             Ok(())

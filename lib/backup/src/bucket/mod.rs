@@ -24,7 +24,7 @@ use crate::Error;
 pub const MAX_OBJECT_BYTES: usize = 80 << 20;
 
 /// What comes of a request to a bucket.
-pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+pub type BucketFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
 /// An object, as it is listed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,17 +47,17 @@ pub struct Page {
 /// Where the objects of a backup lie. Dropping an answer gives the request up; whether it took effect is unknown then.
 pub trait Bucket: Debug + Send + Sync {
     /// Puts an object away, in the place of one with this name. When it is done, the object is there to stay.
-    fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> Answer<'a, ()>;
+    fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> BucketFuture<'a, ()>;
 
     /// Brings a whole object.
-    fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Bytes>;
+    fn get<'a>(&'a self, name: &'a str) -> BucketFuture<'a, Bytes>;
 
     /// Lists objects whose names begin with `prefix`, from the first after the name `after` on. What is put or deleted meanwhile
     /// may be there or not.
-    fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> Answer<'a, Page>;
+    fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> BucketFuture<'a, Page>;
 
     /// Deletes an object. That it is not there is no error.
-    fn delete<'a>(&'a self, name: &'a str) -> Answer<'a, ()>;
+    fn delete<'a>(&'a self, name: &'a str) -> BucketFuture<'a, ()>;
 }
 
 /// All objects whose names begin with `prefix`.

@@ -40,7 +40,10 @@ pub(super) async fn behaves(bucket: &dyn Bucket) {
     }
     assert_eq!(names(bucket, "a/").await, ["a/0", "a/c"]);
     let error = bucket.get("a/b/1").await.unwrap_err();
-    assert_eq!((error.object(), error.is_passing()), (Some("a/b/1"), false));
+    assert_eq!(
+        (error.object(), error.is_transient()),
+        (Some("a/b/1"), false)
+    );
 }
 
 #[tokio::test]
@@ -92,7 +95,7 @@ async fn folder() {
     // A file where a folder should be.
     let blocked = Folder::new(root.join("b"));
     let error = blocked.put("x", Bytes::new()).await.unwrap_err();
-    assert!(!error.is_passing(), "{error}");
+    assert!(!error.is_transient(), "{error}");
 }
 
 /// It can be as bad as real ones are, and says so as they do.
@@ -108,9 +111,9 @@ async fn faults() {
         bucket.fail(faults);
     };
     fail(&|faults| faults.is_gone = true);
-    assert!(put("a").await.unwrap_err().is_passing());
+    assert!(put("a").await.unwrap_err().is_transient());
     fail(&|faults| faults.is_refusing = true);
-    assert!(!put("a").await.unwrap_err().is_passing());
+    assert!(!put("a").await.unwrap_err().is_transient());
     fail(&|faults| faults.room = Some(12));
     assert!(matches!(put("a").await, Err(Error::Full { .. })));
     // In the place of itself it fits.
@@ -122,7 +125,7 @@ async fn faults() {
     assert_eq!(begun.elapsed(), Duration::from_secs(5));
 
     fail(&|faults| faults.unanswered = 1);
-    assert!(put("unanswered").await.unwrap_err().is_passing());
+    assert!(put("unanswered").await.unwrap_err().is_transient());
     fail(&|faults| faults.lost = 1);
     put("lost").await.unwrap();
     fail(&|faults| faults.damaged = 1);

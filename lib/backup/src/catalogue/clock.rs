@@ -9,14 +9,14 @@
 
 use std::time::Duration;
 
-use super::{Archive, Moment, Refusal, Target};
-use crate::{CLOCK_TOLERANCE, Entry, Stretch, Time};
+use super::{Archive, PlanError, RestorePoint, Target};
+use crate::{CLOCK_TOLERANCE, Entry, LogRange, Time};
 
 /// A gap between commit times counts towards an age for at most this fraction of the retention period.
 const GAP_DIVISOR: u32 = 10;
 
 /// How long a clock is assumed to have run after its last commit, if it was set back while no leader watched it.
-const UNWATCHED: Duration = Duration::from_secs(60);
+const UNOBSERVED_RUN_TIME: Duration = Duration::from_secs(60);
 
 /// A step of the wall clock. Times between `earlier` and `later` may have occurred twice, or never.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,9 +35,9 @@ pub struct ClockStep {
 pub struct TimeSearch<'a> {
     archive: &'a Archive,
     time: Time,
-    objects: Vec<Stretch>,
+    objects: Vec<LogRange>,
     /// Earlier entries are ignored, and so are later times of this one.
-    floor: Moment,
+    floor: RestorePoint,
     best: Option<(Time, u64)>,
 }
 
@@ -46,12 +46,12 @@ fn gap(later: Time, earlier: Time) -> Duration {
 }
 
 /// The last step back after which `time` refers to the new clock. `log` is sorted by last index, then by time.
-fn floor(log: &[Stretch], time: Time) -> Moment {
+fn floor(log: &[LogRange], time: Time) -> RestorePoint {
     let groups = log.chunk_by(|one, other| one.last == other.last);
     let groups =
         groups.filter_map(|it| Some((it.first()?.last, it.first()?.until, it.last()?.until)));
     let mut groups = groups.peekable();
-    let mut floor = Moment {
+    let mut floor = RestorePoint {
         index: 0,
         time: Time::default(),
     };
@@ -69,7 +69,7 @@ fn floor(log: &[Stretch], time: Time) -> Moment {
             {
                 ahead = Some(size);
             }
-            current = Moment {
+            current = RestorePoint {
                 index,
                 time: latest,
             };
@@ -78,7 +78,7 @@ fn floor(log: &[Stretch], time: Time) -> Moment {
         let (step, from, ran_on) = if has_two_times {
             let next = groups.peek().map_or(earliest, |(_, next, _)| *next);
             (
-                Moment {
+                RestorePoint {
                     index,
                     time: earliest,
                 },
@@ -87,12 +87,12 @@ fn floor(log: &[Stretch], time: Time) -> Moment {
             )
         } else {
             (
-                Moment {
+                RestorePoint {
                     time: Time::default(),
                     ..current
                 },
                 current.time,
-                UNWATCHED,
+                UNOBSERVED_RUN_TIME,
             )
         };
         let size = gap(from, earliest);
@@ -101,7 +101,7 @@ fn floor(log: &[Stretch], time: Time) -> Moment {
         if (is_undone && time >= earliest) || gap(time, from) > ran_on {
             floor = step;
         }
-        current = Moment {
+        current = RestorePoint {
             index,
             time: earliest,
         };
@@ -113,7 +113,7 @@ impl Archive {
     /// The clock steps that object names reveal, in log order.
     #[must_use]
     pub fn clock_steps(&self) -> Vec<ClockStep> {
-        let log = self.stretches().map(|it| (it.last, it.until));
+        let log = self.log_ranges().map(|it| (it.last, it.until));
         let ends = self
             .snapshots
             .complete()
@@ -138,13 +138,13 @@ impl Archive {
         if self.clock_steps().is_empty() {
             return None;
         }
-        let mut log: Vec<Stretch> = self.stretches().collect();
+        let mut log: Vec<LogRange> = self.log_ranges().collect();
         log.sort_unstable_by_key(|it| (it.last, it.until));
         let mut objects = Vec::new();
-        let mut previous: &[Stretch] = &[];
+        let mut previous: &[LogRange] = &[];
         for group in log.chunk_by(|one, other| one.last == other.last) {
-            let may_begin_earlier = |stretch: &&Stretch| {
-                let is_earlier = |it: &Stretch| it.until <= time || it.until > stretch.until;
+            let may_begin_earlier = |range: &&LogRange| {
+                let is_earlier = |it: &LogRange| it.until <= time || it.until > range.until;
                 previous.is_empty() || previous.iter().any(is_earlier)
             };
             let ending_later = group.iter().filter(|it| it.until > time);
@@ -169,27 +169,27 @@ impl Archive {
     #[must_use]
     pub fn expired_through(&self, keep: Duration, observed_age: impl Fn(u64) -> Duration) -> u64 {
         let limit = keep / GAP_DIVISOR;
-        let mut log = self.log.cover().iter().rev().map(|found| found.stretch);
+        let mut log = self.log.cover().iter().rev().map(|found| found.range);
         let Some(newest) = log.clone().next() else {
             return 0;
         };
         let idle = observed_age(newest.last);
         let (mut summed, mut later) = (idle, newest.until);
-        let expired = log.find(|stretch| {
-            summed = summed.saturating_add(gap(later, stretch.until).min(limit));
-            later = stretch.until;
-            let direct = idle.saturating_add(gap(newest.until, stretch.until));
+        let expired = log.find(|range| {
+            summed = summed.saturating_add(gap(later, range.until).min(limit));
+            later = range.until;
+            let direct = idle.saturating_add(gap(newest.until, range.until));
             let recorded_age = summed.saturating_sub(limit).min(direct);
-            recorded_age.max(observed_age(stretch.last)) >= keep
+            recorded_age.max(observed_age(range.last)) >= keep
         });
-        expired.map_or(0, |stretch| stretch.last)
+        expired.map_or(0, |range| range.last)
     }
 }
 
 impl TimeSearch<'_> {
     /// The log objects that have to be read.
     #[must_use]
-    pub fn objects(&self) -> Vec<Stretch> {
+    pub fn objects(&self) -> Vec<LogRange> {
         self.objects.clone()
     }
 
@@ -212,15 +212,15 @@ impl TimeSearch<'_> {
     ///
     /// # Errors
     /// If the time precedes the backup, or may fall into a gap of the log.
-    pub fn finish(self) -> Result<Target, Refusal> {
+    pub fn finish(self) -> Result<Target, PlanError> {
         let archive = self.archive;
         let Some((time, index)) = self.best else {
             return Err(archive.refuse(|_| false));
         };
         if archive.log.after(index).is_empty() && archive.last_index() > Some(index) {
             let mut starts = archive.spans().into_iter().map(|span| span.from);
-            return Err(Refusal::Missing {
-                after: Moment { index, time },
+            return Err(PlanError::Missing {
+                after: RestorePoint { index, time },
                 before: starts.find(|from| from.index > index),
             });
         }
@@ -243,13 +243,13 @@ mod tests {
     fn archive(entries: impl IntoIterator<Item = (u64, u64)>) -> Archive {
         let cluster = Cluster(1);
         let objects = entries.into_iter().map(|(index, time)| {
-            let stretch = Stretch {
+            let range = LogRange {
                 cluster,
                 first: index,
                 last: index,
                 until: seconds(time),
             };
-            let name = stretch.to_string();
+            let name = range.to_string();
             Object { name, bytes: 1 }
         });
         Catalogue::new(objects).cluster(cluster).unwrap().clone()
@@ -275,7 +275,7 @@ mod tests {
             for (time, index) in [(5005, 1), (5015, 2), (5025, 3), (5055, 6)] {
                 assert_eq!(find(time), Ok(Target::Index(index)), "{wrong}: {time}");
             }
-            assert!(matches!(find(5035), Err(Refusal::Missing { .. })));
+            assert!(matches!(find(5035), Err(PlanError::Missing { .. })));
             assert!(find(999).is_err());
         }
     }

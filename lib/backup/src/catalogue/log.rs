@@ -1,7 +1,7 @@
 //! The stretches of the log that there are, and how they follow each other.
 
-use super::{Moment, Trouble};
-use crate::name::Stretch;
+use super::{Defect, RestorePoint};
+use crate::name::LogRange;
 
 /// All stretches of the log.
 #[derive(Debug, Clone, Default)]
@@ -18,14 +18,14 @@ pub(super) struct Log {
 /// A stretch, and the length of its object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Found {
-    pub(super) stretch: Stretch,
+    pub(super) range: LogRange,
     pub(super) bytes: u64,
 }
 
 impl Log {
-    pub(super) fn new(stretches: Vec<(Stretch, u64)>) -> Self {
-        let found = stretches.into_iter();
-        let found = found.map(|(stretch, bytes)| Found { stretch, bytes });
+    pub(super) fn new(log_ranges: Vec<(LogRange, u64)>) -> Self {
+        let found = log_ranges.into_iter();
+        let found = found.map(|(range, bytes)| Found { range, bytes });
         let mut log = Self {
             all: found.collect(),
             ..Self::default()
@@ -39,7 +39,7 @@ impl Log {
         self.all.dedup();
         self.needed = cover(&mut self.all);
         let pairs = self.cover().iter().zip(self.cover().iter().skip(1));
-        let is_hole = |(one, other): (&Found, &Found)| other.stretch.first > one.stretch.last + 1;
+        let is_hole = |(one, other): (&Found, &Found)| other.range.first > one.range.last + 1;
         let holes = (1..).zip(pairs).filter(|(_, pair)| is_hole(*pair));
         self.holes = holes.map(|(at, _)| at).collect();
     }
@@ -55,8 +55,8 @@ impl Log {
     /// What there is of the log after an index without a hole: the first stretch has the entry after it.
     pub(super) fn after(&self, index: u64) -> &[Found] {
         let cover = self.cover();
-        let begin = cover.partition_point(|found| found.stretch.last <= index);
-        let has_next = |found: &Found| found.stretch.first <= index + 1;
+        let begin = cover.partition_point(|found| found.range.last <= index);
+        let has_next = |found: &Found| found.range.first <= index + 1;
         if !cover.get(begin).is_some_and(has_next) {
             return &[];
         }
@@ -67,40 +67,40 @@ impl Log {
 
     /// The index of the last entry that there is.
     pub(super) fn last_index(&self) -> Option<u64> {
-        self.cover().last().map(|found| found.stretch.last)
+        self.cover().last().map(|found| found.range.last)
     }
 
     /// Whether there are entries after this index.
-    pub(super) fn goes_beyond(&self, index: u64) -> bool {
+    pub(super) fn has_entries_after(&self, index: u64) -> bool {
         self.last_index().is_some_and(|last| last > index)
     }
 
-    pub(super) fn holes(&self) -> impl Iterator<Item = Trouble> {
+    pub(super) fn holes(&self) -> impl Iterator<Item = Defect> {
         self.holes.iter().filter_map(|hole| {
-            let before = self.cover().get(hole - 1)?.stretch;
-            let after = Moment {
+            let before = self.cover().get(hole - 1)?.range;
+            let after = RestorePoint {
                 index: before.last,
                 time: before.until,
             };
-            let next = self.cover().get(*hole)?.stretch.first;
-            Some(Trouble::Hole { after, next })
+            let next = self.cover().get(*hole)?.range.first;
+            Some(Defect::Hole { after, next })
         })
     }
 
     /// Length of a stretch that is there.
-    pub(super) fn bytes(&self, stretch: &Stretch) -> Option<u64> {
+    pub(super) fn bytes(&self, range: &LogRange) -> Option<u64> {
         let cover = self.cover();
-        let place = cover.binary_search_by_key(stretch, |found| found.stretch);
-        let found = place.ok().and_then(|place| cover.get(place));
+        let position = cover.binary_search_by_key(range, |found| found.range);
+        let found = position.ok().and_then(|position| cover.get(position));
         let found = found.or_else(|| {
             let mut spare = self.all.iter().skip(self.needed);
-            spare.find(|found| found.stretch == *stretch)
+            spare.find(|found| found.range == *range)
         });
         found.map(|found| found.bytes)
     }
 
-    pub(super) fn lose(&mut self, stretch: &Stretch) {
-        self.all.retain(|found| found.stretch != *stretch);
+    pub(super) fn lose(&mut self, range: &LogRange) {
+        self.all.retain(|found| found.range != *range);
         self.connect();
     }
 }
@@ -116,21 +116,21 @@ fn cover(all: &mut [Found]) -> usize {
         let Some(found) = all.get(at).copied() else {
             break;
         };
-        if found.stretch.first > last + 1 {
+        if found.range.first > last + 1 {
             // Nothing that is still to come has the entry after `last`.
-            if let Some((place, best)) = best.take() {
-                last = best.stretch.last;
-                all.swap(needed, place);
+            if let Some((position, best)) = best.take() {
+                last = best.range.last;
+                all.swap(needed, position);
                 needed += 1;
             }
-            last = last.max(found.stretch.first - 1);
+            last = last.max(found.range.first - 1);
         }
-        if found.stretch.last > best.map_or(last, |(_, best)| best.stretch.last) {
+        if found.range.last > best.map_or(last, |(_, best)| best.range.last) {
             best = Some((at, found));
         }
     }
-    if let Some((place, _)) = best {
-        all.swap(needed, place);
+    if let Some((position, _)) = best {
+        all.swap(needed, position);
         needed += 1;
     }
     needed

@@ -16,8 +16,8 @@
 
 mod clock;
 mod log;
-mod obsolete;
 mod plan;
+mod retention;
 mod snapshots;
 
 #[cfg(test)]
@@ -27,10 +27,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 pub use clock::{ClockStep, TimeSearch};
-pub use plan::{Plan, Refusal, Target, Until};
+pub use plan::{Plan, PlanError, Target, Until};
 
 use crate::bucket::{Bucket, MAX_OBJECT_BYTES, Object, each_after};
-use crate::name::{Cluster, End, MAX_ENTRIES, Name, Part, Snapshot, Stretch};
+use crate::name::{Cluster, End, LogRange, MAX_ENTRIES, Name, Part, Snapshot};
 use crate::{Error, History, Time};
 use log::Log;
 use snapshots::Snapshots;
@@ -39,7 +39,7 @@ use snapshots::Snapshots;
 #[derive(Debug, Clone, Default)]
 pub struct Catalogue {
     archives: BTreeMap<(Cluster, History), Archive>,
-    strangers: usize,
+    unknown_objects: usize,
 }
 
 /// The backup of one history of a cluster.
@@ -53,7 +53,7 @@ pub struct Archive {
 
 /// A state that can be brought back: after the entry with this index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Moment {
+pub struct RestorePoint {
     /// The index of the log entry.
     pub index: u64,
     /// When it was committed.
@@ -64,14 +64,14 @@ pub struct Moment {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
     /// The first.
-    pub from: Moment,
+    pub from: RestorePoint,
     /// The last.
-    pub to: Moment,
+    pub to: RestorePoint,
 }
 
 /// Something in a backup is not as it should be. [`Archive::spans`] says what can be brought back all the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trouble {
+pub enum Defect {
     /// A snapshot is said to be complete, and lacks parts.
     Parts {
         /// Its end.
@@ -86,7 +86,7 @@ pub enum Trouble {
     /// Entries of the log are missing between others.
     Hole {
         /// The last entry before them.
-        after: Moment,
+        after: RestorePoint,
         /// The first entry that is there again.
         next: u64,
     },
@@ -115,9 +115,9 @@ impl Catalogue {
     /// Reads the names of objects, in whatever order.
     #[must_use]
     pub fn new(objects: impl IntoIterator<Item = Object>) -> Self {
-        let mut draft = Draft::default();
-        objects.into_iter().for_each(|object| draft.add(&object));
-        draft.finish()
+        let mut builder = CatalogueBuilder::default();
+        objects.into_iter().for_each(|object| builder.add(&object));
+        builder.finish()
     }
 
     /// Lists the objects whose names begin with `prefix`.
@@ -125,9 +125,9 @@ impl Catalogue {
     /// # Errors
     /// As the bucket's.
     pub async fn read(bucket: &dyn Bucket, prefix: &str) -> Result<Self, Error> {
-        let mut draft = Draft::default();
-        each_after(bucket, prefix, "", |object| draft.add(&object)).await?;
-        Ok(draft.finish())
+        let mut builder = CatalogueBuilder::default();
+        each_after(bucket, prefix, "", |object| builder.add(&object)).await?;
+        Ok(builder.finish())
     }
 
     /// What a leader needs to resume: for each history of its cluster, all snapshots and the log after the newest of them. That takes a few
@@ -136,19 +136,19 @@ impl Catalogue {
     /// # Errors
     /// As the bucket's.
     pub async fn newest(bucket: &dyn Bucket, cluster: Cluster) -> Result<Self, Error> {
-        let mut draft = Draft::default();
+        let mut builder = CatalogueBuilder::default();
         for history in History::list(bucket, cluster).await? {
             let prefix = history.key(&cluster.prefix());
             let snapshots = format!("{prefix}snapshots/");
-            each_after(bucket, &snapshots, "", |object| draft.add(&object)).await?;
-            let known = draft.clone().finish();
+            each_after(bucket, &snapshots, "", |object| builder.add(&object)).await?;
+            let known = builder.clone().finish();
             let frontier = known.history(cluster, history).and_then(Archive::frontier);
             let index = frontier.map_or(0, |frontier| frontier.snapshot.snapshot.index);
             let log = format!("{prefix}log/");
             let after = format!("{log}{:020}", index.saturating_sub(MAX_ENTRIES));
-            each_after(bucket, &log, &after, |object| draft.add(&object)).await?;
+            each_after(bucket, &log, &after, |object| builder.add(&object)).await?;
         }
-        Ok(draft.finish())
+        Ok(builder.finish())
     }
 
     /// Lists the log objects of one history that begin at the index `first` or later.
@@ -161,11 +161,11 @@ impl Catalogue {
         history: History,
         first: u64,
     ) -> Result<Self, Error> {
-        let mut draft = Draft::default();
+        let mut builder = CatalogueBuilder::default();
         let log = history.key(&format_args!("{cluster}/log/"));
         let after = format!("{log}{first:020}");
-        each_after(bucket, &log, &after, |object| draft.add(&object)).await?;
-        Ok(draft.finish())
+        each_after(bucket, &log, &after, |object| builder.add(&object)).await?;
+        Ok(builder.finish())
     }
 
     /// The backup of this cluster. Of several histories, the one that was written to last.
@@ -200,22 +200,22 @@ impl Catalogue {
 
     /// How many objects there are that no backup knows.
     #[must_use]
-    pub fn strangers(&self) -> usize {
-        self.strangers
+    pub fn unknown_objects(&self) -> usize {
+        self.unknown_objects
     }
 }
 
 /// The log objects with their lengths, and the snapshots.
-type Listed = (Vec<(Stretch, u64)>, Snapshots);
+type Listed = (Vec<(LogRange, u64)>, Snapshots);
 
 /// What a catalogue is made of while names come: a name is several times as long as what it says, and there may be many.
 #[derive(Debug, Clone, Default)]
-struct Draft {
+struct CatalogueBuilder {
     archives: BTreeMap<(Cluster, History), Listed>,
-    strangers: usize,
+    unknown_objects: usize,
 }
 
-impl Draft {
+impl CatalogueBuilder {
     fn add(&mut self, object: &Object) {
         let (history, name) = History::split(&object.name);
         let name = match name.parse::<Name>() {
@@ -223,13 +223,13 @@ impl Draft {
             Ok(name) if (1..=MAX_OBJECT_BYTES as u64).contains(&object.bytes) => name,
             Ok(_) => return,
             Err(_) => {
-                self.strangers += 1;
+                self.unknown_objects += 1;
                 return;
             }
         };
         let (log, snapshots) = self.archives.entry((name.cluster(), history)).or_default();
         match name {
-            Name::Log(stretch) => log.push((stretch, object.bytes)),
+            Name::Log(range) => log.push((range, object.bytes)),
             Name::Part(part) => snapshots.add_part(part, object.bytes),
             Name::End(end) => snapshots.add_end(end),
         }
@@ -249,7 +249,7 @@ impl Draft {
         };
         Catalogue {
             archives: self.archives.into_iter().map(archive).collect(),
-            strangers: self.strangers,
+            unknown_objects: self.unknown_objects,
         }
     }
 }
@@ -276,14 +276,14 @@ impl Archive {
     /// When the last entry was committed of which anything is known.
     #[must_use]
     pub fn latest(&self) -> Time {
-        let log = self.stretches().map(|it| (it.last, it.until));
+        let log = self.log_ranges().map(|it| (it.last, it.until));
         let last = log.chain(self.snapshots.latest()).max();
         last.map(|(_, time)| time).unwrap_or_default()
     }
 
     /// All log objects, in no particular order.
-    pub fn stretches(&self) -> impl Iterator<Item = Stretch> {
-        self.log.all().iter().map(|found| found.stretch)
+    pub fn log_ranges(&self) -> impl Iterator<Item = LogRange> {
+        self.log.all().iter().map(|found| found.range)
     }
 
     /// All objects that count: not those of snapshots without an end.
@@ -291,7 +291,7 @@ impl Archive {
         let snapshots = self.snapshots.all();
         let ended = snapshots.filter(|snapshot| self.snapshots.has_end(snapshot));
         let snapshots = ended.flat_map(|snapshot| self.snapshots.names(snapshot));
-        let log = self.log.all().iter().map(|found| Name::Log(found.stretch));
+        let log = self.log.all().iter().map(|found| Name::Log(found.range));
         snapshots.chain(log)
     }
 
@@ -299,7 +299,7 @@ impl Archive {
     #[must_use]
     pub fn bytes(&self, name: &Name) -> Option<u64> {
         match name {
-            Name::Log(stretch) => self.log.bytes(stretch),
+            Name::Log(range) => self.log.bytes(range),
             Name::Part(part) => self.snapshots.part_bytes(part),
             Name::End(_) => None,
         }
@@ -325,10 +325,10 @@ impl Archive {
 
     /// What is not as it should be.
     #[must_use]
-    pub fn troubles(&self) -> Vec<Trouble> {
-        let mut troubles = self.snapshots.troubles();
-        troubles.extend(self.log.holes());
-        troubles
+    pub fn defects(&self) -> Vec<Defect> {
+        let mut defects = self.snapshots.defects();
+        defects.extend(self.log.holes());
+        defects
     }
 
     /// How far the cluster is known to have come. Where objects are missing, that may lie behind all [spans](Self::spans).
@@ -347,7 +347,7 @@ impl Archive {
             .max_by_key(|found| found.end.snapshot)?;
         let index = newest.end.snapshot.index;
         let log = self.log.after(index);
-        let last = log.last().map(|found| found.stretch);
+        let last = log.last().map(|found| found.range);
         Some(Frontier {
             snapshot: newest.end,
             through: last.map_or(index, |last| last.last),
@@ -362,7 +362,7 @@ impl Archive {
     /// Takes an object out that has turned out to be missing or damaged: what is said from now on does without it.
     pub fn lose(&mut self, name: &Name) {
         match name {
-            Name::Log(stretch) => self.log.lose(stretch),
+            Name::Log(range) => self.log.lose(range),
             Name::Part(part) => self.snapshots.lose_part(part),
             Name::End(end) => self.snapshots.lose_end(end),
         }
@@ -376,10 +376,10 @@ impl Archive {
                 let from = found.newest;
                 let index = found.end.snapshot.index;
                 let to = match self.log.after(index).last() {
-                    None => Moment { index, ..from },
-                    Some(last) => Moment {
-                        index: last.stretch.last,
-                        time: last.stretch.until.max(from.time),
+                    None => RestorePoint { index, ..from },
+                    Some(last) => RestorePoint {
+                        index: last.range.last,
+                        time: last.range.until.max(from.time),
                     },
                 };
                 let snapshot = found.end.snapshot;
@@ -395,17 +395,17 @@ impl Archive {
 #[derive(Debug, Clone, Copy)]
 struct Basis {
     snapshot: Snapshot,
-    from: Moment,
-    to: Moment,
+    from: RestorePoint,
+    to: RestorePoint,
 }
 
-impl fmt::Display for Moment {
+impl fmt::Display for RestorePoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (log index {})", self.time, self.index)
     }
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for Defect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Parts {

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::log::Found;
-use super::{Archive, Basis, Moment, Span};
-use crate::name::{End, Stretch};
+use super::{Archive, Basis, RestorePoint, Span};
+use crate::name::{End, LogRange};
 use crate::{Entry, Time};
 
 /// Which moment is wanted.
@@ -45,7 +45,7 @@ pub struct Plan {
     pub snapshots: Vec<End>,
     /// The log after the last snapshot's index, without a hole. The first stretch may begin earlier, and stretches may overlap:
     /// an entry that was there already is passed over.
-    pub log: Vec<Stretch>,
+    pub log: Vec<LogRange>,
     /// Where redo ends.
     pub until: Until,
     /// The snapshots have pages as new as this index. If `until` ends redo earlier, because nodes' clocks have not agreed, then take
@@ -57,19 +57,19 @@ pub struct Plan {
 
 /// Why a moment cannot be brought back, and which ones can.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refusal {
+pub enum PlanError {
     /// There is no complete snapshot with the log that it needs.
     Nothing,
     /// The first moment that there is came later.
-    TooEarly(Moment),
+    TooEarly(RestorePoint),
     /// The last moment that there is came before the wanted index.
-    TooLate(Moment),
+    TooLate(RestorePoint),
     /// What was written after the one moment and before the other is missing.
     Missing {
         /// The last moment before.
-        after: Moment,
+        after: RestorePoint,
         /// The first moment after, if there is one.
-        before: Option<Moment>,
+        before: Option<RestorePoint>,
     },
 }
 
@@ -78,16 +78,16 @@ impl Archive {
     ///
     /// # Errors
     /// If the objects that there are do not, or if it is not certain which moment that is.
-    pub fn plan(&self, target: Target) -> Result<Plan, Refusal> {
+    pub fn plan(&self, target: Target) -> Result<Plan, PlanError> {
         let usable = self.usable();
         let last = usable
             .iter()
             .map(|basis| basis.to)
             .max_by_key(|to| to.index);
-        let last = last.ok_or(Refusal::Nothing)?;
+        let last = last.ok_or(PlanError::Nothing)?;
         match target {
             Target::Last => self.plan_index(&usable, last.index),
-            Target::Index(index) if index > last.index => Err(Refusal::TooLate(last)),
+            Target::Index(index) if index > last.index => Err(PlanError::TooLate(last)),
             Target::Index(index) => self.plan_index(&usable, index),
             Target::At(time) => self.plan_time(&usable, time),
         }
@@ -96,11 +96,11 @@ impl Archive {
     /// The log objects to read for a plan, in the order of their names: those that it applies, and those that could
     /// [contradict](crate::ChainCheck) them. The latter overlap others, or lead to the entry `through`.
     #[must_use]
-    pub fn log_to_check(&self, plan: &Plan, through: u64) -> Vec<Stretch> {
+    pub fn log_to_check(&self, plan: &Plan, through: u64) -> Vec<LogRange> {
         let index = |end: Option<&End>| end.map_or(0, |end| end.snapshot.index);
         let (oldest, newest) = (index(plan.snapshots.first()), index(plan.snapshots.last()));
         let end = plan.log.last().map_or(through, |it| it.last.max(through));
-        let mut all: Vec<Stretch> = self.stretches().collect();
+        let mut all: Vec<LogRange> = self.log_ranges().collect();
         all.retain(|it| it.last > oldest && it.first <= end);
         all.sort_unstable();
         let mut reached = 0;
@@ -110,10 +110,10 @@ impl Archive {
             reached = reached.max(it.last);
             overlaps || it.last > newest
         });
-        needed.map(|(stretch, _)| *stretch).collect()
+        needed.map(|(range, _)| *range).collect()
     }
 
-    fn plan_index(&self, usable: &[Basis], index: u64) -> Result<Plan, Refusal> {
+    fn plan_index(&self, usable: &[Basis], index: u64) -> Result<Plan, PlanError> {
         let has = |basis: &&Basis| basis.from.index <= index && index <= basis.to.index;
         let best = usable.iter().filter(has).max_by_key(|basis| basis.snapshot);
         let Some(best) = best else {
@@ -121,13 +121,13 @@ impl Archive {
         };
         let all = self.log.after(best.snapshot.index);
         let count = match index > best.snapshot.index {
-            true => 1 + all.partition_point(|found| found.stretch.last < index),
+            true => 1 + all.partition_point(|found| found.range.last < index),
             false => 0,
         };
         Ok(self.plan_from(best, all.iter().take(count), Until::Index(index)))
     }
 
-    fn plan_time(&self, usable: &[Basis], time: Time) -> Result<Plan, Refusal> {
+    fn plan_time(&self, usable: &[Basis], time: Time) -> Result<Plan, PlanError> {
         let is_before = |basis: &&Basis| basis.from.time <= time;
         let best = usable.iter().filter(is_before);
         let best = best.max_by_key(|basis| (basis.to.index, basis.snapshot));
@@ -135,13 +135,13 @@ impl Archive {
             return Err(self.refuse(|moment| moment.time <= time));
         };
         let all = self.log.after(best.snapshot.index);
-        let later = all.iter().position(|found| found.stretch.until > time);
+        let later = all.iter().position(|found| found.range.until > time);
         // Entries that are missing may have been committed before that time.
         let has_hole = || {
             let next = usable.iter().map(|basis| basis.from);
             let next = next.filter(|from| from.index > best.to.index).min();
             let is_next = next.is_some_and(|next| next.index == best.to.index + 1);
-            !is_next && (next.is_some() || self.log.goes_beyond(best.to.index))
+            !is_next && (next.is_some() || self.log.has_entries_after(best.to.index))
         };
         if later.is_none() && has_hole() {
             return Err(self.refuse(|moment| moment.time <= time));
@@ -156,7 +156,7 @@ impl Archive {
         log: impl Iterator<Item = &'a Found>,
         until: Until,
     ) -> Plan {
-        let log = log.map(|found| (found.stretch, found.bytes));
+        let log = log.map(|found| (found.range, found.bytes));
         let (log, lengths): (Vec<_>, Vec<u64>) = log.unzip();
         let snapshots = self.snapshots.bytes(&basis.snapshot);
         Plan {
@@ -169,24 +169,24 @@ impl Archive {
     }
 
     /// Says what there is around a moment that there is not.
-    pub(super) fn refuse(&self, is_before: impl Fn(&Moment) -> bool) -> Refusal {
+    pub(super) fn refuse(&self, is_before: impl Fn(&RestorePoint) -> bool) -> PlanError {
         let spans = self.spans();
         let after = spans.iter().rfind(|span| is_before(&span.from));
         let before = spans.iter().find(|span| !is_before(&span.from));
         match (after, before) {
-            (Some(Span { to, .. }), before) => Refusal::Missing {
+            (Some(Span { to, .. }), before) => PlanError::Missing {
                 after: *to,
                 before: before.map(|span| span.from),
             },
-            (None, Some(first)) => Refusal::TooEarly(first.from),
-            (None, None) => Refusal::Nothing,
+            (None, Some(first)) => PlanError::TooEarly(first.from),
+            (None, None) => PlanError::Nothing,
         }
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for PlanError {}
 
-impl fmt::Display for Refusal {
+impl fmt::Display for PlanError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Nothing => f.write_str("there is no complete snapshot to begin with"),

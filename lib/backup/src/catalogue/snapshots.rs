@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Moment, Trouble};
+use super::{Defect, RestorePoint};
 use crate::Time;
 use crate::name::{End, Name, Part, Snapshot};
 
@@ -26,12 +26,12 @@ struct Objects {
 pub(super) struct Complete {
     pub(super) end: End,
     /// The newest page is from here, those of what it stands on included.
-    pub(super) newest: Moment,
+    pub(super) newest: RestorePoint,
     /// Length of all parts, those of what it stands on included.
     pub(super) bytes: u64,
     /// How many snapshots of changed pages it takes, itself included.
     pub(super) changes: u32,
-    pub(super) stands_on: Option<Snapshot>,
+    pub(super) parent: Option<Snapshot>,
 }
 
 impl Objects {
@@ -99,7 +99,7 @@ impl Snapshots {
             }
             let mut complete = Complete {
                 end,
-                newest: Moment {
+                newest: RestorePoint {
                     index: end.newest,
                     time: end.time,
                 },
@@ -109,19 +109,19 @@ impl Snapshots {
                     .map(|(_, bytes)| bytes)
                     .sum(),
                 changes: 0,
-                stands_on: None,
+                parent: None,
             };
             if snapshot.base > 0 {
                 let Some(below) = self.below(snapshot) else {
                     continue;
                 };
-                complete.newest = Moment {
+                complete.newest = RestorePoint {
                     index: complete.newest.index.max(below.newest.index),
                     time: complete.newest.time.max(below.newest.time),
                 };
                 complete.bytes += below.bytes;
                 complete.changes = below.changes + 1;
-                complete.stands_on = Some(below.end.snapshot);
+                complete.parent = Some(below.end.snapshot);
             }
             self.complete.insert(*snapshot, complete);
         }
@@ -153,7 +153,7 @@ impl Snapshots {
         let mut next = self.complete.get(snapshot);
         while let Some(found) = next {
             chain.push(found.end);
-            next = found.stands_on.and_then(|below| self.complete.get(&below));
+            next = found.parent.and_then(|below| self.complete.get(&below));
         }
         chain.reverse();
         chain
@@ -175,12 +175,12 @@ impl Snapshots {
     }
 
     /// What a snapshot stands on, or will when it is complete.
-    pub(super) fn stands_on(&self, snapshot: &Snapshot) -> Option<Snapshot> {
+    pub(super) fn parent(&self, snapshot: &Snapshot) -> Option<Snapshot> {
         if snapshot.base == 0 {
             return None;
         }
         match self.complete.get(snapshot) {
-            Some(found) => found.stands_on,
+            Some(found) => found.parent,
             None => self.below(snapshot).map(|below| below.end.snapshot),
         }
     }
@@ -215,16 +215,16 @@ impl Snapshots {
         ends.map(|end| (end.newest, end.time)).max()
     }
 
-    pub(super) fn troubles(&self) -> Vec<Trouble> {
+    pub(super) fn defects(&self) -> Vec<Defect> {
         let of = |(snapshot, objects): (&Snapshot, &Objects)| {
             let end = objects.end()?;
             if self.complete.contains_key(snapshot) {
                 return None;
             }
             let Some(number) = objects.first_missing(&end) else {
-                return Some(Trouble::Base(end));
+                return Some(Defect::Base(end));
             };
-            Some(Trouble::Parts {
+            Some(Defect::Parts {
                 end,
                 missing: end.parts - objects.present(&end),
                 first: Part {

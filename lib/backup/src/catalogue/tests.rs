@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::name::Stretch;
+use crate::name::LogRange;
 use crate::{Memory, list_all};
 
 const CLUSTER: Cluster = Cluster(1);
@@ -14,8 +14,8 @@ fn time(index: u64) -> Time {
     Time::from_micros(index / 3 * 1000)
 }
 
-fn stretch(first: u64, last: u64) -> Name {
-    Name::Log(Stretch {
+fn range(first: u64, last: u64) -> Name {
+    Name::Log(LogRange {
         cluster: CLUSTER,
         first,
         last,
@@ -87,7 +87,7 @@ impl History {
             let mut next = random.u64(1..=last);
             while next <= last {
                 let until = (next + random.u64(0..12)).min(last);
-                names.insert(stretch(next, until));
+                names.insert(range(next, until));
                 next = until + 1;
             }
         }
@@ -109,7 +109,7 @@ impl History {
 
     fn has_entry(&self, index: u64) -> bool {
         let has = |name: &Name| match name {
-            Name::Log(stretch) => (stretch.first..=stretch.last).contains(&index),
+            Name::Log(range) => (range.first..=range.last).contains(&index),
             _ => false,
         };
         self.names.iter().any(has)
@@ -149,16 +149,16 @@ impl History {
             newest = newest.max(end.newest);
         }
         let mut index = index.unwrap();
-        for stretch in &plan.log {
+        for range in &plan.log {
             assert!(
-                self.names.contains(&Name::Log(*stretch)),
-                "{stretch} is not there"
+                self.names.contains(&Name::Log(*range)),
+                "{range} is not there"
             );
             assert!(
-                stretch.first <= index + 1 && stretch.last > index,
-                "{stretch} after {index}"
+                range.first <= index + 1 && range.last > index,
+                "{range} after {index}"
             );
-            for next in index + 1..=stretch.last {
+            for next in index + 1..=range.last {
                 let entry = crate::Entry {
                     index: next,
                     term: 1,
@@ -167,7 +167,7 @@ impl History {
                     payload: bytes::Bytes::new(),
                 };
                 if !plan.until.includes(&entry) {
-                    assert_eq!(plan.log.last(), Some(stretch), "more than is needed");
+                    assert_eq!(plan.log.last(), Some(range), "more than is needed");
                     assert_eq!((plan.needs, true), (newest, newest <= index));
                     return index;
                 }
@@ -232,7 +232,7 @@ fn plans_are_right_or_refused() {
 
 /// Whatever may be deleted, and however much of it is: what is to be kept can be brought back as before.
 #[test]
-fn nothing_goes_that_is_needed() {
+fn retention_keeps_what_is_needed() {
     let mut deleted = 0;
     for seed in 0..1500 {
         let mut random = fastrand::Rng::with_seed(seed);
@@ -274,9 +274,9 @@ fn nothing_goes_that_is_needed() {
 
 /// A backup as it should be: what is older than the oldest moment goes, and all else stays.
 #[test]
-fn a_month_goes_by() {
+fn retention_over_a_month() {
     let mut names: Vec<Name> = (0..30)
-        .map(|day| stretch(day * 10 + 1, day * 10 + 10))
+        .map(|day| range(day * 10 + 1, day * 10 + 10))
         .collect();
     for (index, base) in [(0, 0), (50, 0), (100, 50), (150, 100), (200, 150), (250, 0)] {
         names.extend(whole(end(index, base, index + 2, 2)));
@@ -288,9 +288,9 @@ fn a_month_goes_by() {
     };
     names.push(Name::Part(abandoned));
     let archive = archive(names.clone());
-    assert!(archive.troubles().is_empty());
+    assert!(archive.defects().is_empty());
     let span = |from, to| {
-        let moment = |index| Moment {
+        let moment = |index| RestorePoint {
             index,
             time: time(index),
         };
@@ -326,14 +326,14 @@ fn a_month_goes_by() {
     assert!(
         !obsolete
             .iter()
-            .any(|name| name.to_string() == stretch(291, 300).to_string())
+            .any(|name| name.to_string() == range(291, 300).to_string())
     );
 }
 
 /// What is damaged is taken out, and the next plan does without it, if there is another way.
 #[test]
 fn lost_and_planned_again() {
-    let mut names = vec![stretch(1, 20), stretch(15, 30), stretch(21, 40)];
+    let mut names = vec![range(1, 20), range(15, 30), range(21, 40)];
     names.extend(whole(end(0, 0, 0, 1)));
     names.extend(whole(end(25, 0, 26, 2)));
     let mut archive = archive(names);
@@ -345,22 +345,22 @@ fn lost_and_planned_again() {
     let part = end(25, 0, 26, 2).all_parts().next().unwrap();
     archive.lose(&Name::Part(part));
     assert_eq!(log(&archive), (0, 2));
-    let trouble = archive.troubles()[0].to_string();
+    let trouble = archive.defects()[0].to_string();
     assert!(trouble.contains("lacks 1 of 2 parts"), "{trouble}");
     // A name may speak of as many as it likes.
     let vast = end(25, 0, 26, u32::MAX);
     let vast = self::archive([Name::End(vast), Name::Part(part)]);
-    let trouble = vast.troubles()[0].to_string();
+    let trouble = vast.defects()[0].to_string();
     assert!(
         trouble.contains("lacks 4294967294 of 4294967295"),
         "{trouble}"
     );
-    archive.lose(&stretch(21, 40));
+    archive.lose(&range(21, 40));
     let refusal = archive.plan(Target::Index(40)).unwrap_err();
     assert!(refusal.to_string().contains("ends earlier"), "{refusal}");
-    archive.lose(&stretch(15, 30));
+    archive.lose(&range(15, 30));
     archive.lose(&Name::End(end(0, 0, 0, 1)));
-    assert_eq!(archive.plan(Target::Last), Err(Refusal::Nothing));
+    assert_eq!(archive.plan(Target::Last), Err(PlanError::Nothing));
     assert_eq!(archive.frontier(), None);
 }
 
@@ -371,7 +371,7 @@ fn what_is_in_a_bucket() {
         name: name.to_owned(),
         bytes,
     };
-    let other = Name::Log(Stretch {
+    let other = Name::Log(LogRange {
         cluster: Cluster(2),
         first: 1,
         last: 1,
@@ -379,12 +379,12 @@ fn what_is_in_a_bucket() {
     });
     let catalogue = Catalogue::new([
         object("db.sqlite3.gz", 5),
-        object(&stretch(1, 2).to_string(), 0),
-        object(&stretch(5, 6).to_string(), u64::MAX),
-        object(&stretch(3, 4).to_string(), 5),
+        object(&range(1, 2).to_string(), 0),
+        object(&range(5, 6).to_string(), u64::MAX),
+        object(&range(3, 4).to_string(), 5),
         object(&other.to_string(), 5),
     ]);
-    assert_eq!(catalogue.strangers(), 1);
+    assert_eq!(catalogue.unknown_objects(), 1);
     let clusters = catalogue
         .archives()
         .iter()
@@ -392,18 +392,18 @@ fn what_is_in_a_bucket() {
         .collect::<Vec<_>>();
     assert_eq!(clusters, [Cluster(2), CLUSTER]);
     let own = catalogue.cluster(CLUSTER).unwrap();
-    assert_eq!(own.plan(Target::Last), Err(Refusal::Nothing));
-    assert_eq!(own.objects().collect::<Vec<_>>(), [stretch(3, 4)]);
+    assert_eq!(own.plan(Target::Last), Err(PlanError::Nothing));
+    assert_eq!(own.objects().collect::<Vec<_>>(), [range(3, 4)]);
 }
 
 /// A new leader learns from a few objects what it would learn from all.
 #[tokio::test]
-async fn where_to_go_on() {
+async fn frontier_is_found() {
     let bucket = Memory::new();
     let names: Vec<Name> = [(0, 0), (150, 0), (200, 150)]
         .into_iter()
         .flat_map(|(index, base)| whole(end(index, base, index + 2, 2)))
-        .chain((0..30).map(|day| stretch(day * 10 + 1, day * 10 + 15)))
+        .chain((0..30).map(|day| range(day * 10 + 1, day * 10 + 15)))
         .collect();
     for name in &names {
         bucket.put(&name.to_string(), "1".into()).await.unwrap();

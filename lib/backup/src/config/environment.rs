@@ -33,8 +33,8 @@ impl Environment {
 
     /// The first of these that says something.
     pub(super) fn get(&self, names: &[&str]) -> Option<String> {
-        let mut said = names.iter().filter_map(|name| self.0.get(*name));
-        said.find(|value| !value.is_empty()).cloned()
+        let mut values = names.iter().filter_map(|name| self.0.get(*name));
+        values.find(|value| !value.is_empty()).cloned()
     }
 
     /// Puts variables into a JSON text, `$NAME` and `${NAME}`, as rqlite does; one that there is not is empty. Inside of a string, a
@@ -44,20 +44,20 @@ impl Environment {
         let mut is_string = false;
         let mut rest = text;
         while let Some(next) = rest.chars().next() {
-            let (own, behind) = rest.split_at(next.len_utf8());
-            rest = behind;
+            let (own, tail) = rest.split_at(next.len_utf8());
+            rest = tail;
             match next {
                 '"' => is_string = !is_string,
                 '\\' if is_string => {
                     let escaped = rest.chars().next().map_or(0, char::len_utf8);
-                    let (escaped, behind) = rest.split_at(escaped);
+                    let (escaped, tail) = rest.split_at(escaped);
                     expanded.push_str(own);
                     expanded.push_str(escaped);
-                    rest = behind;
+                    rest = tail;
                     continue;
                 }
                 '$' => {
-                    if let Some((name, behind)) = variable(rest) {
+                    if let Some((name, tail)) = variable(rest) {
                         let value = self.0.get(name).map(String::as_str).unwrap_or_default();
                         if is_string {
                             let quoted = serde_json::Value::from(value).to_string();
@@ -66,7 +66,7 @@ impl Environment {
                         } else {
                             expanded.push_str(value);
                         }
-                        rest = behind;
+                        rest = tail;
                         continue;
                     }
                 }

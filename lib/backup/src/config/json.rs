@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use super::credentials::ROLE_SETTINGS;
 use super::draft::{Cloud, Draft};
 use super::environment::Environment;
-use super::{Config, Place, duration};
+use super::{Config, Location, duration};
 use crate::Error;
 
 pub(super) fn read(text: &str, environment: &Environment) -> Result<Config, Error> {
@@ -53,7 +53,7 @@ pub(super) fn read(text: &str, environment: &Environment) -> Result<Config, Erro
     Ok(config)
 }
 
-fn s3(sub: &mut Fields, environment: &Environment) -> Result<Place, Error> {
+fn s3(sub: &mut Fields, environment: &Environment) -> Result<Location, Error> {
     let draft = Draft {
         region: sub.text("region")?,
         bucket: sub.needed("bucket")?,
@@ -61,10 +61,10 @@ fn s3(sub: &mut Fields, environment: &Environment) -> Result<Place, Error> {
         in_path: sub.flag("force_path_style")?.filter(|is_forced| *is_forced),
         ..common(sub, &["access_key_id", "secret_access_key"])?
     };
-    Ok(Place::Store(sub.named(draft.finish(environment))?))
+    Ok(Location::Store(sub.named(draft.finish(environment))?))
 }
 
-fn gcs(sub: &mut Fields, environment: &Environment) -> Result<Place, Error> {
+fn gcs(sub: &mut Fields, environment: &Environment) -> Result<Location, Error> {
     let draft = Draft {
         cloud: Cloud::Google,
         region: Some("auto".to_owned()),
@@ -77,17 +77,17 @@ fn gcs(sub: &mut Fields, environment: &Environment) -> Result<Place, Error> {
         )?
     };
     sub.text("project_id")?;
-    Ok(Place::Store(sub.named(draft.finish(environment))?))
+    Ok(Location::Store(sub.named(draft.finish(environment))?))
 }
 
-fn azure(sub: &mut Fields, environment: &Environment) -> Result<Place, Error> {
+fn azure(sub: &mut Fields, environment: &Environment) -> Result<Location, Error> {
     let draft = Draft {
         cloud: Cloud::Azure,
         bucket: sub.needed("container")?,
         path: sub.text("path")?.unwrap_or_default(),
         ..common(sub, &["account", "account_key", "sas_token"])?
     };
-    Ok(Place::Store(sub.named(draft.finish(environment))?))
+    Ok(Location::Store(sub.named(draft.finish(environment))?))
 }
 
 /// Reads the settings that all stores share, and the settings about credentials that are named in `keys`.
@@ -106,12 +106,12 @@ fn common(sub: &mut Fields, keys: &[&'static str]) -> Result<Draft, Error> {
 }
 
 /// rqlite's one file becomes a folder with its name.
-fn file(sub: &mut Fields) -> Result<Place, Error> {
+fn file(sub: &mut Fields) -> Result<Location, Error> {
     let (folder, name) = (sub.needed("dir")?, sub.text("name")?.unwrap_or_default());
     if !Path::new(&folder).is_absolute() {
         return Err(Error::setting("sub.dir", "must be an absolute path"));
     }
-    Ok(Place::Folder(Path::new(&folder).join(name)))
+    Ok(Location::Folder(Path::new(&folder).join(name)))
 }
 
 /// The settings that were not looked at yet.

@@ -37,7 +37,7 @@ const SNAPSHOT_LOG_BYTES: u64 = 64 << 20;
 #[non_exhaustive]
 pub struct Config {
     /// Where objects go.
-    pub place: Place,
+    pub place: Location,
     /// At most so much of the newest writes is not there yet.
     pub delay: Duration,
     /// How far back every moment can be brought back. Nothing is ever deleted without it.
@@ -52,7 +52,7 @@ pub struct Config {
 
 /// Where objects are.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Place {
+pub enum Location {
     /// Files in a folder.
     Folder(PathBuf),
     /// An object store.
@@ -102,13 +102,13 @@ impl Config {
             let settings = settings.map_err(|error| Error::setting(text, error.to_string()))?;
             json::read(&settings, environment)
         } else {
-            Ok(Self::new(Place::Folder(path.to_owned())))
+            Ok(Self::new(Location::Folder(path.to_owned())))
         }
     }
 
     /// Everything as it is if nothing is said of it.
     #[must_use]
-    pub fn new(place: Place) -> Self {
+    pub fn new(place: Location) -> Self {
         Self {
             place,
             delay: DELAY,
@@ -125,8 +125,8 @@ impl Config {
     /// If its address cannot be one, or there are no certificates to believe.
     pub fn open(&self) -> Result<Arc<dyn Bucket>, Error> {
         match &self.place {
-            Place::Folder(path) => Ok(Arc::new(Folder::new(path.clone()))),
-            Place::Store(store) => Ok(Arc::new(S3::new(store)?)),
+            Location::Folder(path) => Ok(Arc::new(Folder::new(path.clone()))),
+            Location::Store(store) => Ok(Arc::new(S3::new(store)?)),
         }
     }
 
@@ -159,7 +159,7 @@ impl Config {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Folder(path) => path.display().fmt(f),
@@ -196,8 +196,8 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         let mut rest = text.strip_prefix('+').unwrap_or(text);
         while !rest.is_empty() {
             let is_number = |c: char| c == '.' || c.is_ascii_digit();
-            let (number, behind) = rest.split_at(rest.find(|c| !is_number(c))?);
-            let (unit, behind) = behind.split_at(behind.find(is_number).unwrap_or(behind.len()));
+            let (number, tail) = rest.split_at(rest.find(|c| !is_number(c))?);
+            let (unit, tail) = tail.split_at(tail.find(is_number).unwrap_or(tail.len()));
             let unit: u128 = match unit {
                 "ns" => 1,
                 "us" | "µs" | "μs" => 1_000,
@@ -216,7 +216,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
             }
             let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
             nanos += digits * unit / 10_u128.pow(u32::try_from(fraction.len()).ok()?);
-            rest = behind;
+            rest = tail;
         }
         let nanos = u64::try_from(nanos).ok().filter(|nanos| *nanos > 0)?;
         Some(Duration::from_nanos(nanos))

@@ -14,8 +14,8 @@ fn read(text: &str) -> Result<Config, Error> {
 
 fn store(config: &Config) -> &Store {
     match &config.place {
-        Place::Store(store) => store,
-        Place::Folder(path) => panic!("{path:?}"),
+        Location::Store(store) => store,
+        Location::Folder(path) => panic!("{path:?}"),
     }
 }
 
@@ -58,7 +58,7 @@ fn addresses() {
     let google = read("gs://b/p").unwrap();
     assert_eq!(store(&google).endpoint.as_deref(), Some(draft::GOOGLE));
     for (text, path) in [("file:///a%20b/c", "/a b/c"), ("/a b", "/a b"), ("c", "c")] {
-        let folder = Place::Folder(path.into());
+        let folder = Location::Folder(path.into());
         assert_eq!(read(text).unwrap().place, folder, "{text}");
     }
 }
@@ -152,7 +152,7 @@ fn settings_of_rqlite() {
 
     let file = r#"{"version": 1, "type": "file", "interval": 30000000000, "keep": "30d", "key_file": "/k", "sub": {"dir": "/backups", "name": "x.sqlite3"}}"#;
     let config = json(file).unwrap();
-    assert_eq!(config.place, Place::Folder("/backups/x.sqlite3".into()));
+    assert_eq!(config.place, Location::Folder("/backups/x.sqlite3".into()));
     assert_eq!(config.delay, Duration::from_secs(30));
     assert_eq!(config.keep, Some(Duration::from_secs(30 * 86_400)));
     assert_eq!(config.key_file.as_deref(), Some(Path::new("/k")));
@@ -238,7 +238,7 @@ fn byte_order_marks() {
     ] {
         std::fs::write(&path, bytes).unwrap();
         let config = read(path.to_str().unwrap()).unwrap();
-        assert_eq!(config.place, Place::Folder("/é".into()));
+        assert_eq!(config.place, Location::Folder("/é".into()));
     }
     std::fs::write(&path, b"{\"\xe9\"}").unwrap();
     let error = read(path.to_str().unwrap()).unwrap_err().to_string();
@@ -258,7 +258,7 @@ fn azure_settings() {
 }
 
 #[test]
-fn lengths_of_time() {
+fn durations() {
     for (text, seconds) in [
         ("10s", 10.0),
         ("1h30m", 5400.0),
@@ -296,7 +296,7 @@ fn lengths_of_time() {
 fn secrets() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("key");
-    let mut config = Config::new(Place::Folder("x".into()));
+    let mut config = Config::new(Location::Folder("x".into()));
     config.key_file = Some(path.clone());
     let complaint = config.codec(Cluster(1)).unwrap_err().to_string();
     assert!(complaint.contains("key: "), "{complaint}");

@@ -7,11 +7,11 @@ use percent_encoding::percent_decode_str;
 use super::credentials::ROLE_SETTINGS;
 use super::draft::{Cloud, Draft};
 use super::environment::Environment;
-use super::{Place, Store};
+use super::{Location, Store};
 use crate::Error;
 
 /// The location in a URL, or `None` if the text is not a URL.
-pub(super) fn read(text: &str, environment: &Environment) -> Result<Option<Place>, Error> {
+pub(super) fn read(text: &str, environment: &Environment) -> Result<Option<Location>, Error> {
     let Some((scheme, rest)) = text.split_once("://") else {
         return Ok(None);
     };
@@ -24,9 +24,9 @@ pub(super) fn read(text: &str, environment: &Environment) -> Result<Option<Place
                 return Err(wrong("must be followed by an absolute path"));
             }
             let path = decode(path).ok_or_else(|| wrong("invalid percent-encoding"))?;
-            Ok(Some(Place::Folder(PathBuf::from(path))))
+            Ok(Some(Location::Folder(PathBuf::from(path))))
         }
-        "s3" | "gs" | "az" => Ok(Some(Place::Store(store(scheme, rest, environment)?))),
+        "s3" | "gs" | "az" => Ok(Some(Location::Store(store(scheme, rest, environment)?))),
         _ => Err(wrong(
             "unknown scheme: expected s3, gs, az, file, or a directory",
         )),

@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Body, Fault, Response, SILENCE};
+use super::{Body, Fault, INACTIVITY_TIMEOUT, Response};
 
 /// The end of an upload waits in network buffers, where its progress is invisible. The response timeout is extended by the time
 /// that up to `BUFFERED_BYTES` take at `SLOW_BYTES_PER_SECOND`.
@@ -88,18 +88,20 @@ impl Connection {
         let timeout = response_timeout + Duration::from_secs(buffered / SLOW_BYTES_PER_SECOND);
         self.activity.lock().written = Instant::now();
         let response = self.sender.send_request(request);
-        let response = self.unless_silent(timeout, response).await;
+        let response = self.with_inactivity_timeout(timeout, response).await;
         let response = response.ok_or(Fault::NoResponse(timeout))?;
         let (head, mut incoming) = response.map_err(failed)?.into_parts();
         let latency = self.activity.lock().written.elapsed();
 
         let stalled = || {
-            let seconds = SILENCE.as_secs();
+            let seconds = INACTIVITY_TIMEOUT.as_secs();
             Fault::Connection(format!("the response stalled for {seconds} s"))
         };
         let mut body = BytesMut::new();
         loop {
-            let frame = self.unless_silent(SILENCE, incoming.frame()).await;
+            let frame = self
+                .with_inactivity_timeout(INACTIVITY_TIMEOUT, incoming.frame())
+                .await;
             let Some(frame) = frame.ok_or_else(stalled)? else {
                 break;
             };
@@ -118,7 +120,11 @@ impl Connection {
     }
 
     /// Awaits `future`, or returns `None` once no bytes have moved for `timeout`.
-    async fn unless_silent<F: Future>(&self, timeout: Duration, future: F) -> Option<F::Output> {
+    async fn with_inactivity_timeout<F: Future>(
+        &self,
+        timeout: Duration,
+        future: F,
+    ) -> Option<F::Output> {
         let mut future = pin!(future);
         loop {
             let last = self.last_activity();

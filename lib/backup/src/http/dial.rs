@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 #[cfg(test)]
 use super::loopback::lookup_host;
-use super::{Proxy, SILENCE};
+use super::{INACTIVITY_TIMEOUT, Proxy};
 use crate::sys;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,7 +33,9 @@ pub(super) async fn connect(
             let mut stream = tcp(proxy.address()).await.map_err(failed)?;
             if tls.is_some() {
                 let tunnel = proxy.tunnel(&mut stream, address);
-                step("CONNECT", SILENCE, tunnel).await.map_err(failed)?;
+                step("CONNECT", INACTIVITY_TIMEOUT, tunnel)
+                    .await
+                    .map_err(failed)?;
             }
             stream
         }
@@ -43,12 +45,12 @@ pub(super) async fn connect(
     };
     let connection = tls.connection_to(address);
     let socket = Socket::secure(stream, connection.map_err(|error| error.to_string())?);
-    step("TLS handshake", SILENCE, socket.handshake(None)).await?;
+    step("TLS handshake", INACTIVITY_TIMEOUT, socket.handshake(None)).await?;
     Ok(socket)
 }
 
 async fn tcp(address: &str) -> Result<TcpStream, String> {
-    let addresses = step("name resolution", SILENCE, lookup_host(address)).await?;
+    let addresses = step("name resolution", INACTIVITY_TIMEOUT, lookup_host(address)).await?;
     let attempts = addresses.zip(0..).map(|(address, position)| {
         Box::pin(async move {
             if position > 0 {

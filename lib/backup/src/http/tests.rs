@@ -116,7 +116,7 @@ async fn silent_tls_handshake_and_tunnel() {
         let pending = post(&Arc::new(client), 0);
         let (mut stream, _) = listener.accept().await.unwrap();
         stream.read_u8().await.unwrap();
-        assert_eq!(failure(pending, SILENCE).await, expected);
+        assert_eq!(failure(pending, INACTIVITY_TIMEOUT).await, expected);
         assert_closed(stream).await;
     }
 }
@@ -152,7 +152,7 @@ async fn silent_pool() {
     }
     let new = listen();
     let pending = post(&client, 0);
-    advance(SILENCE + 2 * SECOND).await;
+    advance(INACTIVITY_TIMEOUT + 2 * SECOND).await;
     respond(&mut accept(&new).await, pending).await;
     for stream in streams {
         assert_closed(stream).await;
@@ -207,7 +207,7 @@ async fn response_timeout_adapts() {
     let (listener, client) = (listen(), client());
     let pending = post(&client, 0);
     let _first = accept(&listener).await;
-    failure(pending, SILENCE).await;
+    failure(pending, INACTIVITY_TIMEOUT).await;
     let pending = post(&client, 0);
     let mut stream = accept(&listener).await;
     advance(15 * SECOND).await;

@@ -5,7 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use ferrolite_dqlite_files::testing::{
-    Entry, Frames, PAGE_BYTES, metadata, packed, page_one, segment, snapshot, snapshot_meta, wal,
+    Entry, Frames, PAGE_BYTES, compressed, metadata, page_one, segment, snapshot, snapshot_meta,
+    wal,
 };
 use ferrolite_dqlite_files::{Directory, Error};
 use proptest::collection::vec;
@@ -138,7 +139,7 @@ fn write(log: &Log, directory: &Path) -> Vec<State> {
                 }
             }
         });
-        let bytes = packed(&snapshot(&databases.collect::<Vec<_>>())).unwrap();
+        let bytes = compressed(&snapshot(&databases.collect::<Vec<_>>())).unwrap();
         let name = format!("snapshot-1-{index}-5");
         fs::write(directory.join(&name), bytes).unwrap();
         fs::write(

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use ferrolite_dqlite_files::testing::{
-    Entry, Frames, PAGE_BYTES, metadata, packed, page_one, segment, snapshot, snapshot_meta, undo,
-    wal,
+    Entry, Frames, PAGE_BYTES, compressed, metadata, page_one, segment, snapshot, snapshot_meta,
+    undo, wal,
 };
 use ferrolite_dqlite_files::{Directory, Error, Member, Position, Role, Vote};
 
@@ -94,7 +94,7 @@ fn a_killed_node() {
         candidate: Some(1),
     };
     assert_eq!(directory.vote(), Some(vote));
-    assert_eq!(directory.cut_off(), None);
+    assert_eq!(directory.torn_write(), None);
     let content = |byte| [page_one(2, &[byte]), page(byte)].concat();
     let expected = [
         ("a".to_owned(), content(1)),
@@ -173,7 +173,7 @@ fn snapshots() {
         ("empty", Vec::new(), Vec::new()),
         ("only wal", Vec::new(), wal(&[(1, 1, page_one(1, b"w"))])),
     ]);
-    for bytes in [plain.clone(), packed(&plain).unwrap()] {
+    for bytes in [plain.clone(), compressed(&plain).unwrap()] {
         let place = tempfile::tempdir().unwrap();
         let write = |name: &str, bytes: &[u8]| fs::write(place.path().join(name), bytes).unwrap();
         write("snapshot-2-10-77", &bytes);
@@ -222,7 +222,7 @@ fn snapshots() {
 #[test]
 fn a_compressed_snapshot_has_an_end() {
     let place = tempfile::tempdir().unwrap();
-    let bytes = packed(&snapshot(&[("a", page_one(1, b"a"), Vec::new())])).unwrap();
+    let bytes = compressed(&snapshot(&[("a", page_one(1, b"a"), Vec::new())])).unwrap();
     fs::write(
         place.path().join("snapshot-1-1-1.meta"),
         snapshot_meta(1, &[]),
@@ -303,9 +303,9 @@ fn an_open_segment_is_cut_off_only_at_the_end_of_the_log() {
     fs::write(place.path().join("open-1"), &bytes).unwrap();
     fs::write(place.path().join("open-2"), vec![0; 4096]).unwrap();
     let directory = open(place.path());
-    let cut_off = directory.cut_off().unwrap();
-    assert_eq!(cut_off.offset, (first.len() as u64 - 8) / 2 + 8);
-    assert!(cut_off.path.ends_with("open-1"));
+    let torn_write = directory.torn_write().unwrap();
+    assert_eq!(torn_write.offset, (first.len() as u64 - 8) / 2 + 8);
+    assert!(torn_write.path.ends_with("open-1"));
     assert_eq!(directory.last_entry(), Some(Position { term: 1, index: 2 }));
 
     fs::write(

@@ -63,14 +63,14 @@ impl<'a> Line<'a> {
     ) -> Result<S::Ok, S::Error> {
         let mut line = serializer.serialize_map(None)?;
         let position = self.position;
-        line.serialize_entry("position", &Shown(FullPosition { position, history }))?;
+        line.serialize_entry("position", &AsString(FullPosition { position, history }))?;
         line.serialize_entry("time", &time(self.time))?;
         if let Some(user) = self.user {
             line.serialize_entry("user", user)?;
         }
         match self.change {
             Change::Row(row) => {
-                line.serialize_entry("op", row.deed())?;
+                line.serialize_entry("op", row.operation())?;
                 line.serialize_entry("table", &row.table.name)?;
                 let newest = row.after.as_ref().or(row.before.as_ref());
                 if let Some(row_id) = newest.and_then(|row| row.row_id) {
@@ -96,9 +96,9 @@ impl<'a> Line<'a> {
 }
 
 /// Something that is written as a text.
-struct Shown<T>(T);
+struct AsString<T>(T);
 
-impl<T: std::fmt::Display> Serialize for Shown<T> {
+impl<T: std::fmt::Display> Serialize for AsString<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&self.0)
     }
@@ -127,7 +127,7 @@ impl Serialize for Field<'_> {
             }
             ValueRef::Boolean(truth) => serializer.serialize_bool(truth),
             ValueRef::Float(float) if float.is_finite() => serializer.serialize_f64(float),
-            ValueRef::Float(float) => serializer.collect_map([("real", Shown(float))]),
+            ValueRef::Float(float) => serializer.collect_map([("real", AsString(float))]),
             ValueRef::Text(text) | ValueRef::Iso8601(text) => serializer.serialize_str(text),
             ValueRef::Blob(bytes) => serializer.collect_map([("base64", base64(bytes))]),
         }
@@ -181,7 +181,7 @@ mod tests {
 
     /// Protects: values that JSON has no form for are told from texts, and times are what other programs take them for.
     #[test]
-    fn as_others_write_it() {
+    fn base64_and_rfc_3339() {
         for (bytes, text) in [
             (&b""[..], ""),
             (b"f", "Zg=="),

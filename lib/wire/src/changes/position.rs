@@ -15,7 +15,7 @@ use std::str::FromStr;
 /// assert_eq!(read.to_string(), "1234");
 /// let within: Position = "1234-7".parse()?;
 /// assert!(within < read);
-/// # Ok::<(), ferrolite_wire::changes::NoPosition>(())
+/// # Ok::<(), ferrolite_wire::changes::InvalidBarePosition>(())
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
@@ -30,7 +30,7 @@ pub struct Position {
 #[error(
     "{0:?} is not a bare position, which is a number or two with a hyphen between; parse a position with an @ as a FullPosition"
 )]
-pub struct NoPosition(String);
+pub struct InvalidBarePosition(String);
 
 impl Position {
     /// In place of the number of a change: all of them.
@@ -65,13 +65,13 @@ impl fmt::Display for Position {
 }
 
 impl FromStr for Position {
-    type Err = NoPosition;
+    type Err = InvalidBarePosition;
 
-    fn from_str(text: &str) -> Result<Self, NoPosition> {
+    fn from_str(text: &str) -> Result<Self, InvalidBarePosition> {
         let number = |digits: &str| {
             let is_number = digits.bytes().all(|digit| digit.is_ascii_digit());
             let number = is_number.then(|| digits.parse::<u64>().ok()).flatten();
-            number.ok_or_else(|| NoPosition(text.to_owned()))
+            number.ok_or_else(|| InvalidBarePosition(text.to_owned()))
         };
         Ok(match text.split_once('-') {
             None => Self::after(number(text)?),

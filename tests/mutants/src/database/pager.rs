@@ -26,7 +26,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "a page is written without its sum",
         edits: &[statements(
             "pager/src/page_file/checked.rs",
-            r#"file.latch("note the sum of a page of", self.change(|sums| sums.set(page_no, entry)),)?;"#,
+            r#"file.latch("note the sum of a page of", self.change(|checksums| checksums.set(page_no, entry)),)?;"#,
             "let _ = entry;",
         )],
     },
@@ -35,7 +35,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "a page is read without a look at its sum",
         edits: &[expression(
             "pager/src/page_file/checked.rs",
-            "entry.is_none_or(|known| read == page.len() && page_sum(page_no, page) == known.sum)",
+            "entry.is_none_or(|known| read == page.len() && page_checksum(page_no, page) == known.sum)",
             "true",
         )],
     },

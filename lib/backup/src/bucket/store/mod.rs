@@ -21,7 +21,7 @@ use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
 use parking_lot::Mutex;
 
-use super::{Answer, Bucket, Object, Page};
+use super::{Bucket, BucketFuture, Object, Page};
 use crate::Error;
 use crate::config::Store;
 use clients::{ClientFactory, Clients};
@@ -123,7 +123,7 @@ fn path(name: &str) -> Result<Path, Error> {
 }
 
 impl Bucket for S3 {
-    fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> Answer<'a, ()> {
+    fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> BucketFuture<'a, ()> {
         Box::pin(async move {
             let (path, bytes) = (&path(name)?, &bytes);
             self.run(|it| async move { it.uploads.put(path, bytes.clone().into()).await })
@@ -132,7 +132,7 @@ impl Bucket for S3 {
         })
     }
 
-    fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Bytes> {
+    fn get<'a>(&'a self, name: &'a str) -> BucketFuture<'a, Bytes> {
         Box::pin(async move {
             let path = &path(name)?;
             let object = self.run(|it| async move { it.objects.get(path).await?.bytes().await });
@@ -146,7 +146,7 @@ impl Bucket for S3 {
     }
 
     /// Stores may return empty pages before the end, so this follows continuation tokens until it has an object or the last page.
-    fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> Answer<'a, Page> {
+    fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> BucketFuture<'a, Page> {
         Box::pin(async move {
             let [prefix, after] = [prefix, after].map(|name| format!("{}{name}", self.prefix));
             let mut token = None;
@@ -177,7 +177,7 @@ impl Bucket for S3 {
         })
     }
 
-    fn delete<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
+    fn delete<'a>(&'a self, name: &'a str) -> BucketFuture<'a, ()> {
         Box::pin(async move {
             let path = &path(name)?;
             let deleted = self.run(|it| async move { it.objects.delete(path).await });

@@ -16,7 +16,7 @@ use crate::bucket::list_all;
 use crate::bucket::tests::behaves;
 use crate::config::Environment;
 use crate::http::loopback::set_host;
-use crate::{Config, Place};
+use crate::{Config, Location};
 
 const KEYS: [(&str, &str); 3] = [
     ("AWS_ACCESS_KEY_ID", "ID"),
@@ -26,8 +26,8 @@ const KEYS: [(&str, &str); 3] = [
 
 fn settings(location: &str, variables: &[(&str, &str)]) -> Result<Store, Error> {
     match Config::read_with(location, &Environment::of(variables))?.place {
-        Place::Store(store) => Ok(store),
-        Place::Folder(path) => panic!("{path:?}"),
+        Location::Store(store) => Ok(store),
+        Location::Folder(path) => panic!("{path:?}"),
     }
 }
 
@@ -180,7 +180,7 @@ async fn transient_errors_are_retried() {
 async fn errors_are_classified() {
     let (state, endpoint) = start(s3).await;
     let bucket = open_s3(&endpoint);
-    for (status, code, attempts, is_passing, expected) in [
+    for (status, code, attempts, is_transient, expected) in [
         (503, "SlowDown", 6, true, "is busy: SlowDown: no"),
         (500, "<", 6, true, "is busy: 500 Internal Server Error"),
         (400, "RequestTimeout", 6, true, "is busy"),
@@ -193,7 +193,7 @@ async fn errors_are_classified() {
         let replies = (0..attempts).map(|_| error(status, code));
         state.lock().unwrap().canned.extend(replies);
         let error = bucket.get("x").await.unwrap_err();
-        assert_eq!(error.is_passing(), is_passing, "{error}");
+        assert_eq!(error.is_transient(), is_transient, "{error}");
         let error = error.to_string();
         assert!(
             error.starts_with("s3://b/p at http://127.0.0.1:"),
@@ -227,7 +227,7 @@ async fn interrupted_downloads_are_repeated() {
     server.await.unwrap_err();
     let error = bucket.get("x").await.unwrap_err();
     let is_unreachable = error.to_string().contains("cannot be reached");
-    assert!(error.is_passing() && is_unreachable, "{error}");
+    assert!(error.is_transient() && is_unreachable, "{error}");
 }
 
 /// The paused clock advances whenever nothing else can run.
@@ -237,7 +237,7 @@ async fn a_store_that_is_silent() {
     let bucket = open_s3(&format!("http://{}", listener.local_addr().unwrap()));
     let error = bucket.get("x").await.unwrap_err();
     let is_unreachable = error.to_string().contains("cannot be reached");
-    assert!(error.is_passing() && is_unreachable, "{error}");
+    assert!(error.is_transient() && is_unreachable, "{error}");
 }
 
 #[tokio::test]

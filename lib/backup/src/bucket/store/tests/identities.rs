@@ -208,7 +208,7 @@ async fn roles_are_never_a_fallback() {
         .unwrap()
         .canned
         .push_back(error(403, "InvalidAccessKeyId"));
-    assert!(!bucket.get("x").await.unwrap_err().is_passing());
+    assert!(!bucket.get("x").await.unwrap_err().is_transient());
     let invalid = [KEYS[0], KEYS[1], ("AWS_SESSION_TOKEN", "hush\n")];
     let (_, bucket) = machine.open("s3", "", &invalid).await;
     let error = bucket.get("x").await.unwrap_err().to_string();

@@ -2,37 +2,37 @@
 
 use super::Transaction;
 use super::rows::Chain;
-use super::side::Side;
+use super::version::Version;
 use crate::error::Error;
 use crate::format::TreePage;
-use crate::format::table_page::Form;
+use crate::format::table_page::PageKind;
 
-/// The leaves of such rows, with the roots of their tables. `loose` are the pages that may hold such values: written, in use before and
+/// The leaves of such rows, with the roots of their tables. `overflow_candidates` are the pages that may hold such values: written, in use before and
 /// after, and no pages of a tree. What is `free` after the transaction says nothing.
 pub(super) fn leaves(
     transaction: &Transaction<'_>,
-    before: &Side<'_>,
-    after: &Side<'_>,
-    mut loose: Vec<u32>,
+    before: &Version<'_>,
+    after: &Version<'_>,
+    mut overflow_candidates: Vec<u32>,
     free: &[u32],
 ) -> Result<Vec<(u32, u32)>, Error> {
     let mut found = Vec::new();
     // All belong to rows and records of indexes that were written, too, if each value gets pages of its own. Without this look, a
     // transaction that puts large values where others were would cost as much as the database is large.
     for page in transaction.changed {
-        if loose.is_empty() {
+        if overflow_candidates.is_empty() {
             return Ok(found);
         }
         if after.has(*page) && free.binary_search(page).is_err() {
-            take(after, *page, &mut loose)?;
+            take(after, *page, &mut overflow_candidates)?;
         }
     }
     for root in before.schema().roots() {
-        if loose.is_empty() {
+        if overflow_candidates.is_empty() {
             break;
         }
         for leaf in before.leaves(*root, |_| true)? {
-            if !transaction.has_changed(leaf) && take(before, leaf, &mut loose)? {
+            if !transaction.has_changed(leaf) && take(before, leaf, &mut overflow_candidates)? {
                 found.push((*root, leaf));
             }
         }
@@ -40,22 +40,31 @@ pub(super) fn leaves(
     Ok(found)
 }
 
-/// Takes those pages out of `loose` that hold what did not fit into a page. Whether there were any.
-fn take(side: &Side<'_>, page: u32, loose: &mut Vec<u32>) -> Result<bool, Error> {
-    let node = side.node(page)?;
-    if node.form() == Form::Other {
+/// Takes those pages out of `overflow_candidates` that hold what did not fit into a page. Whether there were any.
+fn take(
+    version: &Version<'_>,
+    page: u32,
+    overflow_candidates: &mut Vec<u32>,
+) -> Result<bool, Error> {
+    let node = version.node(page)?;
+    if node.kind() == PageKind::Other {
         return Ok(false);
     }
     // One that cannot be read is not in use.
     let Ok(parsed) = TreePage::parse(node.usable(), page) else {
         return Ok(false);
     };
-    let count = loose.len();
+    let count = overflow_candidates.len();
     for payload in parsed.cells.iter().filter_map(|it| it.payload.as_ref()) {
-        let mut chain = Chain::behind(side, payload.overflow, payload.total, payload.local.len());
-        while !loose.is_empty() && payload.overflow.is_some() {
-            if let Ok(at) = loose.binary_search(&chain.next) {
-                loose.remove(at);
+        let mut chain = Chain::from_parts(
+            version,
+            payload.overflow,
+            payload.total,
+            payload.local.len(),
+        );
+        while !overflow_candidates.is_empty() && payload.overflow.is_some() {
+            if let Ok(at) = overflow_candidates.binary_search(&chain.next) {
+                overflow_candidates.remove(at);
             }
             match chain.part() {
                 Ok(Some(_)) => {}
@@ -65,5 +74,5 @@ fn take(side: &Side<'_>, page: u32, loose: &mut Vec<u32>) -> Result<bool, Error>
             }
         }
     }
-    Ok(loose.len() < count)
+    Ok(overflow_candidates.len() < count)
 }

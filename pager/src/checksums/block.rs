@@ -1,6 +1,6 @@
 //! One block of a sums file: what is known of forty pages, in a sector, with a checksum of its own.
 
-use super::PageSum;
+use super::PageChecksum;
 
 /// Bytes of a block: a disk writes a sector or does not, so a block is never half written.
 pub(crate) const BLOCK_BYTES: usize = 512;
@@ -26,7 +26,7 @@ pub(crate) struct Identity {
 /// A block, taken apart. Slot `n` is of the page `40 · number + n + 1`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Block {
-    sums: [u32; BLOCK_PAGES as usize],
+    checksums: [u32; BLOCK_PAGES as usize],
     indexes: [u64; BLOCK_PAGES as usize],
     /// Bit `n`: slot `n` says something.
     known: u64,
@@ -37,30 +37,30 @@ pub(crate) struct Block {
 impl Block {
     /// A block that knows nothing.
     pub(crate) const EMPTY: Block = Block {
-        sums: [0; BLOCK_PAGES as usize],
+        checksums: [0; BLOCK_PAGES as usize],
         indexes: [0; BLOCK_PAGES as usize],
         known: 0,
         adopted: 0,
     };
 
-    pub(crate) fn get(&self, slot: u32) -> Option<PageSum> {
+    pub(crate) fn get(&self, slot: u32) -> Option<PageChecksum> {
         if self.known >> slot & 1 == 0 {
             return None;
         }
-        Some(PageSum {
-            sum: *self.sums.get(slot as usize)?,
+        Some(PageChecksum {
+            sum: *self.checksums.get(slot as usize)?,
             index: *self.indexes.get(slot as usize)?,
             adopted: self.adopted >> slot & 1 == 1,
         })
     }
 
-    pub(crate) fn set(&mut self, slot: u32, entry: Option<PageSum>) {
+    pub(crate) fn set(&mut self, slot: u32, entry: Option<PageChecksum>) {
         let (sum, index) = entry.map_or((0, 0), |entry| (entry.sum, entry.index));
-        if let (Some(sums), Some(indexes)) = (
-            self.sums.get_mut(slot as usize),
+        if let (Some(checksums), Some(indexes)) = (
+            self.checksums.get_mut(slot as usize),
             self.indexes.get_mut(slot as usize),
         ) {
-            (*sums, *indexes) = (sum, index);
+            (*checksums, *indexes) = (sum, index);
             let bit = 1 << slot;
             self.known = self.known & !bit | if entry.is_some() { bit } else { 0 };
             let adopted = entry.is_some_and(|entry| entry.adopted);
@@ -89,7 +89,7 @@ impl Block {
                 place.copy_from_slice(field);
             }
         };
-        for (slot, (sum, index)) in self.sums.iter().zip(&self.indexes).enumerate() {
+        for (slot, (sum, index)) in self.checksums.iter().zip(&self.indexes).enumerate() {
             put(slot * ENTRY_BYTES, &sum.to_le_bytes());
             put(slot * ENTRY_BYTES + 4, &index.to_le_bytes());
         }
@@ -112,7 +112,12 @@ impl Block {
             return None;
         }
         let mut block = Block::EMPTY;
-        for (slot, (sum, index)) in block.sums.iter_mut().zip(&mut block.indexes).enumerate() {
+        for (slot, (sum, index)) in block
+            .checksums
+            .iter_mut()
+            .zip(&mut block.indexes)
+            .enumerate()
+        {
             *sum = u32_at(bytes, slot * ENTRY_BYTES)?;
             *index = u64_at(bytes, slot * ENTRY_BYTES + 4)?;
         }
@@ -158,7 +163,7 @@ mod tests {
     fn filled() -> Block {
         let mut block = Block::EMPTY;
         for slot in [0, 1, 17, 38, 39] {
-            let entry = PageSum {
+            let entry = PageChecksum {
                 sum: 0xdead_0000 + slot,
                 index: u64::MAX - u64::from(slot),
                 adopted: slot == 17,
@@ -170,7 +175,7 @@ mod tests {
 
     /// What was put in is read back; what was not says nothing.
     #[test]
-    fn comes_back() {
+    fn round_trip() {
         let mut block = filled();
         let bytes = block.encode(HERE);
         assert_eq!(Block::decode(HERE, &bytes), Some(block.clone()));

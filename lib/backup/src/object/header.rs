@@ -24,20 +24,21 @@ pub(crate) fn write(
     kind: Kind,
     version: u32,
     name: &str,
-    lock: Option<(&Key, [u8; 16])>,
+    encryption: Option<(&Key, [u8; 16])>,
 ) -> Vec<u8> {
     let mut header = Vec::with_capacity(FIXED + name.len() + 4);
     header.extend_from_slice(MAGIC);
     header.extend_from_slice(&version.to_le_bytes());
     header.extend_from_slice(&crc32fast::hash(&header).to_le_bytes());
     header.push(kind as u8);
-    header.push(u8::from(lock.is_some()));
+    header.push(u8::from(encryption.is_some()));
     // Names of this crate are far shorter.
     let length = u16::try_from(name.len()).unwrap_or(u16::MAX);
     header.extend_from_slice(&length.to_le_bytes());
-    let (mark, salt) = lock.map_or(([0; 8], [0; 16]), |(key, salt)| (key.mark(), salt));
+    let (fingerprint, salt) =
+        encryption.map_or(([0; 8], [0; 16]), |(key, salt)| (key.fingerprint(), salt));
     header.extend_from_slice(&salt);
-    header.extend_from_slice(&mark);
+    header.extend_from_slice(&fingerprint);
     header.extend_from_slice(name.as_bytes());
     header.extend_from_slice(&crc32fast::hash(&header).to_le_bytes());
     header
@@ -58,11 +59,11 @@ pub(crate) fn read<'a>(
     };
     let prefix = object.first_chunk::<16>();
     let prefix = prefix.ok_or_else(|| damaged("it is cut off"))?;
-    let (said, sum) = prefix.split_at(12);
-    if !said.starts_with(MAGIC) || crc32fast::hash(said).to_le_bytes() != sum {
+    let (fields, sum) = prefix.split_at(12);
+    if !fields.starts_with(MAGIC) || crc32fast::hash(fields).to_le_bytes() != sum {
         return Err(damaged("it is not an object of a backup"));
     }
-    let version = said.last_chunk().copied().map_or(0, u32::from_le_bytes);
+    let version = fields.last_chunk().copied().map_or(0, u32::from_le_bytes);
     let known = match kind {
         Kind::Log => CHAINED_VERSION,
         Kind::Part | Kind::End => FIRST_VERSION,
@@ -77,17 +78,17 @@ pub(crate) fn read<'a>(
     let (header, rest) = object
         .split_at_checked(FIXED + name.len() + 4)
         .ok_or_else(|| damaged("it is cut off"))?;
-    let (said, sum) = header.split_at(FIXED + name.len());
-    let is_sound = crc32fast::hash(said).to_le_bytes() == sum;
-    if !is_sound || said.get(FIXED..) != Some(name.as_bytes()) {
+    let (fields, sum) = header.split_at(FIXED + name.len());
+    let is_sound = crc32fast::hash(fields).to_le_bytes() == sum;
+    if !is_sound || fields.get(FIXED..) != Some(name.as_bytes()) {
         return Err(damaged("its header is damaged, or another object's"));
     }
-    let is_locked = said.get(17) == Some(&1);
+    let is_encrypted = fields.get(17) == Some(&1);
     let wrong = match key {
-        None if is_locked => Some("encrypted, and its key is needed"),
+        None if is_encrypted => Some("encrypted, and its key is needed"),
         // Anybody may have written it, so whoever has a key does not take it.
-        Some(_) if !is_locked => Some("not encrypted: read it without a key"),
-        Some(key) if said.get(36..FIXED) != Some(&key.mark()[..]) => {
+        Some(_) if !is_encrypted => Some("not encrypted: read it without a key"),
+        Some(key) if fields.get(36..FIXED) != Some(&key.fingerprint()[..]) => {
             Some("encrypted with another key")
         }
         _ => None,
@@ -96,12 +97,12 @@ pub(crate) fn read<'a>(
         let name = name.clone();
         return Err(Error::Locked { name, why });
     }
-    let salt = match (is_locked, said.get(20..36)) {
+    let salt = match (is_encrypted, fields.get(20..36)) {
         (true, Some(salt)) => salt.first_chunk().copied(),
         _ => None,
     };
-    let lock = key.zip(salt);
-    if write(kind, version.max(FIRST_VERSION), &name, lock) != header {
+    let encryption = key.zip(salt);
+    if write(kind, version.max(FIRST_VERSION), &name, encryption) != header {
         return Err(damaged("it is of another kind"));
     }
     Ok((version, header, rest))

@@ -8,15 +8,15 @@ use ferrolite_wal::backend::BackendFile;
 
 use super::cache::position;
 use super::{
-    BLOCK_BYTES, BLOCK_PAGES, Block, Header, Identity, PageSum, SUMS_SUFFIX, SUMS_VERSION,
-    read_header,
+    BLOCK_BYTES, BLOCK_PAGES, Block, CHECKSUMS_SUFFIX, CHECKSUMS_VERSION, Header, Identity,
+    PageChecksum, read_header,
 };
 use crate::directory::Directory;
 use crate::error::Error;
 
 /// The sums of a database file, for somebody who goes through all of them.
 #[derive(Debug)]
-pub(crate) struct SumsReader {
+pub(crate) struct ChecksumReader {
     path: PathBuf,
     file: Arc<dyn BackendFile>,
     /// Bytes of a page; `None` when the header is damaged.
@@ -27,10 +27,10 @@ pub(crate) struct SumsReader {
     blocks: u32,
 }
 
-impl SumsReader {
+impl ChecksumReader {
     /// Opens the sums beside the database file `name`; `None` when there are none, or they were never written.
-    pub(crate) fn open(directory: &Directory, name: &str) -> Result<Option<SumsReader>, Error> {
-        let name = format!("{name}{SUMS_SUFFIX}");
+    pub(crate) fn open(directory: &Directory, name: &str) -> Result<Option<ChecksumReader>, Error> {
+        let name = format!("{name}{CHECKSUMS_SUFFIX}");
         let path = directory.path_of(&name);
         let Some(file) = directory.open(&name, false)? else {
             return Ok(None);
@@ -42,7 +42,7 @@ impl SumsReader {
         };
         let len = file.len().map_err(|e| Error::io("measure", &path, e))?;
         let blocks = len.div_ceil(BLOCK_BYTES as u64).saturating_sub(1);
-        Ok(Some(SumsReader {
+        Ok(Some(ChecksumReader {
             path,
             file,
             page_size,
@@ -71,7 +71,7 @@ impl SumsReader {
     }
 
     /// What is known of a page; an error that says where when its block is damaged.
-    pub(crate) fn get(&mut self, page_no: u32) -> Result<Result<Option<PageSum>, u64>, Error> {
+    pub(crate) fn get(&mut self, page_no: u32) -> Result<Result<Option<PageChecksum>, u64>, Error> {
         let before = page_no.saturating_sub(1);
         let number = before / BLOCK_PAGES;
         if self.block.as_ref().is_none_or(|(read, _)| *read != number) {
@@ -93,7 +93,7 @@ impl SumsReader {
         let mut bytes = [0; BLOCK_BYTES];
         self.file.read_at(position(number.into()), &mut bytes)?;
         let identity = Identity {
-            version: SUMS_VERSION,
+            version: CHECKSUMS_VERSION,
             page_size: self.page_size.unwrap_or_default(),
             number,
         };

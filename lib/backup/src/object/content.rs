@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::writer::Writer;
-use crate::name::Stretch;
+use crate::name::LogRange;
 use crate::{Error, Link, LogObject, Origin, Time};
 
 /// An entry of the log, as it stands there, and when it was committed.
@@ -48,8 +48,8 @@ pub(super) fn write_origin(writer: &mut Writer<'_>, origin: Origin) -> Result<()
     writer.write(&origin.writer.to_le_bytes())
 }
 
-pub(super) fn read_log(name: &Stretch, has_origin: bool, content: &Bytes) -> Option<LogObject> {
-    let mut rest = Rest(content.clone());
+pub(super) fn read_log(name: &LogRange, has_origin: bool, content: &Bytes) -> Option<LogObject> {
+    let mut rest = Cursor(content.clone());
     let before = name.first.checked_sub(1)?;
     let (follows, writer) = match has_origin {
         true => (Link::decode(&mut rest.0)?, rest.number()?),
@@ -83,7 +83,7 @@ pub(super) fn write_summary(writer: &mut Writer<'_>, summary: &Summary) -> Resul
 }
 
 pub(super) fn read_summary(content: &Bytes) -> Option<Summary> {
-    let mut rest = Rest(content.clone());
+    let mut rest = Cursor(content.clone());
     let mut summary = Summary {
         term: rest.number()?,
         bytes: rest.number()?,
@@ -106,9 +106,9 @@ fn write_bytes(writer: &mut Writer<'_>, bytes: &[u8]) -> Result<(), Error> {
 }
 
 /// What is still to be read.
-struct Rest(Bytes);
+struct Cursor(Bytes);
 
-impl Rest {
+impl Cursor {
     fn take(&mut self, length: usize) -> Option<Bytes> {
         (length <= self.0.len()).then(|| self.0.split_to(length))
     }

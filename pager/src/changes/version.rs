@@ -5,18 +5,18 @@ use std::sync::Arc;
 use super::State;
 use super::schema::Schema;
 use crate::error::Error;
-use crate::format::table_page::{Form, Node};
+use crate::format::table_page::{PageKind, TablePage};
 use crate::format::{MAX_DEPTH, RawHeader, u32_at};
 use crate::validate::Problem;
 
-pub(super) struct Side<'t> {
+pub(super) struct Version<'t> {
     state: &'t dyn State,
     pages: u32,
     reserved: usize,
     schema: Arc<Schema>,
 }
 
-impl std::fmt::Debug for Side<'_> {
+impl std::fmt::Debug for Version<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Side")
             .field("pages", &self.pages)
@@ -36,29 +36,29 @@ pub(super) fn unsound(page: u32, description: impl Into<String>) -> Error {
     }
 }
 
-impl<'t> Side<'t> {
+impl<'t> Version<'t> {
     /// `schema` if it is known.
     pub(super) fn new(state: &'t dyn State, schema: Option<Arc<Schema>>) -> Result<Self, Error> {
-        let mut side = Self {
+        let mut version = Self {
             state,
             pages: state.pages(),
             reserved: 0,
             schema: Arc::default(),
         };
-        if side.pages == 0 {
-            return Ok(side);
+        if version.pages == 0 {
+            return Ok(version);
         }
-        let first = side.bytes(1)?;
+        let first = version.bytes(1)?;
         let header = RawHeader::new(&first);
         if !header.has_magic() {
             return Err(unsound(1, "it does not begin as a database"));
         }
-        side.reserved = header.reserved_bytes().into();
-        side.schema = match schema {
+        version.reserved = header.reserved_bytes().into();
+        version.schema = match schema {
             Some(schema) => schema,
-            None => Arc::new(Schema::read(&side)?),
+            None => Arc::new(Schema::read(&version)?),
         };
-        Ok(side)
+        Ok(version)
     }
 
     pub(super) fn schema(&self) -> &Arc<Schema> {
@@ -82,22 +82,22 @@ impl<'t> Side<'t> {
         read.map_err(|error| Error::io("read", "a page of a transaction".as_ref(), error))
     }
 
-    pub(super) fn node(&self, page: u32) -> Result<Node, Error> {
-        Ok(Node::new(page, self.bytes(page)?, self.reserved))
+    pub(super) fn node(&self, page: u32) -> Result<TablePage, Error> {
+        Ok(TablePage::new(page, self.bytes(page)?, self.reserved))
     }
 
     /// Whether the way from a root to the row with this id leads over a page.
-    pub(super) fn leads(&self, root: u32, row_id: i64, page: u32) -> Result<bool, Error> {
+    pub(super) fn path_contains(&self, root: u32, row_id: i64, page: u32) -> Result<bool, Error> {
         let mut at = root;
         for _ in 0..MAX_DEPTH {
             if at == page {
                 return Ok(true);
             }
             let node = self.node(at)?;
-            if node.form() != Form::Interior {
+            if node.kind() != PageKind::Interior {
                 return Ok(false);
             }
-            let next = node.towards(row_id);
+            let next = node.child_for(row_id);
             at = next.ok_or_else(|| unsound(at, "a child lies outside of the page"))?;
         }
         Err(unsound(root, "the tree is deeper than any"))
@@ -105,8 +105,8 @@ impl<'t> Side<'t> {
 
     pub(super) fn has_row_ids(&self, root: u32) -> Result<bool, Error> {
         Ok(matches!(
-            self.node(root)?.form(),
-            Form::Leaf | Form::Interior
+            self.node(root)?.kind(),
+            PageKind::Leaf | PageKind::Interior
         ))
     }
 
@@ -117,10 +117,10 @@ impl<'t> Side<'t> {
         mut wanted: impl FnMut(u32) -> bool,
     ) -> Result<Vec<u32>, Error> {
         let mut leaves = Vec::new();
-        let mut due = vec![(root, 1)];
+        let mut pending = vec![(root, 1)];
         // In a sound tree no page comes twice.
         let mut left = self.pages;
-        while let Some((page, depth)) = due.pop() {
+        while let Some((page, depth)) = pending.pop() {
             if !wanted(page) {
                 continue;
             }
@@ -129,17 +129,17 @@ impl<'t> Side<'t> {
             }
             left -= 1;
             let node = self.node(page)?;
-            match node.form() {
-                Form::Leaf => leaves.push(page),
-                Form::Interior => {
+            match node.kind() {
+                PageKind::Leaf => leaves.push(page),
+                PageKind::Interior => {
                     for child in node.children().rev() {
                         let child =
                             child.ok_or_else(|| unsound(page, "a child lies outside of it"))?;
-                        due.push((child, depth + 1));
+                        pending.push((child, depth + 1));
                     }
                 }
-                Form::Index | Form::Other if page == root => {}
-                Form::Index | Form::Other => {
+                PageKind::Index | PageKind::Other if page == root => {}
+                PageKind::Index | PageKind::Other => {
                     return Err(unsound(page, "it belongs to no table, and is said to"));
                 }
             }

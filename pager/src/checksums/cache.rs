@@ -11,7 +11,8 @@ use std::sync::Arc;
 use ferrolite_wal::backend::BackendFile;
 
 use super::{
-    BLOCK_BYTES, BLOCK_PAGES, Block, Header, Identity, PageSum, SUMS_VERSION, header, read_header,
+    BLOCK_BYTES, BLOCK_PAGES, Block, CHECKSUMS_VERSION, Header, Identity, PageChecksum, header,
+    read_header,
 };
 use crate::directory::Directory;
 use crate::error::Error;
@@ -19,7 +20,7 @@ use crate::error::Error;
 /// Most blocks of one file that are kept in memory.
 pub const MAX_BLOCKS: usize = 8192;
 /// How many there is room for at first.
-const FIRST_BLOCKS: usize = 256;
+const INITIAL_CAPACITY: usize = 256;
 /// A block that lies no further than this from the last one read is in turn.
 const NEAR_BLOCKS: u32 = 64;
 /// Most blocks that one write carries.
@@ -27,7 +28,7 @@ const RUN_BLOCKS: usize = 512;
 
 /// The sums of one database file. The caller sees to it that two threads do not change one page at one time.
 #[derive(Debug)]
-pub(crate) struct Sums {
+pub(crate) struct ChecksumFile {
     path: PathBuf,
     file: Arc<dyn BackendFile>,
     page_size: u32,
@@ -43,13 +44,13 @@ pub(crate) struct Sums {
     /// Whether something was written since [`take_unsynced`](Self::take_unsynced).
     unsynced: bool,
     /// How many blocks may be in memory now, and ever.
-    room: usize,
-    most_blocks: usize,
+    capacity: usize,
+    max_blocks: usize,
     last_loaded: u32,
 }
 
 /// Block of a page, and its slot there.
-fn place(page_no: u32) -> (u32, u32) {
+fn locate(page_no: u32) -> (u32, u32) {
     let before = page_no.saturating_sub(1);
     (before / BLOCK_PAGES, before % BLOCK_PAGES)
 }
@@ -59,19 +60,19 @@ pub(super) fn position(number: u64) -> u64 {
     (number + 1) * BLOCK_BYTES as u64
 }
 
-impl Sums {
+impl ChecksumFile {
     /// Opens the file `name` of `directory`, and makes it if it is not there; then the caller makes the name durable.
-    /// With `anew` it is emptied first.
+    /// With `truncate` it is emptied first.
     pub(crate) fn open(
         directory: &Directory,
         name: &str,
         page_size: u32,
-        anew: bool,
-    ) -> Result<Sums, Error> {
+        truncate: bool,
+    ) -> Result<ChecksumFile, Error> {
         let path = directory.path_of(name);
         let file = directory.create(name)?;
         let failed = |e| Error::io("write", &path, e);
-        if anew && file.len().map_err(failed)? > 0 {
+        if truncate && file.len().map_err(failed)? > 0 {
             file.set_len(0).map_err(failed)?;
         }
         let found = read_header(&file, &path)?;
@@ -84,7 +85,7 @@ impl Sums {
             file.write_at(0, &header(page_size)).map_err(failed)?;
         }
         let len = file.len().map_err(failed)?;
-        Ok(Sums {
+        Ok(ChecksumFile {
             path,
             file,
             page_size,
@@ -94,36 +95,36 @@ impl Sums {
             header_damaged: found == Header::Damaged,
             in_file: len.div_ceil(BLOCK_BYTES as u64).saturating_sub(1),
             unsynced: !matches!(found, Header::Good(_)),
-            room: FIRST_BLOCKS,
-            most_blocks: MAX_BLOCKS,
+            capacity: INITIAL_CAPACITY,
+            max_blocks: MAX_BLOCKS,
             last_loaded: 0,
         })
     }
 
     fn identity(&self, number: u32) -> Identity {
         Identity {
-            version: SUMS_VERSION,
+            version: CHECKSUMS_VERSION,
             page_size: self.page_size,
             number,
         }
     }
 
     /// What is known of a page, if its block is in memory.
-    pub(crate) fn cached(&self, page_no: u32) -> Option<Option<PageSum>> {
-        let (number, slot) = place(page_no);
+    pub(crate) fn cached(&self, page_no: u32) -> Option<Option<PageChecksum>> {
+        let (number, slot) = locate(page_no);
         self.blocks.get(&number).map(|block| block.get(slot))
     }
 
     /// What is known of a page.
-    pub(crate) fn get(&mut self, page_no: u32) -> io::Result<Option<PageSum>> {
+    pub(crate) fn get(&mut self, page_no: u32) -> io::Result<Option<PageChecksum>> {
         self.shrink()?;
-        let (number, slot) = place(page_no);
+        let (number, slot) = locate(page_no);
         Ok(self.load(number)?.get(slot))
     }
 
     /// Says what is known of a page from now on. An error leaves it said, unless the block could not be read.
-    pub(crate) fn set(&mut self, page_no: u32, entry: Option<PageSum>) -> io::Result<()> {
-        let (number, slot) = place(page_no);
+    pub(crate) fn set(&mut self, page_no: u32, entry: Option<PageChecksum>) -> io::Result<()> {
+        let (number, slot) = locate(page_no);
         let block = self.load(number)?;
         if block.get(slot) != entry {
             block.set(slot, entry);
@@ -210,7 +211,7 @@ impl Sums {
     }
 
     /// Whether the file has all that is known here.
-    pub(crate) fn is_at_rest(&self) -> bool {
+    pub(crate) fn is_clean(&self) -> bool {
         let is_whole = self.damaged.is_empty() && !self.header_damaged;
         is_whole && self.dirty.is_empty() && !self.unsynced
     }
@@ -239,7 +240,7 @@ impl Sums {
             }
             self.blocks.insert(number, Box::new(block));
             if std::mem::replace(&mut self.last_loaded, number).abs_diff(number) > NEAR_BLOCKS {
-                self.room = self.most_blocks.min(self.room + 1);
+                self.capacity = self.max_blocks.min(self.capacity + 1);
             }
         }
         Ok(self
@@ -250,10 +251,10 @@ impl Sums {
 
     /// Makes room in memory once there are too many blocks.
     fn shrink(&mut self) -> io::Result<()> {
-        if self.blocks.len() < self.room {
+        if self.blocks.len() < self.capacity {
             return Ok(());
         }
-        if self.dirty.len() > self.room / 2 {
+        if self.dirty.len() > self.capacity / 2 {
             self.flush()?;
         }
         let dirty = &self.dirty;
@@ -281,8 +282,8 @@ mod tests {
 
     use super::*;
 
-    fn entry(n: u32) -> PageSum {
-        PageSum {
+    fn entry(n: u32) -> PageChecksum {
+        PageChecksum {
             sum: n,
             index: u64::from(n) << 32,
             adopted: n.is_multiple_of(3),
@@ -291,23 +292,23 @@ mod tests {
 
     /// Protects: the memory of backups and snapshots of large databases, and the speed of lookups in them.
     #[test]
-    fn only_reads_out_of_turn_take_room() {
+    fn only_random_reads_grow_the_cache() {
         const BLOCKS: u32 = 2000;
         let directory = Directory::on(Arc::new(MemBackend::new()), Path::new("d"));
-        let mut sums = Sums::open(&directory, "s", 512, false).unwrap();
+        let mut checksums = ChecksumFile::open(&directory, "s", 512, false).unwrap();
         let page = |block: u32| block % BLOCKS * BLOCK_PAGES + 1;
         for page in (0..BLOCKS).map(page) {
-            sums.set(page, Some(entry(page))).unwrap();
-            assert!(sums.blocks.len() <= FIRST_BLOCKS);
+            checksums.set(page, Some(entry(page))).unwrap();
+            assert!(checksums.blocks.len() <= INITIAL_CAPACITY);
         }
         for page in (0..BLOCKS).map(page) {
-            assert_eq!(sums.get(page).unwrap(), Some(entry(page)));
-            assert!(sums.blocks.len() <= FIRST_BLOCKS + 1);
+            assert_eq!(checksums.get(page).unwrap(), Some(entry(page)));
+            assert!(checksums.blocks.len() <= INITIAL_CAPACITY + 1);
         }
         for nth in 0..2 * BLOCKS {
-            sums.get(page(nth * 777)).unwrap();
+            checksums.get(page(nth * 777)).unwrap();
         }
-        assert_eq!(sums.blocks.len(), BLOCKS as usize);
+        assert_eq!(checksums.blocks.len(), BLOCKS as usize);
     }
 
     #[derive(Debug, Clone)]
@@ -335,44 +336,44 @@ mod tests {
     proptest! {
         /// Whatever happens to them, and however few blocks are in memory, the sums are those of a plain map.
         #[test]
-        fn equal_a_map(steps in prop::collection::vec(step(), 0..120), most in 1..6_usize) {
+        fn matches_a_map(steps in prop::collection::vec(step(), 0..120), most in 1..6_usize) {
             let directory = Directory::on(Arc::new(MemBackend::new()), Path::new("d"));
             let open = || {
-                let mut sums = Sums::open(&directory, "s", 512, false).unwrap();
-                (sums.room, sums.most_blocks) = (most, most);
-                sums
+                let mut checksums = ChecksumFile::open(&directory, "s", 512, false).unwrap();
+                (checksums.capacity, checksums.max_blocks) = (most, most);
+                checksums
             };
-            let mut sums = open();
-            let mut twin = BTreeMap::new();
+            let mut checksums = open();
+            let mut model = BTreeMap::new();
             for step in steps {
                 match step {
                     Step::Set(page, n) => {
-                        sums.set(page, Some(entry(n))).unwrap();
-                        twin.insert(page, entry(n));
+                        checksums.set(page, Some(entry(n))).unwrap();
+                        model.insert(page, entry(n));
                     }
                     Step::Forget(page) => {
-                        sums.set(page, None).unwrap();
-                        twin.remove(&page);
+                        checksums.set(page, None).unwrap();
+                        model.remove(&page);
                     }
                     Step::Get(page) => {
-                        prop_assert_eq!(sums.get(page).unwrap(), twin.get(&page).copied());
-                        prop_assert_eq!(sums.cached(page), Some(twin.get(&page).copied()));
+                        prop_assert_eq!(checksums.get(page).unwrap(), model.get(&page).copied());
+                        prop_assert_eq!(checksums.cached(page), Some(model.get(&page).copied()));
                     }
                     Step::Cut(pages) => {
-                        sums.cut(pages).unwrap();
-                        twin.retain(|page, _| *page <= pages);
+                        checksums.cut(pages).unwrap();
+                        model.retain(|page, _| *page <= pages);
                     }
-                    Step::Flush => sums.flush().unwrap(),
+                    Step::Flush => checksums.flush().unwrap(),
                     Step::Reopen => {
-                        sums.flush().unwrap();
-                        sums = open();
+                        checksums.flush().unwrap();
+                        checksums = open();
                     }
                 }
-                prop_assert!(sums.blocks.len() <= most + 1);
-                prop_assert_eq!(sums.damaged_sectors(), Vec::<u64>::new());
+                prop_assert!(checksums.blocks.len() <= most + 1);
+                prop_assert_eq!(checksums.damaged_sectors(), Vec::<u64>::new());
             }
             for page in 1..1000 {
-                prop_assert_eq!(sums.get(page).unwrap(), twin.get(&page).copied());
+                prop_assert_eq!(checksums.get(page).unwrap(), model.get(&page).copied());
             }
         }
     }

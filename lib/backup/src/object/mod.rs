@@ -1,7 +1,7 @@
 //! The bytes of objects: entries of the log, parts of snapshots, and what makes a snapshot complete.
 //!
 //! ```text
-//! header   magic, version │ what it is │ salt, mark of the key │ its own name │ CRC
+//! header   magic, version │ what it is │ salt, fingerprint of the key │ its own name │ CRC
 //! block    lengths, flags │ the bytes, or an LZ4 block of them, encrypted or not │ CRC, or the cipher's tag
 //! …
 //! block    the last one says that it is
@@ -29,7 +29,7 @@ use bytes::Bytes;
 pub use content::{Entry, Summary};
 pub use key::Key;
 
-use crate::name::{End, MAX_ENTRIES, Name, Part, Snapshot, Stretch};
+use crate::name::{End, LogRange, MAX_ENTRIES, Name, Part, Snapshot};
 use crate::{Cluster, Error, LogObject, Origin};
 use header::{CHAINED_VERSION, FIRST_VERSION, Kind};
 use reader::read;
@@ -40,7 +40,7 @@ pub const MAX_CONTENT_BYTES: usize = 64 << 20;
 
 /// An object that is ready to be put away.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Piece {
+pub struct EncodedObject {
     /// Its name in the bucket.
     pub name: String,
     /// What is in it.
@@ -75,7 +75,7 @@ impl Codec {
     ///
     /// # Errors
     /// If they are not, or are none, more than [`MAX_ENTRIES`], or too large for one object.
-    pub fn log(&self, cluster: Cluster, entries: &[Entry]) -> Result<Piece, Error> {
+    pub fn log(&self, cluster: Cluster, entries: &[Entry]) -> Result<EncodedObject, Error> {
         self.write_log(cluster, None, entries)
     }
 
@@ -88,7 +88,7 @@ impl Codec {
         cluster: Cluster,
         origin: Origin,
         entries: &[Entry],
-    ) -> Result<Piece, Error> {
+    ) -> Result<EncodedObject, Error> {
         self.write_log(cluster, Some(origin), entries)
     }
 
@@ -97,11 +97,11 @@ impl Codec {
         cluster: Cluster,
         origin: Option<Origin>,
         entries: &[Entry],
-    ) -> Result<Piece, Error> {
+    ) -> Result<EncodedObject, Error> {
         let first = entries.first().map_or(0, |entry| entry.index);
         let last = entries.last().map_or(0, |entry| entry.index);
         let until = entries.iter().map(|entry| entry.time).max();
-        let name = Name::Log(Stretch {
+        let name = Name::Log(LogRange {
             cluster,
             first,
             last,
@@ -131,7 +131,7 @@ impl Codec {
     ///
     /// # Errors
     /// If it is damaged, or is encrypted with another key.
-    pub fn read_log(&self, name: &Stretch, bytes: &[u8]) -> Result<Vec<Entry>, Error> {
+    pub fn read_log(&self, name: &LogRange, bytes: &[u8]) -> Result<Vec<Entry>, Error> {
         Ok(self.read_log_object(name, bytes)?.entries)
     }
 
@@ -139,7 +139,7 @@ impl Codec {
     ///
     /// # Errors
     /// As [`read_log`](Self::read_log).
-    pub fn read_log_object(&self, name: &Stretch, bytes: &[u8]) -> Result<LogObject, Error> {
+    pub fn read_log_object(&self, name: &LogRange, bytes: &[u8]) -> Result<LogObject, Error> {
         let (version, content) = read(self, Kind::Log, Name::Log(*name), bytes)?;
         let object = content::read_log(name, version >= CHAINED_VERSION, &content);
         object.ok_or_else(|| damaged(Name::Log(*name)))
@@ -149,7 +149,12 @@ impl Codec {
     ///
     /// # Errors
     /// If that is too much for one object.
-    pub fn part(&self, snapshot: &Snapshot, number: u32, bytes: &[u8]) -> Result<Piece, Error> {
+    pub fn part(
+        &self,
+        snapshot: &Snapshot,
+        number: u32,
+        bytes: &[u8],
+    ) -> Result<EncodedObject, Error> {
         let snapshot = *snapshot;
         let mut writer = Writer::begin(
             self,
@@ -173,7 +178,7 @@ impl Codec {
     ///
     /// # Errors
     /// If a database has an impossible name, or the summary is too large.
-    pub fn end(&self, end: &End, summary: &Summary) -> Result<Piece, Error> {
+    pub fn end(&self, end: &End, summary: &Summary) -> Result<EncodedObject, Error> {
         let mut writer = Writer::begin(self, Kind::End, FIRST_VERSION, Name::End(*end))?;
         content::write_summary(&mut writer, summary)?;
         writer.finish()

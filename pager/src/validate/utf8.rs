@@ -4,29 +4,29 @@
 
 use std::ops::Range;
 
-use super::survey::Survey;
+use super::page_usage::PageUsage;
 use super::tree::{self, Row};
 use crate::error::Error;
 
 /// Rows of which is said where such a text is.
-const MOST_NAMED: usize = 5;
+const MAX_REPORTED: usize = 5;
 
 /// The texts of a database that are not UTF-8.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ForeignTexts {
+pub struct InvalidTexts {
     /// How many there are.
     pub count: u64,
     /// Where the first one is that was found.
-    pub first: Option<ForeignText>,
+    pub first: Option<InvalidText>,
     /// Where those are that were found first.
-    pub named: Vec<ForeignText>,
+    pub named: Vec<InvalidText>,
 }
 
 /// A text that is not UTF-8, and where it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ForeignText {
+pub struct InvalidText {
     /// The table's name.
     pub table: String,
     /// The row, unless the table is one without row ids.
@@ -36,10 +36,14 @@ pub struct ForeignText {
 }
 
 /// Looks at the texts of a row.
-pub(super) fn look(survey: &mut Survey<'_>, table: &str, row: &Row<'_>) -> Result<(), Error> {
+pub(super) fn check_row(
+    usage: &mut PageUsage<'_>,
+    table: &str,
+    row: &Row<'_>,
+) -> Result<(), Error> {
     let mut texts = Vec::new();
     // It was found to be a record.
-    let _ = tree::columns(survey, row, |column, serial_type, place| {
+    let _ = tree::columns(usage, row, |column, serial_type, place| {
         if serial_type >= 13 && serial_type % 2 == 1 {
             texts.push((column, place));
         }
@@ -49,18 +53,18 @@ pub(super) fn look(survey: &mut Survey<'_>, table: &str, row: &Row<'_>) -> Resul
     };
     let end = last.end;
     let mut reader = Reader::new(texts.iter().cloned());
-    tree::read(survey, row, |at, bytes| {
+    tree::read(usage, row, |at, bytes| {
         reader.read(at, bytes);
         at + (bytes.len() as u64) < end
     })?;
-    let Some(found) = survey.texts.as_mut().filter(|_| reader.count > 0) else {
+    let Some(found) = usage.texts.as_mut().filter(|_| reader.count > 0) else {
         return Ok(());
     };
     found.count += reader.count;
-    if found.named.len() < MOST_NAMED
+    if found.named.len() < MAX_REPORTED
         && let Some(column) = reader.first
     {
-        let text = ForeignText {
+        let text = InvalidText {
             table: table.to_owned(),
             row_id: row.key,
             column,
@@ -76,7 +80,7 @@ struct Reader<T> {
     texts: T,
     current: Option<(usize, Range<u64>)>,
     /// The beginning of a character whose end is in the next part.
-    begun: Vec<u8>,
+    partial: Vec<u8>,
     count: u64,
     first: Option<usize>,
 }
@@ -86,7 +90,7 @@ impl<T: Iterator<Item = (usize, Range<u64>)>> Reader<T> {
         Self {
             current: texts.next(),
             texts,
-            begun: Vec::new(),
+            partial: Vec::new(),
             count: 0,
             first: None,
         }
@@ -98,33 +102,33 @@ impl<T: Iterator<Item = (usize, Range<u64>)>> Reader<T> {
         while let Some((column, text)) = self.current.clone() {
             let place = |edge: u64| usize::try_from(edge.clamp(at, until) - at).unwrap_or(0);
             let part = bytes.get(place(text.start)..place(text.end));
-            let goes_on = text.end > until;
-            if !self.is_utf8(part.unwrap_or_default(), goes_on) {
+            let continues = text.end > until;
+            if !self.is_utf8(part.unwrap_or_default(), continues) {
                 self.count += 1;
                 self.first.get_or_insert(column);
-            } else if goes_on {
+            } else if continues {
                 return;
             }
-            self.begun.clear();
+            self.partial.clear();
             self.current = self.texts.next();
         }
     }
 
-    fn is_utf8(&mut self, part: &[u8], goes_on: bool) -> bool {
+    fn is_utf8(&mut self, part: &[u8], continues: bool) -> bool {
         let joined;
-        let bytes = if self.begun.is_empty() {
+        let bytes = if self.partial.is_empty() {
             part
         } else {
-            joined = [self.begun.as_slice(), part].concat();
+            joined = [self.partial.as_slice(), part].concat();
             &joined
         };
         match std::str::from_utf8(bytes) {
             Ok(_) => {
-                self.begun.clear();
+                self.partial.clear();
                 true
             }
-            Err(error) if error.error_len().is_none() && goes_on => {
-                self.begun = bytes
+            Err(error) if error.error_len().is_none() && continues => {
+                self.partial = bytes
                     .get(error.valid_up_to()..)
                     .unwrap_or_default()
                     .to_vec();

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Archive, Moment};
+use super::{Archive, RestorePoint};
 use crate::Time;
 use crate::name::{Name, Snapshot};
 
@@ -28,7 +28,7 @@ impl Archive {
 
     fn obsolete_before(
         &self,
-        is_expired: impl Fn(Moment) -> bool,
+        is_expired: impl Fn(RestorePoint) -> bool,
         current: Option<&Snapshot>,
     ) -> Vec<Name> {
         let usable = self.usable();
@@ -45,16 +45,16 @@ impl Archive {
         let kept: Vec<Snapshot> = self.snapshots.all().copied().filter(is_kept).collect();
         let mut needed: BTreeSet<Snapshot> = kept.iter().copied().collect();
         for snapshot in &kept {
-            let mut next = self.snapshots.stands_on(snapshot);
+            let mut next = self.snapshots.parent(snapshot);
             while let Some(below) = next.filter(|below| needed.insert(*below)) {
-                next = self.snapshots.stands_on(&below);
+                next = self.snapshots.parent(&below);
             }
         }
-        let mut names = self.snapshots_but(&needed);
+        let mut names = self.snapshots_except(&needed);
         // Without an anchor nothing says that the log is not needed yet.
         if let (Some(_), Some(first)) = (anchor, kept.iter().map(|kept| kept.index).min()) {
-            let log = self.log.all().iter().map(|found| found.stretch);
-            names.extend(log.filter(|stretch| stretch.last <= first).map(Name::Log));
+            let log = self.log.all().iter().map(|found| found.range);
+            names.extend(log.filter(|range| range.last <= first).map(Name::Log));
         }
         names
     }
@@ -62,14 +62,14 @@ impl Archive {
     /// Everything that there is, for who wants nothing of it any more. One may stop anywhere as well.
     #[must_use]
     pub fn everything(&self) -> Vec<Name> {
-        let mut names = self.snapshots_but(&BTreeSet::new());
-        let log = self.log.all().iter().map(|found| found.stretch);
+        let mut names = self.snapshots_except(&BTreeSet::new());
+        let log = self.log.all().iter().map(|found| found.range);
         names.extend(log.map(Name::Log));
         names
     }
 
     /// The objects of all snapshots but these. Whoever stands on another goes before it.
-    fn snapshots_but(&self, needed: &BTreeSet<Snapshot>) -> Vec<Name> {
+    fn snapshots_except(&self, needed: &BTreeSet<Snapshot>) -> Vec<Name> {
         let snapshots = self.snapshots.all().rev();
         let others = snapshots.filter(|snapshot| !needed.contains(snapshot));
         others

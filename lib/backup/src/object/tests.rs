@@ -29,18 +29,18 @@ fn entry(index: u64, payload: &[u8]) -> Entry {
     }
 }
 
-fn name<T>(piece: &Piece, of: impl Fn(Name) -> Option<T>) -> T {
+fn name<T>(piece: &EncodedObject, of: impl Fn(Name) -> Option<T>) -> T {
     of(piece.name.parse().unwrap()).unwrap()
 }
 
-fn log_name(piece: &Piece) -> Stretch {
+fn log_name(piece: &EncodedObject) -> LogRange {
     name(piece, |name| match name {
-        Name::Log(stretch) => Some(stretch),
+        Name::Log(range) => Some(range),
         _ => None,
     })
 }
 
-fn part_name(piece: &Piece) -> Part {
+fn part_name(piece: &EncodedObject) -> Part {
     name(piece, |name| match name {
         Name::Part(part) => Some(part),
         _ => None,
@@ -49,7 +49,7 @@ fn part_name(piece: &Piece) -> Part {
 
 /// Lengths around the ends of blocks, with bytes that can be compressed and bytes that cannot.
 #[test]
-fn there_and_back() {
+fn round_trip() {
     let block = 256 << 10;
     for codec in [
         Codec::default(),

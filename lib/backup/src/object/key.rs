@@ -28,9 +28,9 @@ impl Key {
     /// # Errors
     /// If the secret is too short to be one.
     pub fn new(secret: &[u8], cluster: Cluster) -> Result<Self, Error> {
-        const LEAST: usize = 8;
-        if secret.len() < LEAST {
-            let why = format!("a secret has {LEAST} characters at least");
+        const MIN_SECRET_BYTES: usize = 8;
+        if secret.len() < MIN_SECRET_BYTES {
+            let why = format!("a secret has {MIN_SECRET_BYTES} characters at least");
             return Err(Error::setting("key", why));
         }
         let failed = |error: argon2::Error| Error::setting("key", error.to_string());
@@ -44,9 +44,9 @@ impl Key {
     }
 
     /// Tells keys apart without telling anything about them.
-    pub(crate) fn mark(&self) -> [u8; 8] {
-        let mark = mac(&self.0, &[b"mark"]);
-        mark.first_chunk().copied().unwrap_or_default()
+    pub(crate) fn fingerprint(&self) -> [u8; 8] {
+        let fingerprint = mac(&self.0, &[b"mark"]);
+        fingerprint.first_chunk().copied().unwrap_or_default()
     }
 
     /// The cipher of the object with this header, which nothing else is encrypted with.

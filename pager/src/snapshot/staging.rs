@@ -10,13 +10,15 @@ use std::sync::Arc;
 
 use ferrolite_wal::backend::BackendFile;
 
-use super::early::EarlySync;
-use super::format::{Database, Head, PageRecord, STREAM_VERSION, page_record_bytes};
+use super::format::{Database, PageRecord, STREAM_VERSION, StreamHeader, page_record_bytes};
+use super::writeback::Writeback;
 use crate::bytes::{self, PREFIX_BYTES, Reader};
+use crate::checksums::{
+    CHECKSUMS_SUFFIX, ChecksumFile, PageChecksum, UNKNOWN_INDEX, page_checksum,
+};
 use crate::directory::Directory;
 use crate::error::Error;
 use crate::page_file::PageFile;
-use crate::sums::{PageSum, SUMS_SUFFIX, Sums, UNKNOWN_INDEX, page_sum};
 
 /// First bytes of a file of changed pages.
 const MAGIC: [u8; 8] = *b"FERRPAGE";
@@ -39,9 +41,9 @@ pub(super) struct Incoming {
     last_page_no: u32,
     file: Arc<dyn BackendFile>,
     path: PathBuf,
-    early: EarlySync,
+    writeback: Writeback,
     /// The sums of a whole file; a file of changed pages has none.
-    sums: Option<Sums>,
+    checksums: Option<ChecksumFile>,
     /// What is written at once; here to be used again.
     run: Vec<u8>,
 }
@@ -51,20 +53,20 @@ impl Incoming {
     pub(super) fn create(
         directory: &Directory,
         name: &str,
-        head: &Head,
+        header: &StreamHeader,
         ordinal: u32,
         database: &Database,
     ) -> Result<Incoming, Error> {
-        let (file_name, sums) = if head.base == 0 {
-            let sums_name = format!("{name}{SUMS_SUFFIX}");
-            let sums = Sums::open(directory, &sums_name, head.page_size, true)?;
-            (name.to_owned(), Some(sums))
+        let (file_name, checksums) = if header.base == 0 {
+            let checksums_name = format!("{name}{CHECKSUMS_SUFFIX}");
+            let checksums = ChecksumFile::open(directory, &checksums_name, header.page_size, true)?;
+            (name.to_owned(), Some(checksums))
         } else {
             (format!("{name}{PAGES_SUFFIX}"), None)
         };
         let file = directory.create(&file_name)?;
         let path = directory.path_of(&file_name);
-        if sums.is_none() {
+        if checksums.is_none() {
             file.write_at(0, &bytes::prefix(MAGIC, VERSION))
                 .map_err(|e| Error::io("write", &path, e))?;
         }
@@ -76,24 +78,24 @@ impl Incoming {
             last_page_no: 0,
             file,
             path,
-            early: EarlySync::new(),
-            sums,
+            writeback: Writeback::new(),
+            checksums,
             run: Vec::new(),
         })
     }
 
     /// Takes the pages of a database that is not wanted, checks them, and keeps none.
-    pub(super) fn pass_by(directory: &Directory, ordinal: u32, database: &Database) -> Incoming {
+    pub(super) fn discarding(directory: &Directory, ordinal: u32, database: &Database) -> Incoming {
         Incoming {
             ordinal,
             pages: database.pages,
             records: database.records,
             done_records: 0,
             last_page_no: 0,
-            file: Arc::new(Nowhere),
+            file: Arc::new(NullFile),
             path: directory.path().to_owned(),
-            early: EarlySync::new(),
-            sums: None,
+            writeback: Writeback::new(),
+            checksums: None,
             run: Vec::new(),
         }
     }
@@ -115,11 +117,11 @@ impl Incoming {
     /// Makes what came durable.
     pub(super) fn finish(mut self) -> Result<(), Error> {
         let failed = |e| Error::io("sync", &self.path, e);
-        self.early.settle().map_err(failed)?;
+        self.writeback.wait().map_err(failed)?;
         self.file.sync().map_err(failed)?;
-        if let Some(sums) = &mut self.sums {
-            sums.flush().map_err(failed)?;
-            if let Some(file) = sums.take_unsynced() {
+        if let Some(checksums) = &mut self.checksums {
+            checksums.flush().map_err(failed)?;
+            if let Some(file) = checksums.take_unsynced() {
                 file.sync().map_err(failed)?;
             }
         }
@@ -130,7 +132,7 @@ impl Incoming {
     /// into `offset`; those of a good run are the caller's to count.
     pub(super) fn pages(
         &mut self,
-        head: &Head,
+        header: &StreamHeader,
         reader: &mut Reader<'_>,
         offset: &mut u64,
     ) -> Result<(), Error> {
@@ -141,7 +143,7 @@ impl Incoming {
         let mut bad = None;
         while !self.is_filled() && !reader.is_empty() {
             let mut after = *reader;
-            match self.page(head, &mut after) {
+            match self.page(header, &mut after) {
                 Ok(record) => self.keep(record, &mut run)?,
                 Err(reason) => {
                     bad = Some(reason);
@@ -150,21 +152,21 @@ impl Incoming {
             }
             *reader = after;
         }
-        let position = match &self.sums {
-            Some(_) => u64::from(first) * u64::from(head.page_size),
-            None => position(first, head.page_size),
+        let position = match &self.checksums {
+            Some(_) => u64::from(first) * u64::from(header.page_size),
+            None => position(first, header.page_size),
         };
         self.file
             .write_at(position, &run)
             .map_err(|e| Error::io("write", &self.path, e))?;
-        self.early
+        self.writeback
             .wrote(&self.file, run.len() as u64)
             .map_err(|e| Error::io("sync", &self.path, e))?;
         self.run = run;
         match bad {
             None => Ok(()),
             Some(reason) => {
-                *offset += u64::from(self.done_records - first) * head.page_record_bytes();
+                *offset += u64::from(self.done_records - first) * header.page_record_bytes();
                 Err(Error::Stream {
                     offset: *offset,
                     reason,
@@ -176,12 +178,13 @@ impl Incoming {
     /// The next page, if it is a good one and may come next.
     fn page<'a>(
         &self,
-        head: &Head,
+        header: &StreamHeader,
         reader: &mut Reader<'a>,
     ) -> Result<PageRecord<'a>, &'static str> {
         let next = self.last_page_no.saturating_add(1);
-        let record = PageRecord::decode(reader, head.version, head.page_size, self.ordinal, next)?;
-        let is_in_order = match &self.sums {
+        let record =
+            PageRecord::decode(reader, header.version, header.page_size, self.ordinal, next)?;
+        let is_in_order = match &self.checksums {
             Some(_) => record.page_no == next,
             None => (next..=self.pages).contains(&record.page_no),
         };
@@ -194,15 +197,16 @@ impl Incoming {
 
     /// Notes a page, and appends what is to be written of it.
     fn keep(&mut self, record: PageRecord<'_>, run: &mut Vec<u8>) -> Result<(), Error> {
-        match &mut self.sums {
-            Some(sums) => {
+        match &mut self.checksums {
+            Some(checksums) => {
                 run.extend_from_slice(record.page);
-                let known = PageSum {
-                    sum: page_sum(record.page_no, record.page),
+                let known = PageChecksum {
+                    sum: page_checksum(record.page_no, record.page),
                     index: record.index,
                     adopted: record.index == UNKNOWN_INDEX,
                 };
-                sums.set(record.page_no, Some(known))
+                checksums
+                    .set(record.page_no, Some(known))
                     .map_err(|e| Error::io("write the sums of", &self.path, e))?;
             }
             None => record.encode(0, run),
@@ -215,9 +219,9 @@ impl Incoming {
 
 /// A file that forgets what is written to it.
 #[derive(Debug)]
-struct Nowhere;
+struct NullFile;
 
-impl BackendFile for Nowhere {
+impl BackendFile for NullFile {
     fn len(&self) -> io::Result<u64> {
         Ok(0)
     }
@@ -351,20 +355,20 @@ impl ChangedPages<'_> {
         databases: &Directory,
         name: &str,
     ) -> Result<(), Error> {
-        replace_sums(incoming, databases, name)?;
+        replace_checksums(incoming, databases, name)?;
         let live = PageFile::open_to_install(databases, name, self.page_size)?;
         self.each(|record| live.install_page(record.page_no, record.page, record.index))?;
         let len = u64::from(self.database.pages) * u64::from(self.page_size);
         live.truncate(len)
             .and_then(|()| live.sync())
-            .map_err(|e| live.failed_to("write", e))
+            .map_err(|e| live.wrap_error("write", e))
     }
 }
 
 /// Puts a copy of the sums in their place. A file that was open before may still have sums to write,
 /// which are wrong by now: they go to a file without a name.
-fn replace_sums(incoming: &Directory, databases: &Directory, name: &str) -> Result<(), Error> {
-    let name = format!("{name}{SUMS_SUFFIX}");
+fn replace_checksums(incoming: &Directory, databases: &Directory, name: &str) -> Result<(), Error> {
+    let name = format!("{name}{CHECKSUMS_SUFFIX}");
     let Some(from) = databases.open(&name, false)? else {
         return Ok(());
     };

@@ -37,9 +37,9 @@ use std::sync::Arc;
 use ferrolite_wal::backend::BackendFile;
 
 pub(crate) use block::{BLOCK_BYTES, BLOCK_PAGES, Block, Identity};
+pub(crate) use cache::ChecksumFile;
 pub use cache::MAX_BLOCKS;
-pub(crate) use cache::Sums;
-pub(crate) use reader::SumsReader;
+pub(crate) use reader::ChecksumReader;
 
 use crate::bytes::{self, Reader};
 use crate::error::Error;
@@ -48,16 +48,16 @@ use crate::format::is_page_size;
 /// First bytes of a sums file.
 const MAGIC: [u8; 8] = *b"FERRSUMS";
 /// Version of the sums files that this program writes, and the newest that it reads.
-pub const SUMS_VERSION: u32 = 1;
+pub const CHECKSUMS_VERSION: u32 = 1;
 /// What the name of a sums file ends in, after the name of the database file.
-pub const SUMS_SUFFIX: &str = "-sums";
+pub const CHECKSUMS_SUFFIX: &str = "-sums";
 /// The index of a page of which nothing is known but what it is: it counts as changed since any index.
 pub(crate) const UNKNOWN_INDEX: u64 = u64::MAX;
 
 /// What is known of a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct PageSum {
+pub struct PageChecksum {
     /// CRC-32 of the page's number, as four little-endian bytes, and of its bytes.
     pub sum: u32,
     /// The log index of the last entry that wrote the page, or a later one; [`u64::MAX`] when no bound is known, of a
@@ -67,7 +67,7 @@ pub struct PageSum {
     pub adopted: bool,
 }
 
-impl PageSum {
+impl PageChecksum {
     /// The log index, if one is known.
     pub(crate) fn known_index(&self) -> Option<u64> {
         (self.index != UNKNOWN_INDEX).then_some(self.index)
@@ -76,7 +76,7 @@ impl PageSum {
 
 /// The checksum of a page.
 #[must_use]
-pub fn page_sum(page_no: u32, page: &[u8]) -> u32 {
+pub fn page_checksum(page_no: u32, page: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&page_no.to_le_bytes());
     hasher.update(page);
@@ -85,7 +85,7 @@ pub fn page_sum(page_no: u32, page: &[u8]) -> u32 {
 
 /// The first block: prefix, page size, checksum of these, zeros.
 fn header(page_size: u32) -> [u8; BLOCK_BYTES] {
-    let mut fields = bytes::prefix(MAGIC, SUMS_VERSION);
+    let mut fields = bytes::prefix(MAGIC, CHECKSUMS_VERSION);
     fields.extend_from_slice(&page_size.to_le_bytes());
     let checksum = crc32fast::hash(&fields);
     fields.extend_from_slice(&checksum.to_le_bytes());
@@ -125,11 +125,11 @@ pub(crate) fn read_header(
     let Some(version) = bytes::version(&mut reader, MAGIC) else {
         return Ok(Header::Damaged);
     };
-    if version > SUMS_VERSION {
+    if version > CHECKSUMS_VERSION {
         return Err(Error::NewerFormat {
             path: path.display().to_string(),
             found: version,
-            supported: SUMS_VERSION,
+            supported: CHECKSUMS_VERSION,
         });
     }
     // The whole block is given by the page size, so what differs anywhere was not written.
@@ -140,3 +140,10 @@ pub(crate) fn read_header(
         _ => Header::Damaged,
     })
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::{
+    CHECKSUMS_SUFFIX as SUMS_SUFFIX, CHECKSUMS_VERSION as SUMS_VERSION, PageChecksum as PageSum,
+    page_checksum as page_sum,
+};

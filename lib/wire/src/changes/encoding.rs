@@ -39,11 +39,11 @@ struct StoredColumn<'a> {
 struct StoredChange<'a> {
     number: u64,
     #[serde(borrow)]
-    what: What<'a>,
+    operation: StoredOperation<'a>,
 }
 
 #[derive(Serialize, Deserialize)]
-enum What<'a> {
+enum StoredOperation<'a> {
     Insert(u32, Row<'a>),
     Update(u32, Row<'a>, Row<'a>),
     Delete(u32, Row<'a>),
@@ -140,7 +140,7 @@ pub(super) fn encode(changes: &Changes) -> Result<Bytes, WireError> {
     let mut tables: Vec<&Arc<ChangedTable>> = Vec::new();
     let mut stored = Vec::with_capacity(changes.changes.len());
     for (number, change) in &changes.changes {
-        let what = match change {
+        let operation = match change {
             Change::Row(row) => {
                 // Rows of a table come together, so the last one is looked at first.
                 let is_it = |known: &&Arc<ChangedTable>| {
@@ -152,24 +152,26 @@ pub(super) fn encode(changes: &Changes) -> Result<Bytes, WireError> {
                 });
                 let table = u32::try_from(at).map_err(|_| WireError::TooLarge)?;
                 match (&row.before, &row.after) {
-                    (Some(before), Some(after)) => What::Update(table, before.into(), after.into()),
-                    (Some(before), None) => What::Delete(table, before.into()),
-                    (None, Some(after)) => What::Insert(table, after.into()),
+                    (Some(before), Some(after)) => {
+                        StoredOperation::Update(table, before.into(), after.into())
+                    }
+                    (Some(before), None) => StoredOperation::Delete(table, before.into()),
+                    (None, Some(after)) => StoredOperation::Insert(table, after.into()),
                     (None, None) => continue,
                 }
             }
-            Change::Definition(definition) => What::Definition {
+            Change::Definition(definition) => StoredOperation::Definition {
                 deed: &definition.deed,
                 kind: &definition.kind,
                 name: &definition.name,
                 table: &definition.table,
                 statement: &definition.statement,
             },
-            Change::Replaced => What::Replaced,
+            Change::Replaced => StoredOperation::Replaced,
         };
         stored.push(StoredChange {
             number: *number,
-            what,
+            operation,
         });
     }
     let all = StoredChanges {
@@ -199,7 +201,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Changes> {
     let tables = all.tables.into_iter().map(|table| Arc::new(table.into()));
     let tables: Vec<Arc<ChangedTable>> = tables.collect();
     let mut changes = Vec::with_capacity(all.changes.len());
-    for StoredChange { number, what } in all.changes {
+    for StoredChange { number, operation } in all.changes {
         let row = |table: u32, before: Option<Row<'_>>, after: Option<Row<'_>>| {
             let table = tables.get(usize::try_from(table).ok()?)?;
             let fits = |row: &Row<'_>| row.values.len() == table.columns.len();
@@ -212,11 +214,11 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Changes> {
                 })
             })
         };
-        let change = match what {
-            What::Insert(table, after) => row(table, None, Some(after))?,
-            What::Update(table, before, after) => row(table, Some(before), Some(after))?,
-            What::Delete(table, before) => row(table, Some(before), None)?,
-            What::Definition {
+        let change = match operation {
+            StoredOperation::Insert(table, after) => row(table, None, Some(after))?,
+            StoredOperation::Update(table, before, after) => row(table, Some(before), Some(after))?,
+            StoredOperation::Delete(table, before) => row(table, Some(before), None)?,
+            StoredOperation::Definition {
                 deed,
                 kind,
                 name,
@@ -229,7 +231,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Changes> {
                 table: table.to_owned(),
                 statement: statement.to_owned(),
             }),
-            What::Replaced => Change::Replaced,
+            StoredOperation::Replaced => Change::Replaced,
         };
         changes.push((number, change));
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use chacha20poly1305::AeadInPlace;
 
 use super::header::{self, Kind};
-use super::writer::{HEAD_BYTES, IS_LAST, IS_SQUEEZED, MAX_BLOCK_BYTES, Seal};
+use super::writer::{HEAD_BYTES, IS_COMPRESSED, IS_LAST, MAX_BLOCK_BYTES, Seal};
 use super::{Codec, MAX_CONTENT_BYTES};
 use crate::{Error, Name};
 
@@ -58,7 +58,7 @@ impl<'a> Block<'a> {
         let length = usize::try_from(u32::from_le_bytes(*length.first_chunk()?)).ok()?;
         let flags = *flags.first()?;
         let is_possible = stored <= length && length <= MAX_BLOCK_BYTES;
-        if !is_possible || flags & !(IS_SQUEEZED | IS_LAST) != 0 {
+        if !is_possible || flags & !(IS_COMPRESSED | IS_LAST) != 0 {
             return None;
         }
         let (stored, after) = after.split_at_checked(stored)?;
@@ -86,14 +86,14 @@ impl<'a> Block<'a> {
     }
 
     fn unpack(&self, content: &mut Vec<u8>) -> Option<()> {
-        if self.flags & IS_SQUEEZED == 0 {
+        if self.flags & IS_COMPRESSED == 0 {
             content.extend_from_slice(&self.stored);
             return (self.stored.len() == self.length).then_some(());
         }
         let begin = content.len();
         content.resize(begin + self.length, 0);
-        let room = content.get_mut(begin..)?;
-        let unpacked = lz4_flex::block::decompress_into(&self.stored, room).ok()?;
+        let space = content.get_mut(begin..)?;
+        let unpacked = lz4_flex::block::decompress_into(&self.stored, space).ok()?;
         (unpacked == self.length).then_some(())
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use chacha20poly1305::{AeadInPlace, ChaCha20Poly1305};
 
 use super::header::{self, Kind};
-use super::{Codec, MAX_CONTENT_BYTES, Piece, unfit};
+use super::{Codec, EncodedObject, MAX_CONTENT_BYTES, unfit};
 use crate::{Error, Name};
 
 /// Bytes of a block before it is compressed. A reader takes up to [`MAX_BLOCK_BYTES`].
@@ -14,7 +14,7 @@ pub(super) const MAX_BLOCK_BYTES: usize = 1 << 20;
 /// Bytes in front of a block.
 pub(super) const HEAD_BYTES: usize = 9;
 /// Flags of a block.
-pub(super) const IS_SQUEEZED: u8 = 1;
+pub(super) const IS_COMPRESSED: u8 = 1;
 pub(super) const IS_LAST: u8 = 2;
 
 /// What stands behind a block: proof that it is the one that was written there.
@@ -72,15 +72,15 @@ impl<'a> Writer<'a> {
         name: Name,
     ) -> Result<Self, Error> {
         let mut salt = [0; 16];
-        let lock = match &codec.key {
+        let encryption = match &codec.key {
             None => None,
             Some(key) => {
-                let drawn = getrandom::fill(&mut salt);
-                drawn.map_err(|_| unfit(name, "the system has no random numbers"))?;
+                let filled = getrandom::fill(&mut salt);
+                filled.map_err(|_| unfit(name, "the system has no random numbers"))?;
                 Some((key, salt))
             }
         };
-        let object = header::write(kind, version, &name.to_string(), lock);
+        let object = header::write(kind, version, &name.to_string(), encryption);
         Ok(Self {
             codec,
             name,
@@ -102,17 +102,17 @@ impl<'a> Writer<'a> {
             if self.block.len() == BLOCK_BYTES {
                 self.end_block(0)?;
             }
-            let room = BLOCK_BYTES - self.block.len();
-            let (now, later) = bytes.split_at(room.min(bytes.len()));
+            let space = BLOCK_BYTES - self.block.len();
+            let (now, later) = bytes.split_at(space.min(bytes.len()));
             self.block.extend_from_slice(now);
             bytes = later;
         }
         Ok(())
     }
 
-    pub(super) fn finish(mut self) -> Result<Piece, Error> {
+    pub(super) fn finish(mut self) -> Result<EncodedObject, Error> {
         self.end_block(IS_LAST)?;
-        Ok(Piece {
+        Ok(EncodedObject {
             name: self.name.to_string(),
             bytes: Bytes::from(self.object),
         })
@@ -121,16 +121,16 @@ impl<'a> Writer<'a> {
     fn end_block(&mut self, mut flags: u8) -> Result<(), Error> {
         let length = self.block.len();
         if !self.codec.is_plain {
-            let squeezed = lz4_flex::block::compress(&self.block);
-            if squeezed.len() < length {
-                self.block = squeezed;
-                flags |= IS_SQUEEZED;
+            let compressed = lz4_flex::block::compress(&self.block);
+            if compressed.len() < length {
+                self.block = compressed;
+                flags |= IS_COMPRESSED;
             }
         }
         let word = |length: usize| u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes();
         let mut head = [0; HEAD_BYTES];
-        let said = [&word(self.block.len()), &word(length), &[flags][..]].concat();
-        head.copy_from_slice(&said);
+        let fields = [&word(self.block.len()), &word(length), &[flags][..]].concat();
+        head.copy_from_slice(&fields);
         self.object.extend_from_slice(&head);
         match &self.seal {
             Seal::Sum(seed) => {

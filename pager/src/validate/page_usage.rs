@@ -2,7 +2,7 @@
 
 use super::pointer_map;
 use super::source::Opened;
-use super::texts::ForeignTexts;
+use super::utf8::InvalidTexts;
 use super::{Problem, Report};
 use crate::error::Error;
 use crate::format::{Header, lock_byte_page};
@@ -10,7 +10,7 @@ use crate::format::{Header, lock_byte_page};
 /// Most problems that are reported: a database with so many is not worth a closer look.
 pub const MAX_PROBLEMS: usize = 100;
 
-pub(super) struct Survey<'a> {
+pub(super) struct PageUsage<'a> {
     source: &'a Opened<'a>,
     pub header: Header,
     /// Pages of the database.
@@ -23,12 +23,12 @@ pub(super) struct Survey<'a> {
     pub overflow_pages: u32,
     pub free_pages: u32,
     /// The texts that are not UTF-8, if they are to be looked for.
-    pub texts: Option<ForeignTexts>,
+    pub texts: Option<InvalidTexts>,
 }
 
-impl<'a> Survey<'a> {
-    pub(super) fn new(source: &'a Opened<'a>, header: Header, pages: u32) -> Survey<'a> {
-        Survey {
+impl<'a> PageUsage<'a> {
+    pub(super) fn new(source: &'a Opened<'a>, header: Header, pages: u32) -> PageUsage<'a> {
+        PageUsage {
             source,
             header,
             pages,

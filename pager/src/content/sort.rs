@@ -167,11 +167,11 @@ pub struct Sorter {
     columns: Arc<[Column]>,
     records: Vec<u8>,
     /// Where each begins and ends.
-    places: Vec<(usize, usize)>,
+    ranges: Vec<(usize, usize)>,
     memory_bytes: usize,
     spill: Arc<File>,
     /// Where in that file the sorted parts begin and end.
-    parts: Vec<(u64, u64)>,
+    runs: Vec<(u64, u64)>,
 }
 
 impl Sorter {
@@ -182,10 +182,10 @@ impl Sorter {
         Self {
             columns: columns.into(),
             records: Vec::new(),
-            places: Vec::new(),
+            ranges: Vec::new(),
             memory_bytes,
             spill,
-            parts: Vec::new(),
+            runs: Vec::new(),
         }
     }
 
@@ -196,29 +196,29 @@ impl Sorter {
     pub fn push(&mut self, record: &[u8]) -> Result<(), Error> {
         let begin = self.records.len();
         self.records.extend_from_slice(record);
-        self.places.push((begin, self.records.len()));
-        if self.records.len() + self.places.len() * 16 < self.memory_bytes {
+        self.ranges.push((begin, self.records.len()));
+        if self.records.len() + self.ranges.len() * 16 < self.memory_bytes {
             return Ok(());
         }
-        self.write_part().map_err(failed)
+        self.spill_run().map_err(failed)
     }
 
     fn sort(&mut self) {
         let (records, columns) = (&self.records, &self.columns);
-        let record = |place: &(usize, usize)| records.get(place.0..place.1).unwrap_or_default();
-        self.places
+        let record = |range: &(usize, usize)| records.get(range.0..range.1).unwrap_or_default();
+        self.ranges
             .sort_by(|a, b| compare(columns, record(a), record(b)));
     }
 
     fn sorted(&self) -> impl Iterator<Item = &[u8]> {
-        let places = self.places.iter();
-        places.filter_map(|(begin, end)| self.records.get(*begin..*end))
+        let ranges = self.ranges.iter();
+        ranges.filter_map(|(begin, end)| self.records.get(*begin..*end))
     }
 
-    fn write_part(&mut self) -> io::Result<()> {
+    fn spill_run(&mut self) -> io::Result<()> {
         self.sort();
-        let begin = self.parts.last().map_or(0, |(_, end)| *end);
-        let mut out = BufWriter::new(Part {
+        let begin = self.runs.last().map_or(0, |(_, end)| *end);
+        let mut out = BufWriter::new(RunFile {
             file: Arc::clone(&self.spill),
             at: begin,
             end: u64::MAX,
@@ -228,9 +228,9 @@ impl Sorter {
             out.write_all(record)?;
         }
         let end = out.into_inner().map_err(io::IntoInnerError::into_error)?.at;
-        self.parts.push((begin, end));
+        self.runs.push((begin, end));
         self.records.clear();
-        self.places.clear();
+        self.ranges.clear();
         Ok(())
     }
 
@@ -239,21 +239,21 @@ impl Sorter {
     /// # Errors
     /// Those of `each`, and [`Error::Io`].
     pub fn finish(mut self, mut each: impl FnMut(&[u8]) -> Result<(), Error>) -> Result<(), Error> {
-        if self.parts.is_empty() {
+        if self.runs.is_empty() {
             self.sort();
             return self.sorted().try_for_each(each);
         }
-        self.write_part().map_err(failed)?;
+        self.spill_run().map_err(failed)?;
         let mut heads = BinaryHeap::new();
-        for (begin, end) in &self.parts {
-            let part = Part {
+        for (begin, end) in &self.runs {
+            let run = RunFile {
                 file: Arc::clone(&self.spill),
                 at: *begin,
                 end: *end,
             };
-            let mut head = Head {
+            let mut head = MergeCursor {
                 record: Vec::new(),
-                rest: BufReader::with_capacity(PART_BUFFER_BYTES, part),
+                rest: BufReader::with_capacity(RUN_BUFFER_BYTES, run),
                 columns: Arc::clone(&self.columns),
             };
             if head.advance().map_err(failed)? {
@@ -271,7 +271,7 @@ impl Sorter {
 }
 
 /// There may be as many as there are parts.
-const PART_BUFFER_BYTES: usize = 32 << 10;
+const RUN_BUFFER_BYTES: usize = 32 << 10;
 
 fn failed(error: io::Error) -> Error {
     Error::io("sort", "an index".as_ref(), error)
@@ -279,13 +279,13 @@ fn failed(error: io::Error) -> Error {
 
 /// A piece of the file.
 #[derive(Debug)]
-struct Part {
+struct RunFile {
     file: Arc<File>,
     at: u64,
     end: u64,
 }
 
-impl Read for Part {
+impl Read for RunFile {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
         let left = usize::try_from(self.end - self.at).unwrap_or(usize::MAX);
         let len = buf.len().min(left);
@@ -295,7 +295,7 @@ impl Read for Part {
     }
 }
 
-impl Write for Part {
+impl Write for RunFile {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
         let written = sys::write_at(&self.file, buf, self.at)?;
         self.at += written as u64;
@@ -309,13 +309,13 @@ impl Write for Part {
 
 /// The first record of a part that was not handed out. The greatest is the one that comes first.
 #[derive(Debug)]
-struct Head {
+struct MergeCursor {
     record: Vec<u8>,
-    rest: BufReader<Part>,
+    rest: BufReader<RunFile>,
     columns: Arc<[Column]>,
 }
 
-impl Head {
+impl MergeCursor {
     /// Reads the next record. False when there is none.
     fn advance(&mut self) -> io::Result<bool> {
         if self.rest.buffer().is_empty() && self.rest.get_ref().at == self.rest.get_ref().end {
@@ -330,22 +330,22 @@ impl Head {
     }
 }
 
-impl Ord for Head {
+impl Ord for MergeCursor {
     fn cmp(&self, other: &Self) -> Ordering {
         compare(&self.columns, &other.record, &self.record)
     }
 }
 
-impl PartialOrd for Head {
+impl PartialOrd for MergeCursor {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Head {
+impl PartialEq for MergeCursor {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other) == Ordering::Equal
     }
 }
 
-impl Eq for Head {}
+impl Eq for MergeCursor {}

@@ -5,11 +5,11 @@ use std::io;
 
 /// A page whose bytes are not those that were written: what a disk does, not what a crash does.
 ///
-/// Reads answer with an I/O error that has one of these inside; [`Rot::of`] takes it out. The page can be had from another
+/// Reads answer with an I/O error that has one of these inside; [`CorruptPage::of`] takes it out. The page can be had from another
 /// node and put back with [`PageFile::repair`](crate::PageFile::repair).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Rot {
+pub struct CorruptPage {
     /// The database file.
     pub path: String,
     /// The page, counted from 1.
@@ -22,10 +22,10 @@ pub struct Rot {
     pub found: Option<u32>,
 }
 
-impl Rot {
+impl CorruptPage {
     /// The rot that `error`, from a read, is about.
     #[must_use]
-    pub fn of(error: &io::Error) -> Option<&Rot> {
+    pub fn of(error: &io::Error) -> Option<&CorruptPage> {
         error.get_ref()?.downcast_ref()
     }
 
@@ -34,7 +34,7 @@ impl Rot {
     }
 }
 
-impl fmt::Display for Rot {
+impl fmt::Display for CorruptPage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -48,4 +48,4 @@ impl fmt::Display for Rot {
     }
 }
 
-impl std::error::Error for Rot {}
+impl std::error::Error for CorruptPage {}

@@ -12,26 +12,26 @@ use std::thread::{Builder, JoinHandle};
 use ferrolite_wal::backend::BackendFile;
 
 /// Bytes that are worth a sync.
-const WORTH_BYTES: u64 = 32 << 20;
+const THRESHOLD_BYTES: u64 = 32 << 20;
 
 /// The early syncs of one file.
 #[derive(Debug)]
-pub(super) struct EarlySync {
-    worth_bytes: u64,
+pub(super) struct Writeback {
+    threshold_bytes: u64,
     /// Bytes that were written since the last one began.
-    fresh_bytes: u64,
+    pending_bytes: u64,
     running: Option<JoinHandle<io::Result<()>>>,
 }
 
-impl EarlySync {
-    pub(super) fn new() -> EarlySync {
-        EarlySync::every(WORTH_BYTES)
+impl Writeback {
+    pub(super) fn new() -> Writeback {
+        Writeback::every(THRESHOLD_BYTES)
     }
 
-    fn every(worth_bytes: u64) -> EarlySync {
-        EarlySync {
-            worth_bytes,
-            fresh_bytes: 0,
+    fn every(threshold_bytes: u64) -> Writeback {
+        Writeback {
+            threshold_bytes,
+            pending_bytes: 0,
             running: None,
         }
     }
@@ -41,8 +41,8 @@ impl EarlySync {
     /// # Errors
     /// That of an earlier sync: then the file is lost.
     pub(super) fn wrote(&mut self, file: &Arc<dyn BackendFile>, bytes: u64) -> io::Result<()> {
-        self.fresh_bytes = self.fresh_bytes.saturating_add(bytes);
-        if self.fresh_bytes < self.worth_bytes {
+        self.pending_bytes = self.pending_bytes.saturating_add(bytes);
+        if self.pending_bytes < self.threshold_bytes {
             return Ok(());
         }
         if self
@@ -52,20 +52,20 @@ impl EarlySync {
         {
             return Ok(());
         }
-        self.settle()?;
+        self.wait()?;
         let file = Arc::clone(file);
         let sync = Builder::new().name("early-sync".to_owned());
         // Where no thread can be had, the sync at the end has more to do.
         self.running = sync.spawn(move || file.sync()).ok();
-        self.fresh_bytes = 0;
+        self.pending_bytes = 0;
         Ok(())
     }
 
     /// Waits for the sync that is under way. To be called before the file is synced for good.
     ///
     /// # Errors
-    /// As [`wrote`](EarlySync::wrote).
-    pub(super) fn settle(&mut self) -> io::Result<()> {
+    /// As [`wrote`](Writeback::wrote).
+    pub(super) fn wait(&mut self) -> io::Result<()> {
         match self.running.take().map(JoinHandle::join) {
             None => Ok(()),
             Some(Ok(result)) => result,
@@ -115,44 +115,44 @@ mod tests {
 
     /// What has come is synced once it is enough, and not before.
     #[test]
-    fn syncs_what_is_worth_it() {
+    fn syncs_at_the_threshold() {
         let counting = Arc::new(Counting::default());
         let file: Arc<dyn BackendFile> = counting.clone();
-        let mut early = EarlySync::every(100);
-        early.wrote(&file, 99).unwrap();
-        early.settle().unwrap();
+        let mut writeback = Writeback::every(100);
+        writeback.wrote(&file, 99).unwrap();
+        writeback.wait().unwrap();
         assert_eq!(counting.syncs.load(Ordering::SeqCst), 0);
         for syncs in 1..5 {
-            early.wrote(&file, 100).unwrap();
-            early.settle().unwrap();
+            writeback.wrote(&file, 100).unwrap();
+            writeback.wait().unwrap();
             assert_eq!(counting.syncs.load(Ordering::SeqCst), syncs);
         }
     }
 
     /// A failure is told by whatever is asked next, write or end: the system would call the next sync a success.
     #[test]
-    fn a_failure_is_heard_of() {
+    fn a_failed_sync_is_reported() {
         for ends in [false, true] {
             let file: Arc<dyn BackendFile> = Arc::new(Counting {
                 fails: 2,
                 ..Counting::default()
             });
-            let mut early = EarlySync::every(1);
-            early.wrote(&file, 1).unwrap();
-            early.settle().unwrap();
-            early.wrote(&file, 1).unwrap();
+            let mut writeback = Writeback::every(1);
+            writeback.wrote(&file, 1).unwrap();
+            writeback.wait().unwrap();
+            writeback.wrote(&file, 1).unwrap();
             if ends {
-                early.settle().unwrap_err();
+                writeback.wait().unwrap_err();
                 continue;
             }
-            while early
+            while writeback
                 .running
                 .as_ref()
                 .is_some_and(|sync| !sync.is_finished())
             {
                 std::thread::yield_now();
             }
-            early.wrote(&file, 1).unwrap_err();
+            writeback.wrote(&file, 1).unwrap_err();
         }
     }
 }
