@@ -259,7 +259,7 @@ impl Import {
 
     /// Looks at the first page. If all of them can go into the log, that begins.
     fn look_at_first(&mut self, image: &[u8]) -> Result<(), Failure> {
-        if !image.starts_with(b"SQLite format 3\0") {
+        if !image.starts_with(ferrolite_pager::format::MAGIC) {
             return Err(refused("it is not an SQLite database, or it is encrypted"));
         }
         self.schema_format = schema_format(image);

@@ -224,7 +224,7 @@ fn is_sqlite_file(path: &Path) -> bool {
     // Opening a pipe would wait for somebody who writes into it.
     path.metadata().is_ok_and(|about| about.is_file())
         && File::open(path).is_ok_and(|mut file| file.read_exact(&mut start).is_ok())
-        && start == *b"SQLite format 3\0"
+        && start == *ferrolite_pager::format::MAGIC
 }
 
 /// `1 row`, `2 rows`.

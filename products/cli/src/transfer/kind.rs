@@ -106,7 +106,7 @@ pub fn start(file: &mut impl Read) -> io::Result<Vec<u8>> {
 impl Kind {
     /// What a file is that begins with these bytes.
     pub fn of(start: &[u8]) -> Self {
-        if start.starts_with(b"SQLite format 3\0") {
+        if start.starts_with(ferrolite_pager::format::MAGIC) {
             return Self::Database;
         }
         if start.starts_with(b"PK\x03\x04") {
