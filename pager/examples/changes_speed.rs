@@ -1,7 +1,8 @@
-//! How long it takes to see which rows a transaction has changed.
+//! Benchmark of row change extraction.
 //!
-//! `cargo run --release -p ferrolite-pager --example changes_speed -- [MIB]` makes a database of ten tables in memory, 256 MiB if nothing is said, and
-//! changes a row in each of some leaves of it. Each transaction is read once; the leaves are drawn anew each time.
+//! `cargo run --release -p ferrolite-pager --example changes_speed -- [MIB]` builds a database of ten tables in memory
+//! (256 MiB by default) and changes one row in each of several leaves. Each transaction is read once and changes a new
+//! random set of leaves.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -17,7 +18,7 @@ const TABLES: usize = 10;
 const ROW_BYTES: usize = 100;
 const TRANSACTIONS: u32 = 20_000;
 
-/// A database, and pages that are others.
+/// A database with some pages overridden.
 struct Pages<'p> {
     all: &'p [Arc<[u8]>],
     changed: BTreeMap<u32, Arc<[u8]>>,

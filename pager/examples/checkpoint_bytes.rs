@@ -1,13 +1,13 @@
-//! What a checkpoint writes for each byte that was committed, and what the sums cost.
+//! Benchmark of checkpoint write amplification and checksum overhead.
 //!
 //! ```sh
 //! cargo run --release -p ferrolite-pager --example checkpoint_bytes -- DIR
 //! ```
 //!
-//! A database of 64 MiB in DIR is changed by transactions of a few pages, some of which most transactions want, and
-//! carried into its file by checkpoints of several sizes. Counted are the bytes and syncs that reach the file system: of
-//! the database file and of its sums. Then pages are read with and without sums, scrubbed, and sent, to see what
-//! looking at all of them costs; and a snapshot is received and installed beside the same bytes written to a plain file.
+//! A 64 MiB database in DIR is changed by small transactions that favour a few hot pages, and is checkpointed in
+//! batches of several sizes. The benchmark counts the bytes and syncs that reach the database file and its checksum
+//! file. It then measures reads with and without checksums, scrubbing and sending a snapshot. Finally it compares
+//! receiving and installing a snapshot with writing the same bytes to a plain file.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -27,13 +27,13 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 const PAGE: u32 = 4096;
 const PAGES: u32 = 16_384;
 const CHUNK_BYTES: usize = 1 << 20;
-/// How much larger the database is that a node receives.
+/// Size of the received database, as a multiple of the base database.
 const TIMES_LARGER: u32 = 16;
-/// Pages of one transaction: a row in a table, its index entry, and now and then their parents.
+/// Pages per transaction: a table leaf, an index leaf and occasionally their parents.
 const TRANSACTION_PAGES: u64 = 3;
 const TRANSACTIONS: u64 = 20_000;
 
-/// What was written, by name of the file.
+/// Write statistics of one file.
 #[derive(Debug, Default)]
 struct Count {
     bytes: AtomicU64,
@@ -123,7 +123,7 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// A page: half of the time one of the hundredth of them that is hot.
+    /// Returns a random page number. Half of the results are in the hot 1% of the pages.
     fn page_no(&mut self) -> u32 {
         let hot = self.next().is_multiple_of(2);
         let pages = u64::from(if hot { PAGES / 100 } else { PAGES });
@@ -147,8 +147,8 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// Checkpoints of `batch` transactions each. Of a page that several of them wrote the last image is written, as an engine
-/// does it; a redo writes each.
+/// Runs checkpoints of `batch` transactions each. Like an engine's checkpoint, and unlike redo, it writes only the last
+/// image of each page.
 fn run(dir: &Path, batch: u64) -> Result<()> {
     if dir.exists() {
         std::fs::remove_dir_all(dir)?;
@@ -212,12 +212,12 @@ fn run(dir: &Path, batch: u64) -> Result<()> {
     Ok(())
 }
 
-#[allow(clippy::cast_precision_loss)] // figures for a person
+#[allow(clippy::cast_precision_loss)] // The figures are only displayed.
 fn share(part: u64, whole: u64) -> f64 {
     part as f64 / whole as f64
 }
 
-/// Reads, scrubs and sends what the last run left.
+/// Reads, scrubs and sends the database from the last run.
 fn looking(dir: &Path) -> Result<()> {
     let backend = DirBackend::open(dir)?;
     let mark = Arc::new(CheckpointMark::open(&backend)?);
@@ -244,7 +244,7 @@ fn looking(dir: &Path) -> Result<()> {
     receiving(dir)
 }
 
-/// Gives a snapshot of all pages to `to`, in chunks.
+/// Passes a full snapshot to `to` in chunks.
 fn send(files: &[(String, Arc<PageFile>)], to: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
     let source = SnapshotSource::since(files.to_vec(), PAGE, 0)?;
     let mut at = 0;
@@ -258,8 +258,8 @@ fn send(files: &[(String, Arc<PageFile>)], to: &mut dyn FnMut(&[u8]) -> Result<(
     }
 }
 
-/// Receives and installs a database that is larger by [`TIMES_LARGER`], in turns with a plain file of the same stream.
-/// Both pay for making the stream.
+/// Receives and installs a database [`TIMES_LARGER`] times the base size, alternating with writing the same stream to a
+/// plain file. Both measurements include producing the stream.
 fn receiving(dir: &Path) -> Result<()> {
     let mark = Arc::new(CheckpointMark::open(&MemBackend::new())?);
     mark.begin(1)?;
@@ -302,7 +302,7 @@ fn receiving(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The best of five.
+/// Prints the best of five runs.
 fn measure(what: &str, mut work: impl FnMut() -> Result<()>) -> Result<()> {
     let mut best = Duration::MAX;
     for _ in 0..5 {

@@ -1,26 +1,27 @@
-//! An auto-vacuum database, turned into an ordinary one.
+//! Conversion of an auto-vacuum database to an ordinary one.
 //!
-//! SQLite keeps a pointer map in such a database: pages that say of every other page what it is and who points to it, so that
-//! pages can be moved and the file be made shorter in place. An engine that changes the database without keeping the map
-//! damages it. Without the map there is nothing to keep: the rows, the trees and all other pages are the same. So its pages
-//! go to the free list, two fields of the header become zero, and the database is one that never had a map.
+//! An auto-vacuum database has a pointer map: pages that record the type and parent of every other page, so that SQLite
+//! can move pages and shrink the file in place. An engine that changes the database without maintaining the map
+//! corrupts it. All other pages are the same as in an ordinary database, so the conversion moves the map's pages to the
+//! freelist and clears two header fields.
 //!
-//! Freed pages become the beginning of the free list: the first one is a trunk that lists those behind it, and points to what
-//! was the first trunk before. Section numbers are those of "Database File Format" at sqlite.org/fileformat2.html.
+//! The freed pages are prepended to the freelist. The first becomes a trunk page that lists the following pages and
+//! points to the previous first trunk. Section numbers refer to
+//! [Database File Format](https://www.sqlite.org/fileformat2.html).
 
 use crate::format::{POINTER_MAP_ENTRY_BYTES, RawHeader, lock_byte_page, offset};
 
-/// So many of the last entries of a trunk page stay empty, for the sake of old versions of SQLite (section 1.5).
+/// Number of entries left unused at the end of a trunk page, for compatibility with old SQLite versions (section 1.5).
 const UNUSED_ENTRIES: usize = 6;
 
-/// Whether the header in a database's first bytes speaks of a pointer map.
+/// Returns whether the database header declares a pointer map.
 #[must_use]
 pub fn has_pointer_map(first_page: &[u8]) -> bool {
     let header = RawHeader::new(first_page);
     header.largest_root_page() != 0 || header.incremental_vacuum()
 }
 
-/// Makes the header in a database's first bytes one that speaks of no pointer map. `at` is where in the database they begin.
+/// Clears the header fields that declare a pointer map. `at` is the offset of `bytes` in the database file.
 pub fn hide_pointer_map(at: u64, bytes: &mut [u8]) {
     let Ok(at) = usize::try_from(at) else {
         return;
@@ -33,7 +34,7 @@ pub fn hide_pointer_map(at: u64, bytes: &mut [u8]) {
     }
 }
 
-/// The pages of the pointer map of a database with `pages` pages, of which `usable_bytes` are SQLite's (section 1.8).
+/// Returns the pointer map pages of a database with `pages` pages and `usable_bytes` per page (section 1.8).
 #[must_use]
 pub fn pointer_map_pages(page_size: u32, usable_bytes: u32, pages: u32) -> Vec<u32> {
     let lock_byte_page = lock_byte_page(page_size);
@@ -46,19 +47,18 @@ pub fn pointer_map_pages(page_size: u32, usable_bytes: u32, pages: u32) -> Vec<u
         .collect()
 }
 
-/// Pages that go to the free list together, in a database that gives up its pointer map.
+/// The pages that move to the freelist when a database drops its pointer map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FreedPages {
-    /// In their order.
+    /// In ascending order.
     pages: Vec<u32>,
-    /// What was the first trunk page.
+    /// The previous first trunk page.
     next: u32,
     page_size: usize,
 }
 
 impl FreedPages {
-    /// Frees `pages`, of which the database whose first page this is makes no other use, and takes the pointer map out of its
-    /// header.
+    /// Frees `pages`, which must be otherwise unused, and removes the pointer map from the header in `first_page`.
     pub fn new(first_page: &mut [u8], mut pages: Vec<u32>) -> Self {
         pages.sort_unstable();
         pages.dedup();
@@ -85,13 +85,13 @@ impl FreedPages {
         }
     }
 
-    /// The pages, in their order.
+    /// Returns the freed pages in ascending order.
     #[must_use]
     pub fn pages(&self) -> &[u32] {
         &self.pages
     }
 
-    /// What page `page_no` is from now on; `None` if it is not one of these.
+    /// Returns the new content of page `page_no`, or `None` if it is not one of the freed pages.
     #[must_use]
     pub fn image(&self, page_no: u32) -> Option<Vec<u8>> {
         let nth = self.pages.binary_search(&page_no).ok()?;

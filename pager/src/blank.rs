@@ -1,18 +1,18 @@
-//! The only page of a database in which nothing was ever written.
+//! The blank page: page 1 of a database that was never written to.
 //!
-//! An engine finds this page in a new file. It says nothing: a database that has no other page is as good as none, and a
-//! file that holds no other may be removed. So a transaction that leaves a database nothing but this page *deletes* it, and a
-//! program that does not know this has an empty database instead, which is sound. The bytes are therefore part of the
-//! format of the log (`docs/formats.md`), and are the same for ever.
+//! The engine finds this page in a new file. A database that consists only of this page is equivalent to no database,
+//! and its file may be removed. A transaction that reduces a database to this page therefore *deletes* it; a release
+//! without this rule sees a valid, empty database instead. The bytes are part of the log format (`docs/formats.md`) and
+//! must never change.
 
 use crate::format::{MAGIC, is_page_size, page_type};
 
-/// Bytes of the header of a database file, and of that of the empty leaf after it.
+/// Size of the database header plus the header of the empty leaf page that follows it.
 const HEADER_BYTES: usize = 108;
 
-/// Page 1 of an empty database in WAL mode, in UTF-8, without reserved bytes.
+/// Returns page 1 of an empty UTF-8 database in WAL mode without reserved bytes.
 ///
-/// Source: <https://www.sqlite.org/fileformat2.html#the_database_header> and "B-tree Pages".
+/// See <https://www.sqlite.org/fileformat2.html#the_database_header> and the section "B-tree Pages".
 #[must_use]
 pub fn blank_page(page_size: u32) -> Vec<u8> {
     let mut page = header(page_size);
@@ -20,7 +20,7 @@ pub fn blank_page(page_size: u32) -> Vec<u8> {
     page
 }
 
-/// Whether these bytes are a [`blank_page`].
+/// Returns whether `page` is a [`blank_page`].
 #[must_use]
 pub fn is_blank_page(page: &[u8]) -> bool {
     let size = u32::try_from(page.len()).ok().filter(|s| is_page_size(*s));
@@ -69,7 +69,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// The fields stand where the file format wants them.
+    /// The fields are at the offsets that the file format specifies.
     #[test]
     fn layout() {
         for (size, field) in [(4096, 4096_u16), (512, 512), (65536, 1)] {
@@ -82,14 +82,15 @@ mod tests {
         }
     }
 
-    /// Logs hold this page, and programs that know it as it was: a change of one byte would bring databases back.
+    /// Existing logs contain this page, and released programs compare against it. Changing one byte would resurrect
+    /// deleted databases.
     #[test]
     fn bytes_never_change() {
         let sums = [512, 4096, 65536].map(|size| crc32fast::hash(&blank_page(size)));
         assert_eq!(sums, [0x3cf3_531f, 0x2408_3e55, 0x8ae9_b207]);
     }
 
-    /// It is known by all of its bytes.
+    /// Every byte takes part in the comparison.
     #[test]
     fn any_changed_byte_is_not_blank() {
         for size in [512, 4096, 65536] {

@@ -1,6 +1,6 @@
-//! Little-endian fields out of bytes that nobody vouches for, and the prefix that every format begins with.
+//! Decoding of little-endian fields from untrusted input, and the prefix that all of this crate's formats share.
 
-/// Takes fields from the front; `None` once the bytes do not suffice.
+/// A cursor over bytes. Its methods return `None` if too few bytes remain.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
@@ -15,7 +15,7 @@ impl<'a> Reader<'a> {
         self.rest.is_empty()
     }
 
-    /// How many bytes are left.
+    /// Returns the number of remaining bytes.
     pub(crate) fn len(&self) -> usize {
         self.rest.len()
     }
@@ -43,11 +43,11 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Bytes of a prefix: magic (8), version (4), checksum of these (4).
+/// Size of the prefix: magic (8), version (4) and a checksum of both (4).
 pub(crate) const PREFIX_BYTES: usize = 16;
 
-/// The first bytes of a format. With a checksum of its own, which no version moves, it tells a newer format from a
-/// damaged one.
+/// Encodes the prefix. Its checksum is at the same offset in all versions, which distinguishes a newer format from
+/// corruption.
 pub(crate) fn prefix(magic: [u8; 8], version: u32) -> Vec<u8> {
     let mut bytes = magic.to_vec();
     bytes.extend_from_slice(&version.to_le_bytes());
@@ -56,8 +56,7 @@ pub(crate) fn prefix(magic: [u8; 8], version: u32) -> Vec<u8> {
     bytes
 }
 
-/// Reads a prefix, and returns its version; `None` when that is no prefix of this
-/// format.
+/// Reads a prefix and returns its version, or `None` if it is not a valid prefix with this magic.
 pub(crate) fn version(reader: &mut Reader<'_>, magic: [u8; 8]) -> Option<u32> {
     let found = reader.take(PREFIX_BYTES)?;
     let mut fields = Reader::new(found);

@@ -1,24 +1,25 @@
-//! Which rows a transaction has changed, read off the pages that it wrote.
+//! Change data capture: derives the rows that a transaction changed from the pages that it wrote.
 //!
-//! A transaction is known by its pages, and most of what a page holds has stayed the same. [`Changes`] finds the rows that came,
-//! went or changed, table by table. It knows trees and records and no SQL: what a table is called, and what its columns are, is for
-//! whoever reads the [schema](Schema).
+//! The log records a transaction as page images, in which most rows are unchanged. [`Changes`] finds the inserted,
+//! deleted and updated rows of each table. It understands b-trees and records, but not SQL: table names and columns are
+//! left to the caller, which reads the [schema](Schema).
 //!
-//! **Whose page is it?** Nothing in a leaf says to which tree it belongs, and the pages above it are not written with it. But its rows are
-//! found from the root of their tree by their row ids. So a leaf belongs to that table from whose root the way to its first row
-//! leads to it; which one that is, is remembered as a guess ([`ChangeCache`], of a fixed size) and proved each time with some steps. So there is
-//! no map of the whole database to build and to keep right, and a start costs nothing, however large the database is. Stale pages,
-//! as those of the free list, prove nothing.
+//! **Page ownership.** A leaf does not identify its b-tree, and its ancestors are not written with it. However, a leaf
+//! belongs to the table in which a search for the leaf's first row id reaches that leaf. A fixed-size [`ChangeCache`]
+//! remembers the likely owner, and a short search verifies it each time. No map of the whole database has to be built
+//! or maintained, so startup cost is independent of database size. Stale pages, such as freelist pages, fail the
+//! verification.
 //!
-//! **Which rows differ?** Those leaves as they were, and as they are, are merged by row id. A row that has only moved to another leaf is in
-//! both, and is passed over. Leaves that were taken out of their tree need not have been written: they are found as the children that
-//! the pages above them have lost. So DELETE without WHERE is told row by row.
+//! **Row comparison.** The old and new versions of the leaves are merged by row id. A row that only moved to another
+//! leaf appears in both and is skipped. A leaf that was unlinked from its tree may not have been written; it is found
+//! as a child that its parent lost. A DELETE without WHERE is therefore reported row by row.
 //!
-//! **Large values.** The pages behind a row can be overwritten without it. This engine never does so, SQLite does; where pages have
-//! changed that look like it and belong to no row that was written, all tables are searched for them.
+//! **Overflow pages.** A row's overflow pages can be overwritten without writing its leaf. SQLite does this, although
+//! this engine does not. If changed pages look like overflow pages and belong to no written row, all tables are
+//! searched for their owner.
 //!
-//! **Other trees.** What has another root than it had, after VACUUM or an import, is compared as a whole. Two databases of 10 GB are read
-//! once each then, with 4 bytes of memory for a page.
+//! **Changed roots.** A table whose root page changed, after VACUUM or an import, is compared in full. Two versions of
+//! a 10 GB database are then read once each, using 4 bytes of memory per page.
 //!
 //! ```
 //! use std::io::{self, Cursor};
@@ -39,7 +40,7 @@
 //! }
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // A table with these names, whose root is page 2.
+//! // A table whose root is page 2.
 //! let table = |names: &[&str]| -> Result<Pages, Box<dyn std::error::Error>> {
 //!     let mut builder = Builder::new(Cursor::new(Vec::new()), 512)?;
 //!     let mut tree = builder.tree(Kind::Table);
@@ -70,8 +71,8 @@
 //! # }
 //! ```
 //!
-//! Nothing is believed: damaged pages give an error or wrong rows, but no panic, no endless loop, and no more memory than some bytes for each
-//! page and each row that differs, of which there is a [limit](Changes::rows).
+//! The input is untrusted. Corrupt pages cause an error or wrong rows, but never a panic or an endless loop. Memory use
+//! is a few bytes per page and per changed row, and the number of rows has a [limit](Changes::rows).
 
 mod overflow_updates;
 mod pages;
@@ -88,26 +89,26 @@ pub use rows::{RowLocation, Rows};
 pub use schema::Schema;
 use version::Version;
 
-/// A database at one moment.
+/// A database at one point in time.
 pub trait State {
-    /// Pages of the database; 0 for one that does not exist.
+    /// Returns the number of pages, or 0 if the database does not exist.
     fn pages(&self) -> u32;
 
-    /// A page by its number, from 1. It is asked for again and again.
+    /// Returns the page with this 1-based number. The same page may be requested many times.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Returns an error if the page cannot be read.
     fn page(&self, number: u32) -> io::Result<Arc<[u8]>>;
 }
 
-/// A committed transaction, with the database before and after it.
+/// A committed transaction and the database states around it.
 #[derive(Clone, Copy)]
 pub struct Transaction<'t> {
-    /// The database before it.
+    /// The database before the transaction.
     pub before: &'t dyn State,
-    /// The database after it.
+    /// The database after the transaction.
     pub after: &'t dyn State,
-    /// The pages that it wrote, in ascending order. All others are the same before and after.
+    /// The written pages in ascending order. All other pages are identical in both states.
     pub changed: &'t [u32],
 }
 
@@ -127,24 +128,25 @@ impl Transaction<'_> {
     }
 }
 
-/// Before a transaction or after it.
+/// Selects the database state before or after a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum When {
-    /// Before it.
+    /// Before the transaction.
     Before,
-    /// After it.
+    /// After the transaction.
     After,
 }
 
-/// What is known of a database between two transactions. They are to be [read](Changes::new) in their order, each of them once; after
-/// a gap one begins with a new value.
+/// Information about a database that is cached between transactions.
+///
+/// Transactions must be [read](Changes::new) in order, each exactly once. After a gap, start with a new cache.
 #[derive(Debug, Default)]
 pub struct ChangeCache {
     schema: Option<Arc<Schema>>,
     owners: pages::OwnerCache,
 }
 
-/// What a transaction has changed; see the [module](self).
+/// The changes of one transaction. See the [module documentation](self).
 #[derive(Debug)]
 pub struct Changes<'t> {
     transaction: Transaction<'t>,
@@ -154,12 +156,12 @@ pub struct Changes<'t> {
 }
 
 impl<'t> Changes<'t> {
-    /// Finds the tables that a transaction has changed.
+    /// Finds the tables that a transaction changed.
     ///
     /// # Errors
-    /// [`Error::Io`] when a page cannot be read, and [`Error::Unsound`] for pages that are none.
+    /// Returns [`Error::Io`] if a page cannot be read, and [`Error::Unsound`] if a page is corrupt.
     pub fn new(transaction: Transaction<'t>, cache: &mut ChangeCache) -> Result<Self, Error> {
-        // An error leaves nothing behind that might be wrong.
+        // Take the schema out of the cache, so that an error cannot leave a stale one there.
         let old = cache.schema.take();
         let before = Version::new(transaction.before, old)?;
         let schema = before.schema().if_unchanged(&transaction, &before)?;
@@ -174,7 +176,7 @@ impl<'t> Changes<'t> {
         })
     }
 
-    /// The schema before or after the transaction. It is the same value if nothing in it was written.
+    /// Returns the schema before or after the transaction. Both are the same `Arc` if the schema was not written.
     #[must_use]
     pub fn schema(&self, when: When) -> &Arc<Schema> {
         self.version(when).schema()
@@ -187,31 +189,35 @@ impl<'t> Changes<'t> {
         }
     }
 
-    /// The roots of the tables that may have changed, among those that have the same root before and after. The schema is one of them.
+    /// Returns the root pages of the tables that may have changed, among the tables whose root page stayed the same.
+    /// This includes the schema table.
     pub fn touched(&self) -> impl Iterator<Item = u32> + '_ {
         let roots = self.after.schema().roots().iter().copied();
         self.touched.among(roots)
     }
 
-    /// Whether nearly all of the database was written, as by VACUUM or an import. Roots say nothing then of which table is which.
+    /// Returns whether nearly the whole database was written, as by VACUUM or an import. Root pages then do not
+    /// identify tables across the transaction.
     #[must_use]
     pub fn is_everything(&self) -> bool {
         self.touched.is_everything()
     }
 
-    /// Whether the tree with this root is that of a table with row ids. The rows of others are not [told](Self::rows).
+    /// Returns whether the b-tree with this root is a rowid table. [`rows`](Self::rows) reports only the rows of such
+    /// tables.
     ///
     /// # Errors
-    /// As for [`new`](Self::new).
+    /// See [`new`](Self::new).
     pub fn has_row_ids(&self, when: When, root: u32) -> Result<bool, Error> {
         self.version(when).has_row_ids(root)
     }
 
-    /// The rows that differ between the table that had its root `before` and the one that has it `after`. Without one of them, these are all
-    /// rows of the other.
+    /// Returns the rows that differ between the old table with root `before` and the new table with root `after`. If
+    /// one root is `None`, returns all rows of the other table.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] when these take more than `max_locations` [places](Rows::stored_locations), and those of [`new`](Self::new).
+    /// Returns [`Error::TooLarge`] if the result needs more than `max_locations`
+    /// [stored locations](Rows::stored_locations). See also [`new`](Self::new).
     pub fn rows(
         &self,
         before: Option<u32>,
@@ -240,10 +246,10 @@ impl<'t> Changes<'t> {
         )
     }
 
-    /// Reads the record of a row in place of what `record` holds, and returns its row id.
+    /// Replaces the contents of `record` with the record of a row, and returns its row id.
     ///
     /// # Errors
-    /// As for [`new`](Self::new).
+    /// See [`new`](Self::new).
     pub fn read(
         &self,
         when: When,

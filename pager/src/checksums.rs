@@ -1,32 +1,31 @@
-//! What every page of a database file has to be: its checksum, and the log entry that wrote it last.
+//! Page checksums: the expected checksum of every page, and the log entry that last wrote it.
 //!
-//! SQLite's own format has no checksums, so a byte that a disk changes is a byte that an application reads, months later.
-//! Beside each database file `NAME.sqlite` therefore lies `NAME.sqlite-sums`, with twelve bytes for every page: a CRC-32 of
-//! the page's number and bytes, and a log index.
+//! The SQLite file format has no checksums, so an application would read corrupted bytes without noticing. Each
+//! database file `NAME.sqlite` therefore has a checksum file, `NAME.sqlite-sums`, with twelve bytes per page: a CRC-32
+//! of the page number and content, and a log index.
 //!
-//! - **The checksum** tells a page from what it was when it was written: flipped bits, a write that never reached the disk,
-//!   one that went to another place. 32 bits: a CRC finds every change of up to 32 bits in a row and every one of
-//!   three bits anywhere in a page, and misses one other change in four thousand million. A second CRC with another
-//!   starting value would find nothing more, because a CRC is linear: both differ by a constant that depends on the
-//!   length alone. The number of the page is part of it, so that a page in another's place is found too.
-//! - **The log index** is that of the last entry that wrote the page, or of a later one: an upper bound when an engine's
-//!   checkpoint wrote it, which does not say which entry a page is of. That is all that is needed to tell the pages
-//!   that have changed since an index from those that have not.
+//! - **The checksum** detects flipped bits, lost writes and, because it covers the page number, misdirected writes. A
+//!   CRC-32 detects every burst error of up to 32 bits and every three-bit error in a page, and misses one in four
+//!   billion other changes. A second CRC with a different seed would detect nothing more: a CRC is linear, so the two
+//!   differ by a constant that depends only on the length.
+//! - **The log index** is that of the last entry that wrote the page, or a later one. It is only an upper bound if an
+//!   engine's checkpoint wrote the page, because such a checkpoint does not identify the entry. An upper bound suffices
+//!   to find the pages that changed since a given index.
 //!
-//! **The file is not trusted either.** Its entries stand in blocks of one sector, each with a checksum over its place
-//! and content. So rot in this file is told from rot in the database: a block that is not what was written says nothing,
-//! and is reported as itself. A page without an entry (of a database that an older program wrote, or under a
-//! damaged block) is *unverified*: it is read as it is, until the [scrubber](crate::Scrubber) adopts it, and its entry says
-//! ever after that it was adopted.
+//! **The checksum file is also verified.** Its entries are stored in blocks of one sector, each with a checksum over
+//! its position and content. Corruption in this file is thus distinguished from corruption in the database: a corrupt
+//! block is ignored and reported separately. A page without an entry, because an older release wrote the database or
+//! its block is corrupt, is *unverified*. It is read unchecked until the [scrubber](crate::Scrubber) adopts it, and its
+//! entry then records the adoption.
 //!
-//! **Crashes.** Entries change in memory with the pages, and are written out when the database file is synced, after
-//! it, with one more sync and no sync of their own on the way of a commit. A crash in the middle of a checkpoint leaves any
-//! mixture of old and new pages and entries; the [mark](crate::CheckpointMark) says so, by a target above what is
-//! done. Until the entries between the two have been written again, which sets pages and sums right, a page that
-//! differs from its entry proves nothing, and is not called rotten. What no checkpoint was at work on agrees.
+//! **Crashes.** Entries are updated in memory together with the pages. They are written and synced after each sync of
+//! the database file, and add no sync to the commit path. A crash during a checkpoint can leave any mixture of old and
+//! new pages and entries; the [mark](crate::CheckpointMark) shows this by a `target` above `done`. Until the log
+//! entries between the two are replayed, which restores pages and checksums, a mismatch is not reported as corruption.
+//! Pages that no checkpoint was writing still match.
 //!
-//! **Memory** is bounded: at most [`MAX_BLOCKS`] blocks of a file are kept, which is four MiB and speaks of 1.25 GiB of
-//! pages of 4 KiB; others are read when they are needed.
+//! **Memory** is bounded. At most [`MAX_BLOCKS`] blocks are cached per file, which takes 4 MiB and covers 1.25 GiB of 4
+//! KiB pages. Other blocks are read on demand.
 
 mod block;
 mod cache;
@@ -45,36 +44,36 @@ use crate::bytes::{self, Reader};
 use crate::error::Error;
 use crate::format::is_page_size;
 
-/// First bytes of a sums file.
+/// Magic number of a checksum file.
 const MAGIC: [u8; 8] = *b"FERRSUMS";
-/// Version of the sums files that this program writes, and the newest that it reads.
+/// The checksum file version that this release writes, and the newest that it reads.
 pub const CHECKSUMS_VERSION: u32 = 1;
-/// What the name of a sums file ends in, after the name of the database file.
+/// The suffix that is appended to a database file's name to form the name of its checksum file.
 pub const CHECKSUMS_SUFFIX: &str = "-sums";
-/// The index of a page of which nothing is known but what it is: it counts as changed since any index.
+/// The log index of a page whose writer is unknown. Such a page counts as changed since every index.
 pub(crate) const UNKNOWN_INDEX: u64 = u64::MAX;
 
-/// What is known of a page.
+/// The checksum and log index of a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PageChecksum {
-    /// CRC-32 of the page's number, as four little-endian bytes, and of its bytes.
+    /// CRC-32 of the page number, as four little-endian bytes, followed by the page content.
     pub sum: u32,
-    /// The log index of the last entry that wrote the page, or a later one; [`u64::MAX`] when no bound is known, of a
-    /// page that came in a snapshot without indexes.
+    /// The log index of the last entry that wrote the page, or a later one. It is [`u64::MAX`] if no bound is known, as
+    /// for a page from a snapshot without indexes.
     pub index: u64,
-    /// Whether the sum was taken from a file as it was found, so that rot from before that is not seen.
+    /// Whether the checksum was computed from the existing file content, so that earlier corruption is undetected.
     pub adopted: bool,
 }
 
 impl PageChecksum {
-    /// The log index, if one is known.
+    /// Returns the log index, if it is known.
     pub(crate) fn known_index(&self) -> Option<u64> {
         (self.index != UNKNOWN_INDEX).then_some(self.index)
     }
 }
 
-/// The checksum of a page.
+/// Computes the checksum of a page.
 #[must_use]
 pub fn page_checksum(page_no: u32, page: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
@@ -83,7 +82,7 @@ pub fn page_checksum(page_no: u32, page: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// The first block: prefix, page size, checksum of these, zeros.
+/// Encodes the header block: prefix, page size, a checksum of both, and zero padding.
 fn header(page_size: u32) -> [u8; BLOCK_BYTES] {
     let mut fields = bytes::prefix(MAGIC, CHECKSUMS_VERSION);
     fields.extend_from_slice(&page_size.to_le_bytes());
@@ -96,21 +95,21 @@ fn header(page_size: u32) -> [u8; BLOCK_BYTES] {
     header
 }
 
-/// What the first block of a file turned out to be.
+/// The state of a checksum file's header block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Header {
-    /// Of sums of pages of this size.
+    /// Valid, with this page size.
     Good(u32),
     /// Never written: the file is new.
     Blank,
-    /// Not what was written.
+    /// Corrupt.
     Damaged,
 }
 
-/// Reads the first block.
+/// Reads the header block.
 ///
 /// # Errors
-/// [`Error::NewerFormat`]; [`Error::Io`].
+/// Returns [`Error::NewerFormat`] for a newer version, and [`Error::Io`] if the read fails.
 pub(crate) fn read_header(
     file: &Arc<dyn BackendFile>,
     path: &std::path::Path,
@@ -132,7 +131,7 @@ pub(crate) fn read_header(
             supported: CHECKSUMS_VERSION,
         });
     }
-    // The whole block is given by the page size, so what differs anywhere was not written.
+    // The page size determines the whole block, so any other difference is corruption.
     Ok(match reader.u32() {
         Some(page_size) if is_page_size(page_size) && found == header(page_size) => {
             Header::Good(page_size)

@@ -1,11 +1,12 @@
-//! What databases hold, read from any kind of SQLite file and written into new ones, tree by tree.
+//! B-tree level reading of any SQLite database file, and bulk loading of new files.
 //!
-//! A cluster keeps its databases in one kind of file: pages of one size, no reserved bytes, texts in UTF-8. SQLite has many more.
-//! [`Content`] reads them all, and a [`Builder`] makes a new file of what comes out of it. Neither knows SQL: the trees of a
-//! database are records in an order, and most of them mean the same whatever pages they lie in.
+//! A cluster stores its databases in one layout: a single page size, no reserved bytes, and UTF-8. SQLite supports many
+//! more. [`Content`] reads all of them, and a [`Builder`] writes the records into a new file. Neither understands SQL:
+//! a b-tree is an ordered sequence of records, and most records mean the same in any page layout.
 //!
-//! Reading believes nothing, as [`validate`](crate::validate) does: no bytes make it panic, loop, or keep more than a page for each
-//! level of a tree and what it is asked to gather. A new file is written from its beginning to its end, and its first page last.
+//! As in [`validate`](crate::validate), the input is untrusted. No input makes the reader panic or loop, and it holds
+//! only one page per tree level plus the requested record. A new file is written sequentially, except that page 1 is
+//! written last.
 //!
 //! ```
 //! use ferrolite_pager::content::{Builder, Content, Kind, Settings, Value, encode};

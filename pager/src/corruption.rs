@@ -1,29 +1,29 @@
-//! A page that is not what was written.
+//! Page corruption: the error for a page that fails its checksum.
 
 use std::fmt;
 use std::io;
 
-/// A page whose bytes are not those that were written: what a disk does, not what a crash does.
+/// A page whose content differs from what was written, because of the disk and not because of a crash.
 ///
-/// Reads answer with an I/O error that has one of these inside; [`CorruptPage::of`] takes it out. The page can be had from another
-/// node and put back with [`PageFile::repair`](crate::PageFile::repair).
+/// Reads return it wrapped in an I/O error, from which [`CorruptPage::of`] extracts it. The page can be fetched from
+/// another node and restored with [`PageFile::repair`](crate::PageFile::repair).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CorruptPage {
     /// The database file.
     pub path: String,
-    /// The page, counted from 1.
+    /// The 1-based page number.
     pub page_no: u32,
-    /// The log index of the last entry that wrote it, or a later one.
+    /// The log index of the last entry that wrote the page, or a later one.
     pub index: u64,
-    /// The checksum that the page has to have.
+    /// The expected checksum.
     pub expected: u32,
-    /// The one that it has; `None` when it cannot be read, because the file ends before it or the disk fails.
+    /// The actual checksum, or `None` if the file is too short or the disk cannot read the page.
     pub found: Option<u32>,
 }
 
 impl CorruptPage {
-    /// The rot that `error`, from a read, is about.
+    /// Returns the corrupt page that a read error reports, if any.
     #[must_use]
     pub fn of(error: &io::Error) -> Option<&CorruptPage> {
         error.get_ref()?.downcast_ref()

@@ -1,9 +1,9 @@
-//! A directory of files, real or simulated.
+//! Directory abstraction over the real file system or a simulated disk.
 //!
-//! A file's bytes and its name are two things to the system: after a crash a synced file may be there without a name,
-//! unless its directory was synced too. So everything here that makes, renames or removes a file goes through a
-//! [`Directory`], over the same [`Backend`] trait as the log, and a test can put a simulated disk below it and cut the
-//! power anywhere.
+//! A file's content and its directory entry become durable separately: after a crash, a synced file may be missing
+//! unless its directory was synced too. This crate therefore creates, renames and removes files only through a
+//! [`Directory`]. It uses the same [`Backend`] trait as the log, so tests can substitute a simulated disk and inject a
+//! power failure at any operation.
 
 use std::fs::{self, File};
 use std::io;
@@ -17,22 +17,22 @@ use crate::checksums::CHECKSUMS_SUFFIX;
 use crate::error::Error;
 use crate::{naming, parallel, sys};
 
-/// What the sums, and SQLite, may have left beside a database file, and must not find beside another one.
+/// Suffixes of the files that the checksums and SQLite keep next to a database file. They must not outlive that file.
 pub(crate) const SIDECAR_SUFFIXES: [&str; 4] = [CHECKSUMS_SUFFIX, "-wal", "-shm", "-journal"];
 
-/// A flat directory of files. Cheap to clone; takes no lock.
+/// A flat directory of files. It is cheap to clone and takes no lock.
 #[derive(Debug, Clone)]
 pub struct Directory {
     backend: Arc<dyn Backend>,
     path: PathBuf,
-    /// Whether the system has it, so that it can be made and removed.
+    /// Whether this is a writable directory of the file system, which can be created and removed.
     is_real: bool,
-    /// What the names of all files in it begin with, in a backend that knows no subdirectories.
+    /// The prefix of all file names, which emulates a subdirectory in a backend that has none.
     prefix: String,
 }
 
 impl Directory {
-    /// The real directory `path`, which need not exist yet.
+    /// Refers to the file system directory `path`, which need not exist yet.
     #[must_use]
     pub fn at(path: &Path) -> Directory {
         Directory {
@@ -46,7 +46,7 @@ impl Directory {
         }
     }
 
-    /// The real directory `path`, of which nothing can be changed.
+    /// Refers to the file system directory `path` for reading only.
     #[must_use]
     pub fn read_only(path: &Path) -> Directory {
         Directory {
@@ -60,7 +60,7 @@ impl Directory {
         }
     }
 
-    /// What `backend` keeps, called `path` in messages.
+    /// Refers to the files of `backend`. `path` is used only in messages.
     #[must_use]
     pub fn on(backend: Arc<dyn Backend>, path: &Path) -> Directory {
         Directory {
@@ -71,7 +71,7 @@ impl Directory {
         }
     }
 
-    /// The directory `name` inside this one. It need not exist yet.
+    /// Returns the subdirectory `name`, which need not exist yet.
     #[must_use]
     pub fn subdirectory(&self, name: &str) -> Directory {
         if self.is_real {
@@ -88,18 +88,18 @@ impl Directory {
         self.backend.as_ref()
     }
 
-    /// Where it is.
+    /// Returns the path of the directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where the file `name` is.
+    /// Returns the path of the file `name`.
     pub(crate) fn path_of(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    /// Opens a file; `None` when there is none and it is not to be made.
+    /// Opens a file. Returns `None` if it does not exist and `create` is false.
     pub(crate) fn open(
         &self,
         name: &str,
@@ -112,17 +112,17 @@ impl Directory {
         }
     }
 
-    /// Opens a file, and makes it if there is none.
+    /// Opens a file, creating it if necessary.
     pub(crate) fn create(&self, name: &str) -> Result<Arc<dyn BackendFile>, Error> {
         self.backend
             .open(&self.own(name), true)
             .map_err(|e| Error::io("create", &self.path_of(name), e))
     }
 
-    /// Length in bytes of a file; `None` when there is none.
+    /// Returns the length of a file in bytes, or `None` if it does not exist.
     ///
     /// # Errors
-    /// [`Error::Io`].
+    /// Returns [`Error::Io`] if the file cannot be opened or measured.
     pub fn len_of(&self, name: &str) -> Result<Option<u64>, Error> {
         let Some(file) = self.open(name, false)? else {
             return Ok(None);
@@ -132,10 +132,10 @@ impl Directory {
             .map_err(|e| Error::io("measure", &self.path_of(name), e))
     }
 
-    /// Names of all files, in order; none when the directory is not there.
+    /// Returns the sorted names of all files. A missing directory is treated as empty.
     ///
     /// # Errors
-    /// [`Error::Io`].
+    /// Returns [`Error::Io`] if the directory cannot be listed.
     pub fn names(&self) -> Result<Vec<String>, Error> {
         match self.backend.list() {
             Ok(names) => {
@@ -159,7 +159,7 @@ impl Directory {
             .map_err(|e| Error::io("rename to", &self.path_of(to), e))
     }
 
-    /// Gives a file the same name in another directory, which has to be on the same file system.
+    /// Moves a file to another directory on the same file system, keeping its name.
     pub(crate) fn move_to(&self, other: &Directory, name: &str) -> Result<(), Error> {
         let result = if self.is_real && other.is_real {
             fs::rename(self.path.join(name), other.path.join(name))
@@ -171,12 +171,12 @@ impl Directory {
         result.map_err(|e| Error::io("rename to", &other.path_of(name), e))
     }
 
-    /// The name that the backend knows a file by.
+    /// Returns the name of a file in the backend.
     fn own(&self, name: &str) -> String {
         format!("{}{name}", self.prefix)
     }
 
-    /// Removes a file if it is there, and says whether it was.
+    /// Removes a file, and returns whether it existed.
     pub(crate) fn remove(&self, name: &str) -> Result<bool, Error> {
         match self.backend.remove(&self.own(name)) {
             Ok(()) => Ok(true),
@@ -185,14 +185,13 @@ impl Directory {
         }
     }
 
-    /// Removes the file of a database, and what belongs to it, durably. It need not be there. Whoever has the file open goes on
-    /// with what it was.
+    /// Durably removes a database file and its sidecar files, if they exist. Open handles keep the old content.
     ///
     /// # Errors
-    /// [`Error::Name`]; [`Error::Io`], after which it may be tried again.
+    /// Returns [`Error::Name`] if the name is invalid, and [`Error::Io`] if the removal fails. It can be retried.
     pub fn remove_database(&self, database: &str) -> Result<(), Error> {
         let file = naming::file_name(database)?;
-        // The file itself last: as long as that is there, all of it is found again.
+        // Remove the database file last, so that an interrupted removal is found and repeated.
         for beside in SIDECAR_SUFFIXES {
             self.remove(&format!("{file}{beside}"))?;
         }
@@ -200,10 +199,10 @@ impl Directory {
         self.sync()
     }
 
-    /// Whether there is nothing of a database: no file, or one that holds nothing but a [blank page](crate::blank).
+    /// Returns whether a database has no file, or a file that consists only of the [blank page](crate::blank).
     ///
     /// # Errors
-    /// [`Error::Name`]; [`Error::Io`].
+    /// Returns [`Error::Name`] if the name is invalid, and [`Error::Io`] if reading fails.
     pub fn is_blank(&self, database: &str, page_size: u32) -> Result<bool, Error> {
         let name = naming::file_name(database)?;
         let mut page = vec![0; usize::try_from(page_size).unwrap_or(0)];
@@ -217,10 +216,10 @@ impl Directory {
         Ok(is_one_page && is_blank_page(&page))
     }
 
-    /// Makes the directory, durably, unless it is there. Its parent must be.
+    /// Durably creates the directory unless it exists. Its parent must exist.
     ///
     /// # Errors
-    /// [`Error::Io`].
+    /// Returns [`Error::Io`] if creating it or syncing its parent fails.
     pub fn make(&self) -> Result<(), Error> {
         if !self.is_real {
             return Ok(());
@@ -232,7 +231,7 @@ impl Directory {
         }
     }
 
-    /// Removes all that is in the directory, and the directory, durably.
+    /// Durably removes the directory and its contents.
     pub(crate) fn remove_all(&self) -> Result<(), Error> {
         if self.is_real {
             return match fs::remove_dir_all(&self.path) {
@@ -257,7 +256,7 @@ impl Directory {
         parallel::map(self.concurrency(), items, work)
     }
 
-    /// How many files are synced at once.
+    /// Returns the number of files that are synced concurrently.
     pub(crate) fn concurrency(&self) -> usize {
         if self.is_real {
             parallel::MAX_THREADS
@@ -266,10 +265,10 @@ impl Directory {
         }
     }
 
-    /// Makes all names durable.
+    /// Makes all directory entries durable.
     ///
     /// # Errors
-    /// [`Error::Io`].
+    /// Returns [`Error::Io`] if the sync fails.
     pub fn sync(&self) -> Result<(), Error> {
         self.backend
             .sync()
@@ -285,7 +284,7 @@ fn sync_parent(path: &Path) -> Result<(), Error> {
     Directory::at(parent).sync()
 }
 
-/// A directory of the system, without a lock: the data directory as a whole has one.
+/// A file system directory. It takes no lock, because the data directory as a whole is locked.
 #[derive(Debug)]
 struct RealDirectory {
     path: PathBuf,
@@ -306,7 +305,7 @@ impl Backend for RealDirectory {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.path)? {
-            // A name that is no UTF-8 is none of ours.
+            // This crate never creates names that are not UTF-8.
             names.extend(entry?.file_name().into_string());
         }
         Ok(names)

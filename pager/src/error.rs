@@ -1,4 +1,4 @@
-//! What can go wrong with database files, said so that the caller knows what it may do next.
+//! The crate's error type, with predicates that classify errors by how to recover.
 
 use std::io;
 use std::path::Path;
@@ -9,105 +9,103 @@ use ferrolite_wal::backend::is_out_of_descriptors;
 use crate::corruption::CorruptPage;
 use crate::validate::Problem;
 
-/// Why something was refused.
+/// An error of an operation on database files.
 ///
-/// The predicates sort the variants by what the caller does about them; match on a variant only to
-/// show its details.
+/// Use the predicates to decide how to react. Match on a variant only to show its details.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The system failed an operation on a file or directory.
+    /// An operation on a file or directory failed.
     #[error("cannot {operation} {path}: {source}")]
     Io {
-        /// What was tried, as a verb.
+        /// The operation, as a verb.
         operation: &'static str,
         /// The file or directory.
         path: String,
-        /// The system's answer.
+        /// The operating system's error.
         source: Arc<io::Error>,
     },
-    /// The store below the checkpoint mark failed.
+    /// The slot file that stores the checkpoint mark failed.
     #[error(transparent)]
     Wal(#[from] ferrolite_wal::Error),
-    /// A page is not what was written.
+    /// A page failed its checksum.
     #[error(transparent)]
     Rot(#[from] CorruptPage),
-    /// A page was to be put back, and is not the one that was lost.
+    /// The page offered for a repair is not the page that was lost.
     #[error(
         "page {page_no} of {path}, which entry {known} or one before it wrote, is not the one of entry {given} that was given"
     )]
     OtherPage {
         /// The database file.
         path: String,
-        /// The page, counted from 1.
+        /// The 1-based page number.
         page_no: u32,
-        /// The log index that is known of the page that was lost.
+        /// The recorded log index of the lost page.
         known: u64,
-        /// The log index of the one that was given.
+        /// The log index of the offered page.
         given: u64,
     },
-    /// No file can be named after such a database.
+    /// A database name cannot be converted to a file name.
     #[error("{name:?} cannot name a database: {reason}")]
     Name {
         /// The name of the database.
         name: String,
-        /// What is wrong with it.
+        /// Why the name is invalid.
         reason: &'static str,
     },
-    /// An argument that can never work.
+    /// An argument is invalid.
     #[error("refused: {reason}")]
     Refused {
-        /// What is wrong with it.
+        /// Why the argument is invalid.
         reason: &'static str,
     },
-    /// Something is larger than its limit.
+    /// A size limit was exceeded.
     #[error("{what} of {len} is larger than the limit of {max}")]
     TooLarge {
-        /// What it is, with its unit.
+        /// The quantity and its unit.
         what: &'static str,
-        /// Its size.
+        /// The actual size.
         len: u64,
         /// The limit.
         max: u64,
     },
-    /// Bytes of a snapshot do not follow the format or fail their checksum. Nothing of the chunk counts: the
-    /// same bytes may be asked for again.
+    /// A snapshot record is malformed or fails its checksum. The record is discarded and may be requested again.
     #[error("snapshot stream is malformed at byte {offset}: {reason}")]
     Stream {
-        /// Where in the stream, in bytes.
+        /// The byte offset in the stream.
         offset: u64,
-        /// What is wrong there.
+        /// Why the record is invalid.
         reason: &'static str,
     },
-    /// A chunk is not the next one.
+    /// A snapshot chunk arrived out of order.
     #[error("snapshot chunk at byte {offset} is not the next one, which begins at {expected}")]
     OutOfOrder {
-        /// Where the chunk begins, in bytes.
+        /// The byte offset of the chunk.
         offset: u64,
-        /// Where the next one has to begin.
+        /// The expected offset.
         expected: u64,
     },
-    /// A snapshot was to be finished before all of it came.
+    /// A snapshot was finished before all of it was received.
     #[error("snapshot is incomplete: {received} bytes came{}", total.map(|t| format!(" of {t}")).unwrap_or_default())]
     Incomplete {
-        /// Bytes that came.
+        /// The number of bytes received.
         received: u64,
-        /// Bytes that there are, once its header said so.
+        /// The length of the stream, if its header was received.
         total: Option<u64>,
     },
-    /// A complete snapshot waits in the directory and has to be installed before anything else.
+    /// The directory contains a complete snapshot, which must be installed first.
     #[error("{path}: a complete snapshot waits there and has to be installed first")]
     InstallPending {
         /// The directory.
         path: String,
     },
-    /// A complete snapshot was to be cleared away before it was applied.
+    /// A complete snapshot was cleared before it was applied.
     #[error("{path}: the snapshot there was not applied yet")]
     NotApplied {
         /// The directory.
         path: String,
     },
-    /// The file was written by a newer program.
+    /// The file was written by a newer release.
     #[error(
         "{path}: format version {found} is newer than this program's {supported}; use the program that wrote it"
     )]
@@ -116,39 +114,39 @@ pub enum Error {
         path: String,
         /// The version found.
         found: u32,
-        /// The newest version that this program reads.
+        /// The newest version that this release reads.
         supported: u32,
     },
-    /// Bytes that were once durable are not what was written.
+    /// Durable data is corrupt.
     #[error("{path} is damaged: {reason}")]
     Damaged {
         /// The file.
         path: String,
-        /// What is wrong with it.
+        /// A description of the corruption.
         reason: &'static str,
     },
-    /// The file is no SQLite database, or one that cannot be replicated.
+    /// The file is not an SQLite database, or cannot be replicated.
     #[error("{path} is not a usable SQLite database: {reason}")]
     NotADatabase {
         /// The file.
         path: String,
-        /// What is wrong with it.
+        /// Why the file was rejected.
         reason: String,
     },
-    /// The file is an SQLite database whose structure is damaged.
+    /// The file is an SQLite database with structural corruption.
     #[error("{path} is damaged ({problems} problems), at first in {problem}")]
     Unsound {
         /// The file.
         path: String,
-        /// What was found first.
+        /// The first problem found.
         problem: Box<Problem>,
-        /// How many problems were found.
+        /// The number of problems found.
         problems: usize,
     },
 }
 
 impl Error {
-    /// Names the operation and the file of an I/O error.
+    /// Wraps an I/O error with its operation and path.
     pub fn io(operation: &'static str, path: &Path, source: io::Error) -> Error {
         Error::Io {
             operation,
@@ -164,7 +162,7 @@ impl Error {
         }
     }
 
-    /// The system, or the disk, failed: the caller cannot know what the file holds now.
+    /// Returns whether the operating system or the disk failed. The file's content is then unknown.
     #[must_use]
     pub fn is_io(&self) -> bool {
         matches!(
@@ -173,7 +171,7 @@ impl Error {
         )
     }
 
-    /// There is no room on the disk, or no file descriptor left: the same may succeed later.
+    /// Returns whether disk space or file descriptors ran out. The operation may succeed later.
     #[must_use]
     pub fn is_full(&self) -> bool {
         match self {
@@ -188,7 +186,7 @@ impl Error {
         }
     }
 
-    /// Something that was durable is damaged; it has to come from a peer or a backup.
+    /// Returns whether durable data is corrupt. It must be restored from a peer or a backup.
     #[must_use]
     pub fn is_damaged(&self) -> bool {
         match self {
@@ -198,7 +196,7 @@ impl Error {
         }
     }
 
-    /// A page is not what was written: it can be fetched from another node, and put back.
+    /// Returns whether a page failed its checksum. It can be repaired with a copy from another node.
     #[must_use]
     pub fn is_corrupt_page(&self) -> bool {
         match self {
@@ -208,8 +206,8 @@ impl Error {
         }
     }
 
-    /// The bytes of a snapshot are at fault, not this node: ask for them again from the sink's offset on, or start
-    /// over.
+    /// Returns whether the snapshot stream is at fault rather than this node. Request it again from the sink's offset,
+    /// or restart the transfer.
     #[must_use]
     pub fn is_corrupt(&self) -> bool {
         matches!(
@@ -218,7 +216,7 @@ impl Error {
         )
     }
 
-    /// A complete snapshot has to be applied and cleared before this can be done.
+    /// Returns whether a complete snapshot must first be applied and cleared.
     #[must_use]
     pub fn is_install_pending(&self) -> bool {
         matches!(
@@ -227,7 +225,7 @@ impl Error {
         )
     }
 
-    /// A newer program wrote it.
+    /// Returns whether a newer release wrote the data.
     #[must_use]
     pub fn is_newer_format(&self) -> bool {
         matches!(
@@ -236,13 +234,13 @@ impl Error {
         )
     }
 
-    /// The file is no SQLite database that can be replicated, or a damaged one.
+    /// Returns whether the file is not an SQLite database that can be replicated, or is structurally corrupt.
     #[must_use]
     pub fn is_not_a_database(&self) -> bool {
         matches!(self, Error::NotADatabase { .. } | Error::Unsound { .. })
     }
 
-    /// The caller gave something that can never work.
+    /// Returns whether the caller passed an invalid argument, so that a retry cannot succeed.
     #[must_use]
     pub fn is_refused(&self) -> bool {
         match self {

@@ -1,31 +1,36 @@
-//! Database files: pages at their places, how far they are up to date, and how they travel.
+//! Page storage for database files: checkpoints, checksums and snapshots.
 //!
-//! In a replicated database the log is the truth, and a database file is a digest of a prefix of it. That makes
-//! files simple: nothing in them has to survive a torn write, because what a checkpoint writes can be written again
-//! from the log. All that has to be exact is the *mark*, which says how far the digest reaches for sure, and how far it
-//! may reach at most. What the log does not give back is a page that rots years after its entry was dropped; so every
-//! page has a *sum* beside the file, by which it is known when it is read.
+//! In a replicated database, the log is the source of truth, and a database file materializes a prefix of it. The files
+//! need not survive torn writes, because whatever a checkpoint writes can be replayed from the log. Only the checkpoint
+//! *mark* must be exact: it records the log index that the files certainly contain, and the highest that they may
+//! contain. The log cannot restore a page that is corrupted after its entry was compacted, so every page also has a
+//! checksum, which is stored next to the file and verified on each read.
 //!
-//! | module | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | [`page_file`] | a database file: positional reads and writes, checked, and failures that are not forgotten |
-//! | [`checksums`] | what every page has to be: a checksum and a log index, beside the database file |
-//! | [`naming`] | which file holds which database |
-//! | [`blank`] | the page of a database in which nothing was ever written |
-//! | [`mark`] | the two log indexes of a checkpoint, durable |
-//! | [`scrub`] | looks for pages that have rotted |
-//! | [`snapshot`] | all databases as a stream, out of files in use, and installed by one decision |
-//! | [`auto_vacuum`] | makes ordinary databases of auto-vacuum ones |
+//! | [`page_file`] | a database file with verified positional I/O and latched failures |
+//! | [`checksums`] | the checksum and log index of every page |
+//! | [`naming`] | the mapping between database names and file names |
+//! | [`blank`] | page 1 of a database that was never written to |
+//! | [`mark`] | the two durable log indexes of a checkpoint |
+//! | [`scrub`] | background detection of corrupt pages |
+//! | [`snapshot`] | streaming of live database files, and their atomic installation |
+//! | [`auto_vacuum`] | conversion of auto-vacuum databases to ordinary ones |
 //! | [`format`](mod@format) | parsers for the SQLite file format |
-//! | [`validate`] | whether bytes are an SQLite database |
-//! | [`content`] | what databases of any kind hold, read and written tree by tree |
-//! | [`changes`] | which rows a transaction has changed, read off its pages |
-//! | [`verify`] | what the files of a node that does not run are, and what of them is damaged |
+//! | [`validate`] | structural validation of SQLite databases |
+//! | [`content`] | b-tree level reading and writing of databases of any layout |
+//! | [`changes`] | the rows that a transaction changed, derived from its pages |
+//! | [`verify`] | offline inspection and verification of a node's files |
 //!
-//! The crate knows neither Raft's roles nor SQL; it has no runtime and starts threads only to sync files, and everything is
-//! `Send + Sync`. What it promises: a name that a client chose never leaves its directory; whatever a crash interrupts
-//! can be done again, with the same end; a page that is not what was written is an error, never data; bytes from elsewhere
-//! are checked before they are believed, and no bytes make it panic. The layouts stand in `docs/formats-pages.md`.
+//! The crate is independent of Raft and SQL. It needs no async runtime, starts threads only to sync files, and its
+//! types are `Send + Sync`. It guarantees that:
+//!
+//! - A database name chosen by a client never escapes its directory.
+//! - Any operation that a crash interrupts can be repeated with the same result.
+//! - A corrupt page is returned as an error, never as data.
+//! - All input is validated, and no input causes a panic.
+//!
+//! `docs/formats-pages.md` specifies the formats.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -38,15 +43,15 @@
 //! let path = dir.path().join(file_name("app")?);
 //! let file = PageFile::open_checked(&path, 4096, Arc::clone(&mark))?;
 //!
-//! // A checkpoint of the log up to entry 7, which is one transaction of one page:
+//! // Checkpoint the log up to entry 7, a transaction of one page.
 //! let page = [42; 4096];
 //! mark.begin(7)?;
 //! write_transaction_at(&file, 4096, [(1, page.as_slice())].into_iter(), 1, 7)?;
 //! file.sync()?;
-//! mark.finish(7)?; // now the log may drop the entry
+//! mark.finish(7)?; // The entry may now be compacted.
 //!
 //! assert_eq!((mark.done(), mark.target(), file.len()?), (7, 7, 4096));
-//! let read = file.read_page(1)?; // what was written, or an error
+//! let read = file.read_page(1)?; // Verified against its checksum.
 //! assert_eq!((read.bytes, read.sum.map(|sum| sum.index)), (page.to_vec(), Some(7)));
 //! # Ok(())
 //! # }

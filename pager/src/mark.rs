@@ -1,10 +1,10 @@
-//! How far the log has been carried into the database files.
+//! The checkpoint mark: a durable record of how much of the log is in the database files.
 //!
-//! A checkpoint copies committed pages from the log to the files, and a crash may stop it anywhere, with some pages
-//! new and some old. Two log indexes make that harmless. `done`: everything up to it is in the files, durably.
-//! `target`: nothing after it has been written to them. Between the two, nobody knows; after a crash the entries
-//! `done + 1 ..= target` are written again, all of them, before the files are used: pages are whole images, so writing
-//! them twice is the same as once, and a database's pages then are those of `target` exactly.
+//! A checkpoint copies committed pages from the log to the files. A crash can interrupt it at any point and leave a
+//! mixture of old and new pages. Two log indexes make this recoverable: all entries up to `done` are durably in the
+//! files, and no entry after `target` has been written to them. The state of the entries in between is unknown, so
+//! recovery replays all of `done + 1 ..= target` before the files are used. Writing whole page images is idempotent, so
+//! the files then reflect exactly `target`.
 //!
 //! ```text
 //! begin(target)           durable: from here, files may hold pages up to `target`
@@ -12,11 +12,11 @@
 //! finish(target)          durable: from here, the log may drop entries up to `target`
 //! ```
 //!
-//! A mark that is opened with the two apart is *interrupted*: until the entries between them have been written again, a
-//! page may be torn, and that it differs from its [sum](crate::checksums) proves nothing.
+//! A mark that is opened with `done < target` is *interrupted*. Until the entries in between are replayed, pages may be
+//! torn, and a [checksum](crate::checksums) mismatch does not indicate corruption.
 //!
-//! Neither index ever goes back, except by [`install`](CheckpointMark::install), which is for files that came from
-//! another node. The value stands in a slot file, so a torn write leaves the one before it.
+//! Neither index decreases, except through [`install`](CheckpointMark::install) for files from another node. The mark
+//! is stored in a slot file, so a torn write leaves the previous value.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -31,20 +31,20 @@ use crate::error::Error;
 const KIND: SlotKind = SlotKind {
     name: "checkpoint",
     magic: *b"FERRCKPT",
-    // The value is that of version 1. The files have sums since version 2, and a program that does not know them would
-    // leave them wrong.
+    // The payload is the same as in version 1. Version 2 locks out releases that predate checksums and would leave them
+    // stale.
     version: 2,
 };
 
-/// The durable mark of a node's checkpoints. See the [module](self).
+/// A node's durable checkpoint mark. See the [module documentation](self).
 #[derive(Debug)]
 pub struct CheckpointMark {
     slots: SlotFile,
-    /// What the slot file holds. Held while it is written, so that two callers never cross.
+    /// The content of the slot file. The lock is held while the file is written, which serializes updates.
     value: Mutex<Value>,
-    /// The target of a checkpoint that the process before this one may not have finished; 0 once that was made good.
+    /// The target of a checkpoint that the previous process may not have finished, or 0 once it was replayed.
     interrupted: AtomicU64,
-    /// How often [`install`](CheckpointMark::install) was called: files that were open before that are replaced.
+    /// Number of calls of [`install`](CheckpointMark::install). Each call replaces the files that were open before it.
     installs: AtomicU64,
 }
 
@@ -52,7 +52,7 @@ pub struct CheckpointMark {
 struct Value {
     /// Entries up to this index are in the files.
     done: u64,
-    /// Entries after this index are not; never below `done`.
+    /// No entry after this index is in the files. Never below `done`.
     target: u64,
 }
 
@@ -83,11 +83,11 @@ fn invalid_mark() -> Error {
 }
 
 impl CheckpointMark {
-    /// Opens the file `checkpoint` of `backend`, and makes it, with both indexes 0, if it is not there.
+    /// Opens the file `checkpoint` in `backend`, or creates it with both indexes 0.
     ///
     /// # Errors
-    /// [`Error::Damaged`] when no copy of the mark is left, [`Error::Wal`] for a newer format and for what the
-    /// backend answered.
+    /// Returns [`Error::Damaged`] if the stored indexes are invalid, and [`Error::Wal`] if the slot file is corrupt,
+    /// has a newer format or cannot be accessed.
     pub fn open(backend: &dyn Backend) -> Result<CheckpointMark, Error> {
         let (slots, value) = match SlotFile::open(backend, KIND)? {
             Some((slots, payload)) => {
@@ -112,10 +112,10 @@ impl CheckpointMark {
         })
     }
 
-    /// `done` and `target` as they stand in `backend`, where nothing is changed; `None` where there is no mark.
+    /// Reads `done` and `target` without changing anything. Returns `None` if there is no mark.
     ///
     /// # Errors
-    /// As [`open`](Self::open).
+    /// See [`open`](Self::open).
     pub fn peek(backend: &dyn Backend) -> Result<Option<(u64, u64)>, Error> {
         let Some((_, payload)) = SlotFile::open(backend, KIND)? else {
             return Ok(None);
@@ -124,45 +124,45 @@ impl CheckpointMark {
         Ok(Some((value.done, value.target)))
     }
 
-    /// The log index up to which every committed entry is in the files, durably.
+    /// Returns the log index up to which every committed entry is durably in the files.
     #[must_use]
     pub fn done(&self) -> u64 {
         self.value.lock().done
     }
 
-    /// The log index after which no entry has been written to the files. Never below [`done`](Self::done).
+    /// Returns the log index after which no entry has been written to the files. It is never below
+    /// [`done`](Self::done).
     #[must_use]
     pub fn target(&self) -> u64 {
         self.value.lock().target
     }
 
-    /// Whether pages may still be torn by a crash of the process before this one: its checkpoint was not
-    /// [finished](Self::finish) up to its target, nor [repeated](Self::settle).
+    /// Returns whether pages may still be torn by a crash of the previous process, because its checkpoint was neither
+    /// [finished](Self::finish) up to its target nor [replayed](Self::settle).
     #[must_use]
     pub fn is_interrupted(&self) -> bool {
         self.interrupted.load(Ordering::Acquire) != 0
     }
 
-    /// Says that the entries up to the target, as it was when the mark was opened, have been written to the files again.
-    /// Needed only where [`finish`](Self::finish) cannot say it, because a transaction began before the target and goes on
-    /// after it.
+    /// Records that the entries up to the target at the time of opening have been replayed into the files. This is
+    /// needed only if [`finish`](Self::finish) cannot record it, because a transaction spans the target.
     pub fn settle(&self) {
         self.interrupted.store(0, Ordering::Release);
     }
 
-    /// Says that the entries up to `through` have been written to the files again: [`settle`](Self::settle), if the target was
-    /// not beyond that.
+    /// Records that the entries up to `through` have been replayed. Calls [`settle`](Self::settle) if that covers the
+    /// interrupted target.
     pub fn settle_through(&self, through: u64) {
         if through >= self.interrupted.load(Ordering::Acquire) {
             self.settle();
         }
     }
 
-    /// Says that entries up to `target` may be written to the files from now on; durable on return. A `target` below
-    /// the one that stands changes nothing.
+    /// Durably records that entries up to `target` may now be written to the files. A `target` below the current one
+    /// has no effect.
     ///
     /// # Errors
-    /// [`Error::Wal`] when the mark cannot be written; then, and ever after, nothing may be written to the files.
+    /// Returns [`Error::Wal`] if the mark cannot be written. The files must then never be written to again.
     pub fn begin(&self, target: u64) -> Result<(), Error> {
         self.raise(|value| Value {
             target: value.target.max(target),
@@ -170,11 +170,11 @@ impl CheckpointMark {
         })
     }
 
-    /// Says that all entries up to `done` are in the files, and the files synced; durable on return. A `done` below the
-    /// one that stands changes nothing; one above the target raises the target too.
+    /// Durably records that all entries up to `done` are in the files and synced. A `done` below the current one has no
+    /// effect, and one above the target also raises the target.
     ///
     /// # Errors
-    /// [`Error::Wal`] when the mark cannot be written; then the log must keep the entries.
+    /// Returns [`Error::Wal`] if the mark cannot be written. The log must then keep the entries.
     pub fn finish(&self, done: u64) -> Result<(), Error> {
         self.raise(|value| {
             let done = value.done.max(done);
@@ -185,12 +185,12 @@ impl CheckpointMark {
         })
     }
 
-    /// Sets both indexes, down too, for files that came from another node; durable on return. With a `target` above
-    /// `done` the mark is [interrupted](Self::is_interrupted) from then on. A [`PageFile`](crate::PageFile) that was open
-    /// before must not be written to any more.
+    /// Durably sets both indexes for files that came from another node. This may lower them. If `target` is above
+    /// `done`, the mark becomes [interrupted](Self::is_interrupted). A [`PageFile`](crate::PageFile) that was opened
+    /// earlier must not be written to again.
     ///
     /// # Errors
-    /// [`Error::Refused`] when `done` is above `target`; [`Error::Wal`] when the mark cannot be written.
+    /// Returns [`Error::Refused`] if `done` is above `target`, and [`Error::Wal`] if the mark cannot be written.
     pub fn install(&self, done: u64, target: u64) -> Result<(), Error> {
         if done > target {
             return Err(Error::Refused {
@@ -205,12 +205,12 @@ impl CheckpointMark {
         Ok(())
     }
 
-    /// How often the files were replaced since the mark was opened.
+    /// Returns how often the files were replaced since the mark was opened.
     pub(crate) fn installs(&self) -> u64 {
         self.installs.load(Ordering::Acquire)
     }
 
-    /// [`update`](Self::update) by a checkpoint of this node's own.
+    /// Like [`update`](Self::update), for local checkpoints, which never lower an index.
     fn raise(&self, change: impl FnOnce(Value) -> Value) -> Result<(), Error> {
         self.update(|value| {
             let next = change(value);

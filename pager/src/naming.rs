@@ -1,9 +1,8 @@
-//! From the name of a database to the name of its file, and back.
+//! File naming: the reversible mapping from database names to file names.
 //!
-//! Clients choose the names of databases, so a name may hold anything: slashes, spaces, any Unicode, two dots.
-//! A file name may not. Every byte outside `A–Z a–z 0–9 . _ -` is written as `%` and two hexadecimal digits,
-//! and so is a dot at the beginning; then `.sqlite` is appended, always. Hence distinct databases have distinct
-//! files, no name leaves the directory, and a listing of the directory gives the names back:
+//! Clients choose database names, so a name may contain slashes, spaces, any Unicode or `..`. Every byte outside
+//! `A–Z a–z 0–9 . _ -` is percent-encoded, as is a leading dot, and `.sqlite` is always appended. Distinct databases
+//! thus have distinct files, no name escapes the directory, and a directory listing yields the names:
 //!
 //! ```
 //! use ferrolite_pager::{database_name, file_name};
@@ -17,7 +16,7 @@
 //! # }
 //! ```
 //!
-//! Case is kept. On a file system that ignores case, `App` and `app` would meet in one file.
+//! Case is preserved. On a case-insensitive file system, `App` and `app` would collide.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
@@ -26,17 +25,17 @@ use crate::error::Error;
 /// The ASCII characters that are percent-encoded anywhere in a name.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'_').remove(b'-');
 
-/// What every database file ends in.
+/// The suffix of every database file.
 const SUFFIX: &str = ".sqlite";
 
-/// Longest escaped name in bytes. With the suffix and the `-journal` that SQLite may append, it stays
-/// within the 255 bytes that file systems give to a name.
+/// Maximum length of an escaped name in bytes. With the suffix and SQLite's `-journal`, a file name stays within the
+/// usual limit of 255 bytes.
 pub const MAX_ESCAPED_BYTES: usize = 240;
 
-/// The name of the file that holds `database`.
+/// Returns the name of the file that stores `database`.
 ///
 /// # Errors
-/// [`Error::Name`] when the name is empty, holds a NUL, or takes more than [`MAX_ESCAPED_BYTES`] once escaped.
+/// Returns [`Error::Name`] if the name is empty, contains a NUL, or exceeds [`MAX_ESCAPED_BYTES`] when escaped.
 pub fn file_name(database: &str) -> Result<String, Error> {
     let refuse = |reason| {
         Err(Error::Name {
@@ -64,12 +63,12 @@ pub fn file_name(database: &str) -> Result<String, Error> {
     Ok(file)
 }
 
-/// The database that the file `file` holds; `None` when [`file_name`] never gives such a name.
+/// Returns the name of the database stored in `file`, or `None` if [`file_name`] never produces this file name.
 #[must_use]
 pub fn database_name(file: &str) -> Option<String> {
     let escaped = file.strip_suffix(SUFFIX)?;
     let database = percent_decode_str(escaped).decode_utf8().ok()?.into_owned();
-    // Only one spelling is ours: `%61` or a lower-case digit would make two files of one database.
+    // Accept only the canonical spelling. `%61` or a lowercase hex digit would give one database two files.
     (file_name(&database).ok()? == file).then_some(database)
 }
 
@@ -81,7 +80,7 @@ mod tests {
 
     use super::*;
 
-    /// The names that a directory listing must never get wrong.
+    /// Known names map to fixed file names, and other file names are ignored.
     #[test]
     fn fixed_names() {
         for (database, file) in [
@@ -123,7 +122,7 @@ mod tests {
     }
 
     proptest! {
-        /// Two databases never share a file, and no file lies outside its directory.
+        /// Two databases never share a file, and no file is outside the directory.
         #[test]
         fn names_round_trip(database in ".{0,80}") {
             match file_name(&database) {
@@ -136,7 +135,7 @@ mod tests {
             }
         }
 
-        /// Any file name that is taken for a database is the one that this database has.
+        /// Every accepted file name is the canonical one for its database.
         #[test]
         fn every_file_is_canonical(file in "[%0-9A-Fa-f.é/]{0,12}\\.sqlite") {
             if let Some(database) = database_name(&file) {

@@ -1,26 +1,26 @@
-//! One database file: bytes at places, and promises about failures and rot.
+//! The database file: positional I/O with checksum verification and latched failures.
 //!
-//! The file is an ordinary SQLite database; page `n` (counted from 1) lies at `(n - 1) · page size`. It is read by
-//! the SQL engine and by snapshots, and written by checkpoints only: what is committed but not yet checkpointed
-//! stands in the log. So a torn or lost write here costs nothing, as long as the checkpoint that made it is
-//! repeated, and that is what [`CheckpointMark`] is for.
+//! The file is an ordinary SQLite database, with the 1-based page `n` at offset `(n - 1) · page size`. The SQL engine
+//! and snapshots read it, and only checkpoints write it; committed pages that are not yet checkpointed are in the log.
+//! A torn or lost write is therefore harmless as long as its checkpoint is repeated, which the [`CheckpointMark`]
+//! ensures.
 //!
-//! There are two ways to open one. [`PageFile::open`] gives the bare file. [`PageFile::open_checked`] adds the
-//! [sums](crate::checksums) of its pages, kept beside it: every write notes them, and every read compares. A write to a
-//! bare file makes the sums beside it worthless, so they are removed before the first one. A file is to be open
-//! once: two that are open at one time know nothing of each other's sums.
+//! [`PageFile::open`] opens a file *unchecked*. [`PageFile::open_checked`] also opens its
+//! [checksums](crate::checksums), which every write updates and every read verifies. An unchecked write would make the
+//! checksums stale, so they are removed before the first one. A file must be open only once at a time, because handles
+//! do not share their cached checksums.
 //!
-//! What it promises:
+//! Guarantees:
 //!
-//! - After [`sync`](PageFile::sync) returned, everything written before is durable, with its sums.
-//! - A failed write or sync *latches*: the system may have dropped the pages that it could not write and call the next
-//!   sync a success, so no later one is believed. Reading goes on. The exception is a write for which there was no room:
-//!   nothing that was promised is lost by it, and it may be tried again, and succeeds once there is.
-//! - A checked read gives what was written, or an error with a [`CorruptPage`](crate::CorruptPage) inside. While a checkpoint that a crash interrupted
-//!   has not been repeated, a page that differs proves nothing, and is given as it is.
+//! - When [`sync`](PageFile::sync) returns, all earlier writes and their checksums are durable.
+//! - A failed write or sync *latches*: all later writes and syncs fail, because the kernel may have dropped the dirty
+//!   pages and would report the next sync as successful. Reads continue to work. A write that fails for lack of disk
+//!   space is the exception: it loses no earlier data and can be retried.
+//! - A checked read returns what was written, or an error that wraps a [`CorruptPage`](crate::CorruptPage). Until an
+//!   interrupted checkpoint has been replayed, a mismatching page is returned unverified.
 //!
-//! A reader never waits for a writer, unless it has met the page that is being written. No lock is taken on the file;
-//! the data directory has one.
+//! A reader waits for a writer only if it reads the page that is being written. The file is not locked, because the
+//! data directory is.
 
 mod checked;
 mod transaction;
@@ -46,17 +46,17 @@ pub use transaction::{write_outcome, write_transaction, write_transaction_at};
 pub struct PageFile {
     path: PathBuf,
     file: Arc<dyn BackendFile>,
-    /// The sums, of a file that has them.
+    /// The checksum state of a checked file.
     checked: Option<Checked>,
-    /// Sums beside a bare file, which have to go before it is written to.
+    /// The checksum file of an unchecked file. It must be removed before the first write.
     stale_checksums: Mutex<Option<(Directory, String)>>,
-    /// One sync at a time: the system reports a lost page to one of two concurrent syncs only.
+    /// Serializes syncs, because the kernel reports a write-back error to only one of two concurrent syncs.
     syncing: Mutex<()>,
-    /// The first failure of a write, truncation or sync; from then on the only answer to these.
+    /// The first failure of a write, truncation or sync. All later ones return it.
     failed: OnceLock<Failure>,
 }
 
-/// A failure that is handed out again and again.
+/// A cloneable I/O error.
 #[derive(Debug, Clone)]
 struct Failure(Arc<io::Error>);
 
@@ -79,19 +79,20 @@ impl From<&Failure> for io::Error {
 }
 
 impl PageFile {
-    /// Opens the file without sums; if there is none, makes an empty one whose name is durable on return.
+    /// Opens a file without checksums. If it does not exist, durably creates an empty file.
     ///
     /// # Errors
-    /// [`Error::Io`] when the file cannot be opened or made; [`Error::Refused`] for a path that names no file.
+    /// Returns [`Error::Io`] if the file cannot be opened or created, and [`Error::Refused`] if the path has no UTF-8
+    /// file name.
     pub fn open(path: &Path) -> Result<PageFile, Error> {
         let (directory, name) = split(path)?;
         PageFile::open_in(&directory, name)
     }
 
-    /// [`open`](PageFile::open) of the file `name` in `directory`.
+    /// Like [`open`](PageFile::open), for the file `name` in `directory`.
     ///
     /// # Errors
-    /// Those of `open`.
+    /// See [`open`](PageFile::open).
     pub fn open_in(directory: &Directory, name: &str) -> Result<PageFile, Error> {
         let file = match directory.open(name, false)? {
             Some(file) => file,
@@ -109,13 +110,15 @@ impl PageFile {
         })
     }
 
-    /// Opens the file with the sums beside it, for pages of `page_size` bytes. What is not there is made, and its name
-    /// durable on return. `mark` is that of the node's checkpoints: it says when a difference is rot, and is the
+    /// Opens a file with its checksums, for pages of `page_size` bytes. Missing files are created durably.
+    ///
+    /// `mark` is the node's checkpoint mark. It determines whether a checksum mismatch is corruption, and supplies the
     /// log index of pages that are written without one.
     ///
     /// # Errors
-    /// [`Error::Io`]; [`Error::NewerFormat`] for sums that a newer program wrote; [`Error::Damaged`] for sums of pages
-    /// of another size; [`Error::Refused`] for a page size that SQLite does not have.
+    /// Returns [`Error::Io`] if a file cannot be opened or created, [`Error::NewerFormat`] if a newer release wrote the
+    /// checksums, [`Error::Damaged`] if they are for another page size, and [`Error::Refused`] if the page size is
+    /// invalid.
     pub fn open_checked(
         path: &Path,
         page_size: u32,
@@ -125,10 +128,10 @@ impl PageFile {
         PageFile::open_checked_in(&directory, name, page_size, mark)
     }
 
-    /// [`open_checked`](PageFile::open_checked) of the file `name` in `directory`.
+    /// Like [`open_checked`](PageFile::open_checked), for the file `name` in `directory`.
     ///
     /// # Errors
-    /// Those of `open_checked`.
+    /// See [`open_checked`](PageFile::open_checked).
     pub fn open_checked_in(
         directory: &Directory,
         name: &str,
@@ -142,11 +145,11 @@ impl PageFile {
         Ok(PageFile::new(directory.path_of(name), file, Some(checked)))
     }
 
-    /// Like [`open_checked_in`](PageFile::open_checked_in), but does not sync the directory, so that one sync can cover many new
-    /// files. The caller must sync it before it [finishes](CheckpointMark::finish) a checkpoint.
+    /// Like [`open_checked_in`](PageFile::open_checked_in), but does not sync the directory, so that one sync can cover
+    /// many new files. The caller must sync it before it [finishes](CheckpointMark::finish) a checkpoint.
     ///
     /// # Errors
-    /// Those of `open_checked`.
+    /// See [`open_checked`](PageFile::open_checked).
     pub fn open_without_directory_sync(
         directory: &Directory,
         name: &str,
@@ -157,7 +160,7 @@ impl PageFile {
         Ok(PageFile::new(directory.path_of(name), file, Some(checked)))
     }
 
-    /// Opens a file with its sums, for pages of a snapshot to be written to it. The caller syncs the directory.
+    /// Opens a file with its checksums to install snapshot pages. The caller must sync the directory.
     pub(crate) fn open_to_install(
         directory: &Directory,
         name: &str,
@@ -179,18 +182,18 @@ impl PageFile {
         }
     }
 
-    /// Where the file was when it was opened.
+    /// Returns the path with which the file was opened.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Reads at byte `pos` until `buf` is full or the file ends, and returns how many bytes were read. Of a checked file,
-    /// every page of which a part is read is compared whole.
+    /// Reads from offset `pos` until `buf` is full or the file ends, and returns the number of bytes read. In a checked
+    /// file, every page that the range touches is verified in full.
     ///
     /// # Errors
-    /// The system's error, with the path; [`io::ErrorKind::InvalidData`] with a [`CorruptPage`](crate::CorruptPage) inside for a page that is not
-    /// what was written.
+    /// Returns the I/O error with the path added, or [`io::ErrorKind::InvalidData`] wrapping a
+    /// [`CorruptPage`](crate::CorruptPage) if a page fails its checksum.
     pub fn read_at(&self, pos: u64, buf: &mut [u8]) -> io::Result<usize> {
         match &self.checked {
             None => self.read_raw(pos, buf),
@@ -198,12 +201,12 @@ impl PageFile {
         }
     }
 
-    /// Writes all of `buf` at byte `pos`. The file grows as needed; a hole reads as zeros. In a checked file, pages that are
-    /// written so count as of the mark's target.
+    /// Writes all of `buf` at offset `pos`. The file grows as needed, and holes read as zeros. In a checked file, the
+    /// pages get the mark's target as their log index.
     ///
     /// # Errors
-    /// The system's error, with the path; then any part of `buf` may have been written, and every later write,
-    /// truncation and sync fails in the same way, unless there was only no room.
+    /// Returns the I/O error with the path added. Any part of `buf` may have been written. Unless the disk was full,
+    /// every later write, truncation and sync returns the same error.
     pub fn write_at(&self, pos: u64, buf: &[u8]) -> io::Result<()> {
         match &self.checked {
             None => self
@@ -213,11 +216,11 @@ impl PageFile {
         }
     }
 
-    /// Makes all that was written durable, and then the sums of it.
+    /// Makes all written pages durable, and then their checksums.
     ///
     /// # Errors
-    /// The system's error, with the path; then every later write, truncation and sync fails in the same way, unless
-    /// there was only no room for the sums.
+    /// Returns the I/O error with the path added. Every later write, truncation and sync returns the same error, unless
+    /// the only failure was a lack of space for the checksums.
     pub fn sync(&self) -> io::Result<()> {
         let _one_at_a_time = self.syncing.lock();
         self.check()?;
@@ -227,15 +230,15 @@ impl PageFile {
         {
             self.latch_all("sync sums", checksums.sync())?;
         }
-        // A write that failed meanwhile may have been one that this caller counts on.
+        // A write on which this caller relies may have failed in the meantime.
         self.check()
     }
 
-    /// Writes the sums out without a sync, so that the file can be closed and [synced later](Self::resume_unsynced). Like pages,
-    /// the sums that are written must be covered by the mark's target.
+    /// Writes the checksums without syncing, so that the file can be closed and [synced later](Self::resume_unsynced).
+    /// Like pages, the written checksums must be covered by the mark's target.
     ///
     /// # Errors
-    /// As [`write_at`](PageFile::write_at).
+    /// See [`write_at`](PageFile::write_at).
     pub fn flush(&self) -> io::Result<()> {
         self.check()?;
         let flushed = self
@@ -252,7 +255,8 @@ impl PageFile {
         }
     }
 
-    /// Whether no write or sync has failed, and no corruption was found. Closing the file would forget these.
+    /// Returns whether no write or sync has failed and no corruption was found. Closing the file would discard this
+    /// information.
     #[must_use]
     pub fn is_healthy(&self) -> bool {
         self.failed.get().is_none()
@@ -260,19 +264,19 @@ impl PageFile {
             && self.damaged_checksum_sectors().is_empty()
     }
 
-    /// Length in bytes.
+    /// Returns the length in bytes.
     ///
     /// # Errors
-    /// The system's error, with the path.
-    #[allow(clippy::len_without_is_empty)] // an empty file is nothing special
+    /// Returns the I/O error with the path added.
+    #[allow(clippy::len_without_is_empty)] // An empty file is not a special case.
     pub fn len(&self) -> io::Result<u64> {
         self.file.len().map_err(|e| self.named("measure", e))
     }
 
-    /// Cuts the file, or extends it with zeros, to `len` bytes.
+    /// Truncates the file to `len` bytes, or extends it with zeros.
     ///
     /// # Errors
-    /// As [`write_at`](PageFile::write_at).
+    /// See [`write_at`](PageFile::write_at).
     pub fn truncate(&self, len: u64) -> io::Result<()> {
         match &self.checked {
             None => self
@@ -282,7 +286,7 @@ impl PageFile {
         }
     }
 
-    /// Removes sums that would be wrong after the next write, durably.
+    /// Durably removes the checksum file that the next unchecked write would make stale.
     fn remove_stale_checksums(&self) -> io::Result<()> {
         let mut foreign = self.stale_checksums.lock();
         if let Some((directory, checksums)) = foreign.as_ref() {
@@ -295,8 +299,8 @@ impl PageFile {
         Ok(())
     }
 
-    /// Whether the file can be closed, and opened again, without anybody noticing: all that was written is synced, nothing has
-    /// failed, and no rot was found. A file without sums does not know.
+    /// Returns whether the file can be closed and reopened transparently: all writes are synced, nothing has failed,
+    /// and no corruption was found. Always `false` for an unchecked file, which does not track this.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         let checked = self.checked.as_ref();
@@ -332,8 +336,7 @@ impl PageFile {
             .map_or(Ok(()), |failure| Err(failure.into()))
     }
 
-    /// Remembers a failure, unless it is that there is no room: a write that found none has lost nothing of what was
-    /// written before.
+    /// Latches a failure unless the disk is full. A write that fails for lack of space loses no earlier data.
     fn latch<T>(&self, operation: &str, result: io::Result<T>) -> io::Result<T> {
         match result {
             Err(e)
@@ -348,7 +351,7 @@ impl PageFile {
         }
     }
 
-    /// Remembers a failure of any kind: a sync that says there is no room has dropped what it should have written.
+    /// Latches any failure. A sync that fails for lack of space has dropped the data that it should have written.
     fn latch_all<T>(&self, operation: &str, result: io::Result<T>) -> io::Result<T> {
         result.map_err(|e| {
             let error = Failure(Arc::new(self.named(operation, e)));
@@ -357,7 +360,7 @@ impl PageFile {
     }
 }
 
-/// The directory of a file, and the name in it.
+/// Splits a path into its directory and file name.
 fn split(path: &Path) -> Result<(Directory, &str), Error> {
     let name = path
         .file_name()

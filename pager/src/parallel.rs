@@ -1,13 +1,13 @@
-//! Concurrent work on many files.
+//! A parallel map for syncing many files.
 //!
-//! A sync mostly waits for the disk, and a file system commits concurrent syncs together. So thousands of small files are synced
-//! many times faster from several threads than from one.
+//! A sync mostly waits for the disk, and file systems commit concurrent syncs together. Syncing thousands of small
+//! files is therefore many times faster from several threads than from one.
 
 use std::thread::{Builder, scope};
 
 use parking_lot::Mutex;
 
-/// The most items that are worked on at once.
+/// Maximum number of items that are processed concurrently.
 pub(crate) const MAX_THREADS: usize = 16;
 
 /// Applies `work` to every item on up to `threads` threads, the caller's included. Returns the results in the order of the items.

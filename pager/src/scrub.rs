@@ -1,13 +1,12 @@
-//! Looking for rot before somebody needs the page.
+//! Scrubbing: finds corrupt pages before they are needed.
 //!
-//! A page that nobody reads may rot for years, on one node after the other, until no good copy is left. So somebody has to
-//! read all of them, slowly. The [`Scrubber`] is that, without a thread or a clock: it remembers where it is, and each
-//! [`next`](Scrubber::next) looks at as many pages as it is allowed to and goes on from there. The caller decides
-//! how fast it goes, and what is done about what it finds.
+//! A page that is never read can become corrupt on one node after another, until no good copy is left. The [`Scrubber`]
+//! prevents this by reading all pages incrementally. It has no thread or clock: each call of [`next`](Scrubber::next)
+//! checks a given number of pages and remembers the position. The caller sets the pace and handles the findings.
 //!
-//! A round goes through the databases by name, and through the pages of each. A database that was added or dropped
-//! meanwhile is no trouble; one that grew is read to its new end. Pages of which nothing is known are *adopted*: their sums
-//! are noted as they are, so that rot from then on is seen.
+//! A round visits the databases in name order, page by page. Databases may be created, dropped or extended during a
+//! round; an extended one is read to its new end. Unverified pages are *adopted*: their current checksums are recorded,
+//! so that later corruption is detected.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -24,17 +23,17 @@
 //! write_transaction_at(&file, 512, [(1, &one[..]), (2, &two[..])].into_iter(), 2, 7)?;
 //! file.sync()?;
 //!
-//! // A disk forgets a bit of page 2 …
+//! // Corrupt page 2 on disk.
 //! std::fs::write(&path, [vec![1; 512], vec![2; 511], vec![3]].concat())?;
 //!
-//! // … and the scrubber comes by, a page at a time.
+//! // Scrub one page at a time.
 //! let files = [("app".to_owned(), Arc::clone(&file))];
 //! let mut scrubber = Scrubber::new();
 //! assert!(scrubber.next(&files, 1)?.rot.is_empty());
 //! let found = scrubber.next(&files, 1)?;
 //! assert_eq!((found.rot[0].0.as_str(), found.rot[0].1.page_no), ("app", 2));
 //!
-//! // Another node still has it.
+//! // Repair the page with another node's copy.
 //! file.repair(2, &two, 7)?;
 //! assert_eq!(file.read_page(2)?.bytes, two);
 //! # Ok(())
@@ -47,49 +46,49 @@ use crate::corruption::CorruptPage;
 use crate::error::Error;
 use crate::page_file::PageFile;
 
-/// Walks over all pages of all databases, round after round. See the [module](self).
+/// Checks all pages of all databases in repeated rounds. See the [module documentation](self).
 #[derive(Debug, Clone, Default)]
 pub struct Scrubber {
-    /// The database to go on with, or the first one after it.
+    /// Scrubbing continues with the first database whose name is at least this.
     database: String,
-    /// The page of it to go on with, less 1.
+    /// Number of pages of that database that were already checked.
     done_pages: u32,
     rounds: u64,
 }
 
-/// What a stretch of pages turned out to be.
+/// The result of one scrubbing step.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ScrubReport {
-    /// Rotten pages, with the name of their database.
+    /// The corrupt pages, each with the name of its database.
     pub rot: Vec<(String, CorruptPage)>,
-    /// Pages that were looked at.
+    /// The number of pages checked.
     pub pages: u32,
-    /// Pages that were adopted.
+    /// The number of pages adopted.
     pub adopted: u32,
-    /// Whether the round ended with these: the next call begins another one.
+    /// Whether this step ended the round. The next call starts a new one.
     pub ends_round: bool,
 }
 
 impl Scrubber {
-    /// A scrubber at the beginning of its first round.
+    /// Creates a scrubber at the start of its first round.
     #[must_use]
     pub fn new() -> Scrubber {
         Scrubber::default()
     }
 
-    /// Rounds that it has ended.
+    /// Returns the number of completed rounds.
     #[must_use]
     pub fn rounds(&self) -> u64 {
         self.rounds
     }
 
-    /// Looks at up to `budget_pages` further pages of `files`, which are all databases with their names, in any
-    /// order, opened with sums. Stops at the end of a round.
+    /// Checks up to `budget_pages` further pages, and stops at the end of a round. `files` contains the names and
+    /// checked files of all databases, in any order.
     ///
     /// # Errors
-    /// [`Error::Io`] when the sums, or a page that nothing is known of, cannot be read: the next call goes on after it;
-    /// [`Error::Refused`] for a file that was opened without sums.
+    /// Returns [`Error::Io`] if the checksums or an unverified page cannot be read; the next call continues after that
+    /// page. Returns [`Error::Refused`] if a file is unchecked.
     pub fn next(
         &mut self,
         files: &[(String, Arc<PageFile>)],
@@ -102,11 +101,11 @@ impl Scrubber {
         self.next_of(first_from, budget_pages)
     }
 
-    /// [`next`](Self::next) where not all files need be open: `first_from` gives the first database whose name is not before
-    /// the one that it is asked for.
+    /// Like [`next`](Self::next), but opens files on demand. `first_from` returns the first database whose name is
+    /// greater than or equal to its argument.
     ///
     /// # Errors
-    /// Those of `next`, and those of `first_from`.
+    /// Returns the errors of `first_from`. See also [`next`](Self::next).
     pub fn next_of(
         &mut self,
         mut first_from: impl FnMut(&str) -> Result<Option<(String, Arc<PageFile>)>, Error>,
@@ -147,7 +146,7 @@ impl Scrubber {
     }
 }
 
-/// Compares a page with its sum, or adopts it.
+/// Verifies a page, or adopts it if it has no checksum.
 fn check_page(
     file: &PageFile,
     page_no: u32,
@@ -161,10 +160,10 @@ fn check_page(
             Ok(None)
         }
         Err(Error::Rot(rot)) => Ok(Some(rot)),
-        // Cut off since its number was asked for.
+        // The file was truncated in the meantime.
         Err(Error::Refused { .. }) => Ok(None),
         Err(error) => match file.page_checksum(page_no)? {
-            // The disk does not give it back, so it has to come from elsewhere.
+            // An unreadable page needs the same repair as a corrupt one.
             Some(known) => Ok(Some(CorruptPage {
                 path: file.path().display().to_string(),
                 page_no,

@@ -1,32 +1,36 @@
-//! All databases of a node as one stream of bytes, and back into files.
+//! Snapshots: streams all databases of a node, and installs such a stream atomically.
 //!
-//! A node that needs entries which the log no longer has, or a new one, gets the database files of another. Three parts make that:
+//! A new node, or one that needs entries that the log no longer has, receives the database files of another node. Three
+//! types take part:
 //!
-//! - [`SnapshotSource`] reads files that are in use. Its list of databases and page counts is frozen when it is made,
-//!   so that every record has one place in the stream and the stream can be taken up again at any record. The pages are
-//!   not frozen: checkpoints go on meanwhile.
-//! - [`SnapshotSink`] checks what comes, record by record, and writes it to files aside, in `incoming/`; large ones are
-//!   synced while they come, so that the disk is busy meanwhile. Its `finish` is the moment of decision: once the file `incoming/complete` is durable, the snapshot *will* be installed.
-//! - [`PendingInstall`] is such a decision, found again after any crash. Applying it renames the files over the live
-//!   ones, or writes the pages that changed into them; that can be repeated, in whole or from the middle, with the same end.
+//! - [`SnapshotSource`] reads live files. Its list of databases and their page counts are fixed at creation, so every
+//!   record has a fixed offset and the stream can be resumed at any record. The page contents are not fixed:
+//!   checkpoints continue.
+//! - [`SnapshotSink`] verifies each record and writes it to staging files in `incoming/`. It syncs large files in the
+//!   background while they arrive. Its `finish` is the commit point: once the file `incoming/complete` is durable, the
+//!   snapshot *will* be installed.
+//! - [`PendingInstall`] is a committed snapshot, which is found again after any crash. Applying it renames the staging
+//!   files over the live ones, or writes the changed pages into them. This is idempotent, even if it is interrupted.
 //!
-//! **All pages, or those that changed.** A node that holds everything up to a log index needs only the pages that an entry
-//! after it wrote; their [log indexes](crate::checksums) say which these are ([`SnapshotSource::since`]). Such a snapshot names its
-//! *base*, and a sink takes it only on a node that has reached that base ([`SnapshotSink::begin_since`]). What the receiver's
-//! files hold beyond its own mark does no harm: those are committed entries too, so their pages come as well, or are
-//! redone. Databases that came since come whole, and those that went are not listed and are removed.
+//! **Full and incremental snapshots.** A node that has everything up to a log index needs only the pages that later
+//! entries wrote, which their [log indexes](crate::checksums) identify ([`SnapshotSource::since`]). An incremental
+//! snapshot names its *base*, and only a node that has reached the base accepts it ([`SnapshotSink::begin_since`]).
+//! Pages in the receiver's files beyond its own mark are harmless: they also come from committed entries, so they are
+//! sent or replayed too. Databases created since the base are sent in full. Deleted databases are not listed, and the
+//! receiver removes them.
 //!
-//! **Fuzzy, then exact.** A page may be newer than the index that the snapshot claims, or of a transaction half
-//! written. The sender's checkpoint [target](crate::CheckpointMark::target) at the time when the last byte was read
-//! bounds how new; with changed pages, the receiver's own target does too. So the receiver redoes the log's entries from
-//! the claimed index up to that target before it uses the files: the same rule as after a crash in a checkpoint, and so
-//! the same code: it installs the pair as its [`CheckpointMark`](crate::CheckpointMark). Entries that say a page as a
-//! difference must take the base from the log, not from these files.
+//! **Snapshots are fuzzy.** A page may be newer than the snapshot's index, or belong to a partly written transaction.
+//! The sender's checkpoint [target](crate::CheckpointMark::target) after reading the last byte bounds how new a page
+//! can be; for an incremental snapshot, the receiver's own target counts too. The receiver therefore replays the log
+//! from the snapshot's index to that target before it uses the files. This is the same rule and code as recovery from
+//! an interrupted checkpoint: it installs the two indexes as its [`CheckpointMark`](crate::CheckpointMark). Entries
+//! that encode a page as a delta must take the base image from the log, not from these files.
 //!
-//! **The stream** is a sequence of records, each with a CRC-32 over its bytes and its place, so that a record is never
-//! taken for another: one head (magic, version, page size, number of databases, length of the stream, base), one record
-//! for each database (name, pages, how many come), then one for each page (number, log index, bytes). Every chunk consists of
-//! whole records. Version 1, of bare pages without numbers and indexes, is still read. `docs/formats-pages.md` has the bytes.
+//! **The stream** is a sequence of records. Each has a CRC-32 over its content and position, so that one record is
+//! never mistaken for another. A header (magic, version, page size, number of databases, stream length, base) is
+//! followed by one record per database (name, page count, pages sent) and one per page (number, log index, content).
+//! Every chunk consists of whole records. Version 1, whose pages have no numbers or indexes, is still read.
+//! `docs/formats-pages.md` specifies the format.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -36,14 +40,14 @@
 //! # let dir = tempfile::tempdir()?;
 //! # std::fs::create_dir_all(dir.path().join("a"))?;
 //! # std::fs::create_dir_all(dir.path().join("b/databases"))?;
-//! // One node reads …
+//! // The sender reads the snapshot.
 //! let app = Arc::new(PageFile::open(&dir.path().join("a/app.sqlite"))?);
 //! app.write_at(0, &[7; 4096])?;
 //! let source = SnapshotSource::new(vec![("app".to_owned(), app, 1)], 4096)?;
 //!
-//! // … another writes …
+//! // The receiver writes it.
 //! let incoming = dir.path().join("b/incoming");
-//! discard(&incoming)?; // whatever a crash left
+//! discard(&incoming)?; // Remove leftovers from a crash.
 //! let mut sink = SnapshotSink::begin(&incoming, 1)?;
 //! loop {
 //!     let (chunk, done) = source.read(sink.offset(), 1 << 16)?;
@@ -54,7 +58,7 @@
 //! }
 //! sink.finish(b"index 12, term 3")?;
 //!
-//! // … and installs, now or on its next start.
+//! // The receiver installs it, now or at its next start.
 //! let databases = dir.path().join("b/databases");
 //! let Some(install) = pending_install(&incoming)? else { return Err("lost".into()) };
 //! assert_eq!(install.meta(), b"index 12, term 3");

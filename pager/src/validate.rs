@@ -1,16 +1,23 @@
-//! Whether bytes are an SQLite database that can be replicated.
+//! Structural validation: checks that bytes are an SQLite database that can be replicated.
 //!
-//! A file may come from anywhere: a user imports it, a peer sends it, a disk gives it back. Before it is opened by an
-//! engine it is looked at here, by code that believes nothing: no bytes whatsoever make it panic, loop or ask for
-//! memory without bound. Every page is read once; kept are a bit per page and what is due on one path of a tree.
+//! A file may come from an import, a peer or a failing disk, so it is validated before an engine opens it. No input
+//! makes the validator panic, loop or allocate without bound. It reads every page once, and keeps one bit per page plus
+//! the pending pages along one path of a b-tree.
 //!
-//! What is checked is the structure, page by page: the header; every b-tree from its root in the schema (page types,
-//! depth, cells that lie in their page and do not overlap, records that fill their payload, row ids in order); overflow
-//! chains and their lengths; the free list and its count; the pointer map of an auto-vacuum database; and that every page
-//! is used for exactly one of these. What is not: whether an index holds the rows of its table in the order of its
-//! collation, and whether values satisfy their constraints. That needs SQL, and `PRAGMA integrity_check` does it.
+//! The validator checks:
 //!
-//! [`file()`] says yes or why not, [`examine`] lists all that is wrong, [`header()`] looks at the first page only:
+//! - the header;
+//! - every b-tree from its root in the schema: page types, depth, cells that are in bounds and do not overlap, records
+//!   that fill their payload, and row id order;
+//! - overflow chains and their lengths;
+//! - the freelist and its count;
+//! - the pointer map of an auto-vacuum database;
+//! - that every page has exactly one of these uses.
+//!
+//! It does not check that an index matches its table and collation, or that values satisfy their constraints. These
+//! need SQL; use `PRAGMA integrity_check`.
+//!
+//! [`file()`] fails with the first problem, [`examine`] lists all problems, and [`header()`] checks only the header:
 //!
 //! ```
 //! use ferrolite_pager::validate;
@@ -19,10 +26,10 @@
 //! assert!(error.is_not_a_database());
 //! ```
 //!
-//! A file that a checkpoint is at work on, or that a snapshot has just brought, may be half-way between two states. It is
-//! to be validated once the log has been redone up to the checkpoint's target.
+//! During a checkpoint or after a snapshot, a file may be between two states. Validate it after the log has been
+//! replayed to the checkpoint's target.
 //!
-//! Section numbers are those of "Database File Format" at sqlite.org/fileformat2.html.
+//! Section numbers refer to [Database File Format](https://www.sqlite.org/fileformat2.html).
 
 mod freelist;
 pub(crate) mod header;
@@ -45,41 +52,41 @@ pub use utf8::{InvalidText, InvalidTexts};
 use crate::error::Error;
 use page_usage::PageUsage;
 
-/// What a database turned out to be.
+/// The result of validating a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Report {
-    /// What its first page says.
+    /// The database header.
     pub header: Header,
-    /// Pages of the database.
+    /// The number of pages in the database.
     pub pages: u32,
-    /// Tables and indexes, with the schema itself.
+    /// The number of tables and indexes, including the schema table.
     pub trees: u32,
-    /// Pages of their b-trees.
+    /// The number of b-tree pages.
     pub tree_pages: u32,
-    /// Pages of content that did not fit into these.
+    /// The number of overflow pages.
     pub overflow_pages: u32,
-    /// Pages of the free list.
+    /// The number of freelist pages.
     pub free_pages: u32,
-    /// What is wrong, in the order of its finding; at most [`MAX_PROBLEMS`]. Empty for a sound database.
+    /// The problems in the order found, at most [`MAX_PROBLEMS`]. Empty for a valid database.
     pub problems: Vec<Problem>,
 }
 
 impl Report {
-    /// Whether nothing is wrong.
+    /// Returns whether no problems were found.
     #[must_use]
     pub fn is_sound(&self) -> bool {
         self.problems.is_empty()
     }
 }
 
-/// Something that is wrong in a database, and where.
+/// A structural problem in a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Problem {
-    /// The page in which it was seen, counted from 1.
+    /// The 1-based number of the page in which the problem was found.
     pub page: u32,
-    /// What is wrong, for a person.
+    /// A human-readable description.
     pub description: String,
 }
 
@@ -89,19 +96,19 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Reads the first page's header, and checks it and the length of the file.
+/// Reads the header, and validates it and the file length.
 ///
 /// # Errors
-/// [`Error::NotADatabase`] with the reason when it is no SQLite database, or one that cannot be replicated;
-/// [`Error::Io`] when it cannot be read.
+/// Returns [`Error::NotADatabase`] if this is not an SQLite database or cannot be replicated, and [`Error::Io`] if
+/// reading fails.
 pub fn header<S: Source + ?Sized>(source: &S) -> Result<Header, Error> {
     Ok(header::read(&source.open()?)?.0)
 }
 
-/// Looks at every page of a path, a [`PageFile`](crate::PageFile) or bytes, and reports what is wrong.
+/// Checks every page of a path, a [`PageFile`](crate::PageFile) or a byte slice, and reports the problems.
 ///
 /// # Errors
-/// As [`header()`]: without a header there is nothing to look at.
+/// See [`header()`]. Without a valid header, the pages cannot be checked.
 pub fn examine<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
     let opened = source.open()?;
     let (header, pages) = header::read(&opened)?;
@@ -110,11 +117,11 @@ pub fn examine<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
     Ok(usage.report())
 }
 
-/// Looks at every page of a database in any of SQLite's encodings as [`examine`] does, but not at what its pointer map says: whoever takes
-/// such a database has no use for that. In one that is said to be in UTF-8 it looks at the texts of every table as well.
+/// Like [`examine`], but accepts any text encoding and ignores the content of the pointer map, which an import does not
+/// use. In a UTF-8 database, also checks that the strings in every table are valid UTF-8.
 ///
 /// # Errors
-/// As there, but for the encoding.
+/// See [`examine`], except that UTF-16 is accepted.
 pub fn examine_texts<S: Source + ?Sized>(source: &S) -> Result<(Report, InvalidTexts), Error> {
     let opened = source.open()?;
     let (header, pages) = header::read_any(&opened)?;
@@ -136,11 +143,11 @@ fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Looks at every page of a database of a cluster as [`examine`] does. If it has a pointer map, that is of no account: nobody
-/// keeps it any more, and the database [gives it up](crate::auto_vacuum) when it is next used.
+/// Like [`examine`], for a database in a cluster. Ignores a pointer map, because it is no longer maintained and is
+/// [removed](crate::auto_vacuum) when the database is next used.
 ///
 /// # Errors
-/// As there.
+/// See [`examine`].
 pub fn examine_replica<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
     let opened = source.open()?;
     let (header, pages) = header::read(&opened)?;
@@ -165,21 +172,21 @@ fn walk_without_pointer_map(usage: &mut PageUsage<'_>) -> Result<(), Error> {
     schema::walk(usage)
 }
 
-/// The rows of the schema, as far as they can be read. The database's texts may be in any of SQLite's encodings.
+/// Returns the readable rows of the schema table. Accepts any text encoding.
 ///
 /// # Errors
-/// As [`examine_texts`].
+/// See [`examine_texts`].
 pub fn schema<S: Source + ?Sized>(source: &S) -> Result<Vec<SchemaEntry>, Error> {
     let opened = source.open()?;
     let (header, pages) = header::read_any(&opened)?;
     schema::entries(&mut PageUsage::new(&opened, header, pages))
 }
 
-/// The pages of an auto-vacuum database that are of no use without its pointer map, whatever state that is in; `None` when
-/// the database is damaged otherwise.
+/// Returns the pages of an auto-vacuum database that are unused without its pointer map, regardless of the map's
+/// content. Returns `None` if the database is otherwise corrupt.
 ///
 /// # Errors
-/// As [`header()`].
+/// See [`header()`].
 pub fn unused_without_pointer_map<S: Source + ?Sized>(
     source: &S,
 ) -> Result<Option<Vec<u32>>, Error> {
@@ -190,18 +197,18 @@ pub fn unused_without_pointer_map<S: Source + ?Sized>(
     Ok(usage.is_sound().then(|| usage.unused_pages().collect()))
 }
 
-/// Looks at every page as [`examine`] does, and refuses a database with anything wrong.
+/// Like [`examine`], but fails if there is any problem.
 ///
 /// # Errors
-/// As [`header()`], and [`Error::Unsound`] with the first problem.
+/// Returns [`Error::Unsound`] with the first problem. See also [`header()`].
 pub fn file<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
     sound(source, examine(source)?)
 }
 
-/// Looks at every page as [`examine_replica`] does, and refuses a database with anything wrong.
+/// Like [`examine_replica`], but fails if there is any problem.
 ///
 /// # Errors
-/// As [`file()`].
+/// See [`file()`].
 pub fn replica<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
     sound(source, examine_replica(source)?)
 }

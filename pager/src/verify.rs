@@ -1,16 +1,16 @@
-//! Looking at the files of a node that does not run, without changing anything.
+//! Offline inspection and verification of a stopped node's files. Nothing is modified.
 //!
-//! [`inspect`] says what there is, in a moment and without reading a page. [`verify`] reads every page of every
-//! database, compares it with its [sum](crate::checksums), and looks at all that the crate keeps beside: the sums
-//! themselves, the mark, the decision about a snapshot; and at the [structure](crate::validate) of each database. What
-//! is damaged comes one by one, so that a directory that is nothing but damage takes no memory.
+//! [`inspect`] quickly summarizes the files without scanning their pages. [`verify`] compares every page of every
+//! database with its [checksum](crate::checksums). It also checks the checksum files, the mark, a snapshot's commit
+//! record and the [structure](crate::validate) of each database. Damage is reported through a callback, so memory use
+//! does not grow with the amount of damage.
 //!
-//! Both take the data directory of a node: `checkpoint` in it, the databases in `databases/`, and `incoming/` if a
-//! snapshot is on its way. Its lock is the caller's business: of files that a live node writes to, nothing of this is true.
+//! Both take a node's data directory, which contains `checkpoint`, `databases/` and, during a snapshot transfer,
+//! `incoming/`. The caller must lock the directory; the results are meaningless while a node writes to it.
 //!
-//! **What a crash left is not damage.** While the mark has a target above what is done, a checkpoint may have been cut
-//! short. A page that differs from its sum then may be one of those that the node writes again on its next start;
-//! it is counted as *unsettled*, and the structure is left for after that start.
+//! **An interrupted checkpoint is not damage.** While the mark's `target` is above `done`, a page that fails its
+//! checksum may be one that the node rewrites on its next start. It is counted as *unsettled*, and the structure is not
+//! checked until after that start.
 //!
 //! ```
 //! use ferrolite_pager::verify;
@@ -39,19 +39,19 @@ use crate::naming;
 use crate::snapshot::pending_install_in;
 use crate::validate::{self, Header};
 
-/// Where a node keeps its databases, and a snapshot that comes, in its data directory.
+/// The subdirectories for databases and for an incoming snapshot.
 const DATABASES: &str = "databases";
 const INCOMING: &str = "incoming";
 
-/// What the files of a node are.
+/// A summary of a node's files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Inspection {
-    /// `done` and `target` of the mark; `None` where there is none.
+    /// The mark's `done` and `target`, or `None` if there is no mark.
     pub mark: Option<(u64, u64)>,
-    /// By name.
+    /// The databases, sorted by name.
     pub databases: Vec<Database>,
-    /// A snapshot on its way in.
+    /// The state of an incoming snapshot.
     pub incoming: Incoming,
 }
 
@@ -65,98 +65,99 @@ pub struct Database {
     pub file: String,
     /// Length of the file in bytes.
     pub bytes: u64,
-    /// Bytes of a page, if the sums or the file itself say it.
+    /// The page size, if the checksum file or the database header provides it.
     pub page_size: Option<u32>,
-    /// Whole pages in the file, if the size of a page is known.
+    /// The number of whole pages, if the page size is known.
     pub pages: Option<u32>,
-    /// Pages that have a sum.
+    /// The number of pages that have a checksum.
     pub known_pages: u32,
-    /// Those of them that were adopted as they were found.
+    /// The number of those whose checksum was adopted from existing content.
     pub adopted_pages: u32,
-    /// The highest log index of a page; `None` when no page has one.
+    /// The highest log index of any page, or `None` if no page has one.
     pub newest_index: Option<u64>,
 }
 
-/// What is in the directory where snapshots come in.
+/// The content of the staging directory for snapshots.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Incoming {
-    /// Nothing.
+    /// No snapshot.
     Nothing,
-    /// A part of a snapshot. The next start throws it away.
+    /// An incomplete snapshot, which the next start discards.
     Partial {
-        /// Bytes of its files.
+        /// The total size of its files.
         bytes: u64,
     },
-    /// A whole snapshot, decided on. The next start installs it.
+    /// A committed snapshot, which the next start installs.
     Complete {
-        /// The number by which the receiver knows it.
+        /// The receiver's id for the snapshot.
         id: u64,
-        /// Bytes of a page.
+        /// The page size.
         page_size: u32,
-        /// Name and number of pages of each database.
+        /// The name and page count of each database.
         databases: Vec<(String, u32)>,
     },
 }
 
-/// What was looked at.
+/// The totals of a verification.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct VerifyReport {
-    /// Databases.
+    /// The number of databases.
     pub databases: u64,
-    /// Pages of them.
+    /// The number of pages.
     pub pages: u64,
-    /// Pages of which nothing is known: any bytes would have passed.
+    /// The number of pages without a checksum, whose content could not be verified.
     pub unverified_pages: u64,
-    /// Pages that differ from their sums, which after an interrupted checkpoint proves nothing.
+    /// The number of pages that fail their checksum after an interrupted checkpoint, which does not indicate
+    /// corruption.
     pub unsettled_pages: u64,
-    /// How many times damage was reported.
+    /// The number of damage reports.
     pub damaged: u64,
 }
 
-/// Something that is not what was written.
+/// A report of corruption.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Damage {
-    /// The file, by its path.
+    /// The path of the file.
     pub file: String,
-    /// Where in it.
+    /// The location in the file.
     pub place: Location,
-    /// What is wrong.
+    /// The kind of corruption.
     pub kind: DamageKind,
 }
 
-/// Where in a file.
+/// A location in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Location {
     /// The file as a whole.
     File,
-    /// A page, counted from 1.
+    /// A 1-based page number.
     Page(u32),
-    /// A byte.
+    /// A byte offset.
     Offset(u64),
 }
 
-/// What is wrong.
+/// A kind of corruption.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DamageKind {
-    /// A page does not have its checksum.
+    /// A page fails its checksum.
     Rot {
-        /// The one that it has to have.
+        /// The expected checksum.
         expected: u32,
-        /// The one that it has; `None` when the file ends before it.
+        /// The actual checksum, or `None` if the file ends before the page.
         found: Option<u32>,
-        /// The log index of the last entry that wrote it, or a later one.
+        /// The log index of the last entry that wrote the page, or a later one.
         index: u64,
     },
-    /// A sector of the sums is damaged. Their pages cannot be verified; that says nothing about the pages.
+    /// A sector of the checksum file is corrupt. Its pages cannot be verified, but may be intact.
     Sums,
-    /// The database is no sound SQLite database.
+    /// The database is structurally invalid.
     Structure(String),
-    /// The file cannot be read for what it is.
+    /// The file cannot be read or decoded.
     Unreadable(String),
 }
 
@@ -204,19 +205,19 @@ fn written_by(f: &mut fmt::Formatter<'_>, index: u64) -> fmt::Result {
     write!(f, ", as entry {index} or one before it wrote it")
 }
 
-/// Says what is in the data directory `dir`. Only sizes, sums and first pages are read; what is damaged is left out.
+/// Summarizes the data directory `dir`. Reads only file sizes, checksums and database headers, and skips corrupt ones.
 ///
 /// # Errors
-/// [`Error::Io`]; [`Error::Damaged`], [`Error::Wal`] or [`Error::NewerFormat`] when the mark, the decision about a
-/// snapshot or sums cannot be read.
+/// Returns [`Error::Io`] if reading fails. Returns [`Error::Damaged`], [`Error::Wal`] or [`Error::NewerFormat`] if the
+/// mark, a snapshot's commit record or a checksum file cannot be decoded.
 pub fn inspect(dir: &Path) -> Result<Inspection, Error> {
     inspect_in(&Files::real(dir))
 }
 
-/// Reads everything in the data directory `dir`, and gives what is damaged to `on_damage`.
+/// Verifies everything in the data directory `dir`, and passes each finding to `on_damage`.
 ///
 /// # Errors
-/// [`Error::Io`] when the system fails, other than in reading a page. Everything else that is wrong is damage.
+/// Returns [`Error::Io`] if an operation other than reading a page fails. All other problems are reported as damage.
 pub fn verify(dir: &Path, mut on_damage: impl FnMut(Damage)) -> Result<VerifyReport, Error> {
     verify_in(&Files::real(dir), &mut on_damage)
 }
@@ -238,7 +239,7 @@ impl Files {
         }
     }
 
-    /// Directories that need not be real, of the mark, of the databases and of a snapshot that comes.
+    /// Creates the set from the directories of the mark, the databases and an incoming snapshot. They may be simulated.
     #[must_use]
     pub fn new(root: Directory, databases: Directory, incoming: Directory) -> Files {
         Files {
@@ -248,7 +249,7 @@ impl Files {
         }
     }
 
-    /// Names of the databases with those of their files.
+    /// Returns the name and file name of each database.
     fn list(&self) -> Result<Vec<(String, String)>, Error> {
         let named = |file: String| naming::database_name(&file).map(|name| (name, file));
         let mut list: Vec<_> = self
@@ -262,10 +263,10 @@ impl Files {
     }
 }
 
-/// [`inspect`] of directories that need not be real.
+/// Like [`inspect`], for a set of [`Files`].
 ///
 /// # Errors
-/// Those of `inspect`.
+/// See [`inspect`].
 pub fn inspect_in(files: &Files) -> Result<Inspection, Error> {
     let mark = CheckpointMark::peek(files.root.backend())?;
     let mut databases = Vec::new();
@@ -340,10 +341,10 @@ fn pages_of(bytes: u64, page_size: u32) -> u32 {
     u32::try_from(bytes / u64::from(page_size)).unwrap_or(u32::MAX)
 }
 
-/// [`verify`] of directories that need not be real.
+/// Like [`verify`], for a set of [`Files`].
 ///
 /// # Errors
-/// Those of `verify`.
+/// See [`verify`].
 pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<VerifyReport, Error> {
     let mut verified = VerifyReport::default();
     let mut on_damage = |verified: &mut VerifyReport, damage| {
@@ -360,7 +361,7 @@ pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<Ver
             kind: DamageKind::Unreadable(error.to_string()),
         })
     };
-    // Without a mark, nothing was interrupted; with one that cannot be read, nobody knows.
+    // Without a mark, nothing was interrupted. With an unreadable mark, a checkpoint may have been.
     let is_interrupted = match CheckpointMark::peek(files.root.backend()) {
         Ok(mark) => mark.is_some_and(|(done, target)| done < target),
         Err(error) => {
@@ -425,7 +426,7 @@ pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<Ver
     Ok(verified)
 }
 
-/// A database file of which nothing is changed.
+/// Opens a database file for validation.
 fn open(directory: &Directory, name: &str) -> Result<Option<validate::OpenFile>, Error> {
     let file = directory.open(name, false)?;
     Ok(file.map(|file| validate::OpenFile {
@@ -434,7 +435,7 @@ fn open(directory: &Directory, name: &str) -> Result<Option<validate::OpenFile>,
     }))
 }
 
-/// Compares the pages of one file with their sums.
+/// Compares the pages of one file with their checksums.
 struct PageCheck<'a> {
     path: &'a Path,
     file: &'a Arc<dyn BackendFile>,

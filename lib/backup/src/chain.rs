@@ -108,7 +108,8 @@ impl Link {
     }
 }
 
-/// The commit time is left out, because each node records its own. A CRC would not do: payloads contain CRCs of their own data.
+/// Hashes an entry without its commit time, which each node records itself. A CRC is unsuitable, because payloads
+/// contain CRCs of their own data.
 fn digest(entry: &Entry) -> u64 {
     let (index, term) = (entry.index.to_le_bytes(), entry.term.to_le_bytes());
     hash(&[&index, &term, &[entry.kind], &entry.payload])
@@ -284,7 +285,7 @@ mod tests {
             );
             assert_eq!(check(&[(1, 1, 4), (2, 5, 8)]), None);
             assert_eq!(check(&[(1, 1, 8), (1, 2, 3), (2, 4, 6)]), Some(5));
-            // Only the checksum tells these apart.
+            // Only the checksum distinguishes these.
             assert_eq!(check(&[(1, 1, 7), (2, 8, 9)]), is_chained.then_some(8));
         }
     }

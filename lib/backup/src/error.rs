@@ -1,95 +1,96 @@
-//! What can go wrong with a backup, in words for whoever has to mend it.
+//! The crate's error type. Its messages are written for operators.
 
-/// Why something was not put away, or not brought back.
+/// An error while writing or reading a backup.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A setting is missing, or says what cannot be.
+    /// A setting is missing or invalid.
     #[error("{field}: {why}")]
     Setting {
-        /// Which one.
+        /// The name of the setting.
         field: String,
-        /// What is wrong with it.
+        /// Why it is invalid.
         why: String,
     },
-    /// There was no answer, or none that makes sense.
+    /// The bucket did not respond, or its response was invalid.
     #[error("{place} cannot be reached: {why}")]
     Unreachable {
         /// The bucket.
         place: String,
-        /// What has happened.
+        /// The cause.
         why: String,
     },
-    /// The bucket asks for patience.
+    /// The bucket is temporarily overloaded or unavailable.
     #[error("{place} is busy: {why}")]
     Busy {
         /// The bucket.
         place: String,
-        /// In its words.
+        /// The bucket's message.
         why: String,
     },
-    /// The bucket has no room.
+    /// The bucket is out of space.
     #[error("{place} is full: {why}")]
     Full {
         /// The bucket.
         place: String,
-        /// In its words.
+        /// The bucket's message.
         why: String,
     },
-    /// The bucket does not do it: for want of rights, with a wrong key, or because it does not exist.
+    /// The bucket rejected the request because of missing permissions or wrong credentials, or does not exist.
     #[error("{place} refuses: {why}")]
     Refused {
         /// The bucket.
         place: String,
-        /// In its words.
+        /// The bucket's message.
         why: String,
     },
-    /// An object is not there.
+    /// An object does not exist.
     #[error("{name} is missing")]
     Missing {
         /// The object.
         name: String,
     },
-    /// An object is not what was written.
+    /// An object is corrupt.
     #[error("{name} is damaged: {why}")]
     Damaged {
         /// The object.
         name: String,
-        /// What is wrong with it.
+        /// A description of the corruption.
         why: &'static str,
     },
-    /// An object is not encrypted as the key at hand says.
+    /// An object's encryption does not match the configured key.
     #[error("{name} is {why}")]
     Locked {
         /// The object.
         name: String,
-        /// How it is encrypted.
+        /// How the object is encrypted.
         why: &'static str,
     },
-    /// An object was written by a later version of the program.
+    /// An object was written by a newer release.
     #[error(
         "{name} has format {version}, and this program reads formats up to {known}: use a newer one"
     )]
     Newer {
         /// The object.
         name: String,
-        /// Its format.
+        /// The object's format version.
         version: u32,
-        /// The latest that is known.
+        /// The newest version that this release reads.
         known: u32,
     },
-    /// What was to be put away is no object.
+    /// An object cannot be written because its name or content is invalid.
     #[error("cannot put away {name}: {why}")]
     Unfit {
-        /// What it was to be called.
+        /// The intended name.
         name: String,
-        /// What is wrong with it.
+        /// Why the object is invalid.
         why: &'static str,
     },
 }
 
 impl Error {
-    /// Whether the same may work later without anybody changing the settings. A full bucket may be emptied.
+    /// Returns whether a retry may succeed without a change of settings. This includes a full bucket, which may be
+    /// emptied.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         matches!(
@@ -98,7 +99,7 @@ impl Error {
         )
     }
 
-    /// The object that is missing, damaged, or cannot be read.
+    /// Returns the name of the object that is missing, corrupt or unreadable.
     #[must_use]
     pub fn object(&self) -> Option<&str> {
         match self {

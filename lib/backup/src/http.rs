@@ -2,8 +2,8 @@
 //!
 //! A request that fails on a pooled connection is repeated once on a new connection, so requests must be idempotent.
 //!
-//! Timeouts measure silence, not duration: a transfer continues for as long as bytes move. A silent connection is closed, and every new
-//! connection resolves the host name again. Timers run only during a request.
+//! Timeouts measure inactivity, not duration: a transfer continues for as long as bytes move. An inactive connection is
+//! closed, and every new connection resolves the host name again. Timers run only during a request.
 
 mod connection;
 mod dial;
@@ -39,7 +39,7 @@ const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_IDLE_TIME: Duration = Duration::from_secs(30);
 const MAX_IDLE_CONNECTIONS: usize = 16;
 
-/// The client. See the [module](self).
+/// The HTTP client. See the [module documentation](self).
 #[derive(Debug)]
 pub struct Connections {
     credentials: Option<ClientCredentials>,
@@ -71,10 +71,11 @@ pub(crate) enum Fault {
 }
 
 impl Connections {
-    /// A client that uses TLS if `is_secure`. `trusted` is a file of CA certificates that replace those of the system.
+    /// Creates a client that uses TLS if `is_secure`. `trusted` is a file of CA certificates that replace those of the
+    /// system.
     ///
     /// # Errors
-    /// If no CA certificates can be loaded.
+    /// Returns [`Error::Setting`] if no CA certificates can be loaded.
     pub fn new(is_secure: bool, trusted: Option<PathBuf>) -> Result<Self, Error> {
         let credentials = match trusted {
             _ if !is_secure => None,
@@ -117,11 +118,12 @@ impl Connections {
         Self { proxies, ..self }
     }
 
-    /// Sends a request to `HOST` or `HOST:PORT` and returns the response, whose body may have up to `limit` bytes. The request's URI is a
-    /// path, and the caller sets the `Host` header.
+    /// Sends a request to `HOST` or `HOST:PORT` and returns the response, whose body may have up to `limit` bytes. The
+    /// request's URI is a path, and the caller sets the `Host` header.
     ///
     /// # Errors
-    /// The reason, without the server's name, if the connection fails or goes silent or the response is too large.
+    /// Returns the reason, without the server's name, if the connection fails or times out, or if the response is too
+    /// large.
     pub async fn exchange(
         &self,
         host: &str,

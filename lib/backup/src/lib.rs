@@ -1,18 +1,19 @@
-//! What a backup of a cluster is made of.
+//! Backup storage and formats for a Ferrolite cluster.
 //!
-//! A node that is new gets a snapshot of the database files, and then the entries of the log. A backup is the same two things, put
-//! away: a bucket is a follower that only writes down.
+//! A new node receives a snapshot of the database files, followed by log entries. A backup stores the same two things
+//! in a bucket, which thus acts like a passive follower.
 //!
 //! ```text
-//! Config ──► Bucket     where objects are: a directory, S3, GCS or Azure
-//!        └─► Codec      their bytes: entries of the log, parts of snapshots; compressed, checked, encrypted
-//!            Name       what is in an object; a listing of names makes a
-//!            Catalogue  which moments can be brought back, from what, and what may go
-//!            History    keeps the backups of diverged copies of a cluster apart; a `ChainCheck` proves that objects belong together
+//! Config ──► Bucket     object storage: a directory, S3, GCS or Azure
+//!        └─► Codec      encodes log entries and snapshot parts, with compression, checksums and encryption
+//!            Name       describes the content of an object
+//!            Catalogue  derives restore points, restore plans and expired objects from a listing
+//!            History    separates the backups of diverged copies of a cluster
+//!            ChainCheck verifies that objects belong to one history
 //! ```
 //!
-//! What a node is, and what stands in the entries, nothing here knows. There is no task and no clock: who puts objects away and tries
-//! again is the node's business, and so is installing snapshots and redoing the log.
+//! The crate knows nothing about nodes and treats entry payloads as opaque. It has no background tasks and does not
+//! read the clock. The node uploads objects, retries failures, installs snapshots and replays the log.
 //!
 //! ```
 //! use ferrolite_backup::{Catalogue, Cluster, Codec, End, Entry, Memory, Bucket, Snapshot, Summary, Target, Time, list_all};
@@ -21,18 +22,18 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let (bucket, codec) = (Memory::new(), Codec::default());
 //! let cluster = Cluster(7);
-//! // A snapshot after log index 10, in one part …
+//! // Upload a snapshot at log index 10, in one part.
 //! let snapshot = Snapshot { cluster, index: 10, base: 0, attempt: 1 };
 //! let part = codec.part(&snapshot, 0, b"pages")?;
 //! bucket.put(&part.name, part.bytes).await?;
 //! let end = End { snapshot, newest: 10, time: Time::from_micros(1_000), parts: 1 };
 //! let last = codec.end(&end, &Summary::default())?;
 //! bucket.put(&last.name, last.bytes).await?;
-//! // … and an entry that came after it …
+//! // Upload the next log entry.
 //! let entry = Entry { index: 11, term: 1, kind: 1, time: Time::from_micros(2_000), payload: "changes".into() };
 //! let log = codec.log(cluster, &[entry])?;
 //! bucket.put(&log.name, log.bytes).await?;
-//! // … bring the last moment back.
+//! // Plan a restore to the latest restore point.
 //! let catalogue = Catalogue::new(list_all(&bucket, "").await?);
 //! let archive = catalogue.cluster(cluster).ok_or("nothing there")?;
 //! let plan = archive.plan(Target::Last)?;

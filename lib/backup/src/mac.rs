@@ -1,11 +1,11 @@
-//! HMAC-SHA-256, from which keys are made and by which requests are signed.
+//! HMAC-SHA-256, used for key derivation.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
-/// The code of some words, one after the other.
+/// Returns the MAC of the concatenation of `words`.
 pub(crate) fn mac(key: &[u8], words: &[&[u8]]) -> [u8; 32] {
-    // A key of any length is right.
+    // HMAC accepts keys of any length.
     let Ok(mut mac) = Hmac::<Sha256>::new_from_slice(key) else {
         unreachable!("HMAC takes every key")
     };

@@ -1,94 +1,94 @@
-//! The names of objects, which say what is in them: so one listing tells which moments a backup brings back.
+//! Object names. A name describes its object's content, so one listing yields all restore points of a backup.
 //!
 //! ```text
-//! CLUSTER/log/FIRST-LAST-TIME                       entries of the log, and when the latest of them was committed
+//! CLUSTER/log/FIRST-LAST-TIME                       log entries, with their latest commit time
 //! CLUSTER/snapshots/INDEX-BASE-ATTEMPT/PART         a part of a snapshot, numbered from 0
 //! CLUSTER/snapshots/INDEX-BASE-ATTEMPT/end-NEWEST-TIME-PARTS
 //! ```
 //!
-//! The last object of a snapshot is written when all others are there. Numbers have as many digits as the largest, so names sort as
-//! what they stand for does. A text is a name only if it is written just so.
+//! A snapshot's end object is uploaded after all its parts. Numbers are zero-padded to a fixed width, so names sort in
+//! numeric order. Only the canonical spelling of a name is valid.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::Time;
 
-/// A stretch of the log has no more entries. So whoever needs the entries after an index knows where to look.
+/// Maximum number of entries in a log object. The limit bounds where to list for the entries after an index.
 pub const MAX_ENTRIES: u64 = 1 << 16;
-/// No log has a higher index.
+/// The highest valid log index.
 const LAST_INDEX: u64 = 1 << 60;
 
-/// The number of a cluster, which it has drawn when it was made. One that is restored or recovered has another.
+/// A cluster id, chosen at random when the cluster is created. A restored or recovered cluster gets a new id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Cluster(pub u128);
 
-/// One attempt to put away a snapshot.
+/// Identifies one attempt to upload a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Snapshot {
-    /// Whose it is.
+    /// The cluster that the snapshot belongs to.
     pub cluster: Cluster,
-    /// The log index that it claims: it is brought up to date with the entries after it.
+    /// The snapshot's log index. Replay starts after this index.
     pub index: u64,
-    /// It has the pages that changed after this log index; 0 if it has all.
+    /// The snapshot contains the pages that changed after this log index. 0 for a full snapshot.
     pub base: u64,
-    /// Drawn at random, so that the parts of two attempts never mix.
+    /// A random number that keeps the parts of different attempts apart.
     pub attempt: u64,
 }
 
-/// What the last object of a snapshot says in its name.
+/// The name of a snapshot's end object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct End {
-    /// Of which it is the end.
+    /// The snapshot that this object completes.
     pub snapshot: Snapshot,
-    /// Pages may be as new as this log index, so the log has to be redone up to there at least.
+    /// Pages may be as new as this log index, so the log must be replayed at least that far.
     pub newest: u64,
-    /// When the entry with this index was committed.
+    /// The commit time of the entry at `newest`.
     pub time: Time,
-    /// How many parts there are.
+    /// The number of parts.
     pub parts: u32,
 }
 
-/// One part of a snapshot.
+/// The name of one part of a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Part {
-    /// Of which it is a part.
+    /// The snapshot that the part belongs to.
     pub snapshot: Snapshot,
-    /// Its number, from 0.
+    /// The part number, starting at 0.
     pub number: u32,
 }
 
-/// A stretch of the log.
+/// The name of a log object: a range of log entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogRange {
-    /// Whose log it is.
+    /// The cluster that the log belongs to.
     pub cluster: Cluster,
-    /// Index of the first entry, from 1.
+    /// Index of the first entry. Indexes start at 1.
     pub first: u64,
     /// Index of the last entry.
     pub last: u64,
-    /// When the latest of them was committed.
+    /// The latest commit time of the entries.
     pub until: Time,
 }
 
 /// The name of an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Name {
-    /// Entries of the log.
+    /// A range of log entries.
     Log(LogRange),
     /// A part of a snapshot.
     Part(Part),
-    /// Says that a snapshot is complete.
+    /// The end object, which marks a snapshot as complete.
     End(End),
 }
 
-/// A text that is not the name of an object in a backup.
+/// The error for a string that is not a valid object name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not the name of an object in a backup")]
 pub struct InvalidName(String);
 
 impl Cluster {
-    /// What all names of its objects begin with.
+    /// Returns the common prefix of the cluster's object names.
     #[must_use]
     pub fn prefix(self) -> String {
         format!("{self}/")
@@ -141,7 +141,7 @@ impl fmt::Display for End {
 }
 
 impl End {
-    /// The names of all parts of the snapshot, in order.
+    /// Returns the names of all parts of the snapshot, in order.
     pub fn all_parts(&self) -> impl Iterator<Item = Part> + use<> {
         let snapshot = self.snapshot;
         (0..self.parts).map(move |number| Part { snapshot, number })
@@ -179,14 +179,14 @@ impl FromStr for Name {
     type Err = InvalidName;
 
     fn from_str(text: &str) -> Result<Self, InvalidName> {
-        // What reads another way of writing the same is caught by writing it again.
+        // Format the name again to reject non-canonical spellings.
         let name = read(text).filter(|name| name.is_possible() && name.to_string() == text);
         name.ok_or_else(|| InvalidName(text.to_owned()))
     }
 }
 
 impl Name {
-    /// Whose it is.
+    /// Returns the cluster that the object belongs to.
     #[must_use]
     pub fn cluster(&self) -> Cluster {
         match self {
@@ -255,7 +255,7 @@ mod tests {
 
     use super::*;
 
-    /// Names are promised in the pages about formats: what a released program has written is found by every later one.
+    /// Names are part of the documented format: every release must find the objects of earlier releases.
     #[test]
     fn written_and_read() {
         let cluster = Cluster(0xfe);
@@ -299,7 +299,7 @@ mod tests {
             assert!(format!("{text}/").parse::<Name>().is_err());
             assert!(format!("/{text}").parse::<Name>().is_err());
         }
-        // An end before its beginning.
+        // A range that ends before it starts.
         let backwards = texts[0].replace("1250", "1200");
         assert!(backwards.parse::<Name>().is_err(), "{backwards}");
     }

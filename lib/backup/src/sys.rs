@@ -22,11 +22,11 @@ pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
     builder.create(path)
 }
 
-/// Makes names in a folder last.
+/// Makes a directory's entries durable.
 #[cfg(unix)]
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     match File::open(path)?.sync_all() {
-        // Some shared folders know no such thing.
+        // Some network file systems cannot sync directories.
         Err(error)
             if matches!(
                 error.kind(),
@@ -39,7 +39,7 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Other systems do it with the rename.
+/// Does nothing: on other systems, the rename makes the entry durable.
 #[cfg(not(unix))]
 pub(crate) fn sync_directory(_path: &Path) -> io::Result<()> {
     Ok(())

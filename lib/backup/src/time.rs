@@ -1,4 +1,4 @@
-//! Moments: how backups note them, and how people write them.
+//! Timestamps, and their text forms in object names and user input.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,17 +10,17 @@ use jiff::civil::{Date, DateTime};
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 const SECOND: u64 = 1_000_000;
 const DAY: u64 = 86_400 * SECOND;
-/// The last microsecond of the year 9999: every moment has a year of four digits.
+/// The last microsecond of the year 9999. The limit keeps years at four digits.
 const LAST: u64 = 253_402_300_800 * SECOND - 1;
 
 /// Clocks that differ by no more than this are treated as agreeing. A larger difference is a clock step.
 pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(2);
 
-/// A moment, in microseconds since 1970, by some node's clock.
+/// A timestamp in microseconds since the Unix epoch, taken from a node's clock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
 
-/// A text that is no moment.
+/// The error for a string that is not a valid time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is no time: expected one like 2026-12-17 14:03:05, which is UTC, or with an offset: 2026-12-17T15:03:05+01:00"
@@ -28,19 +28,19 @@ pub struct Time(u64);
 pub struct InvalidTime(String);
 
 impl Time {
-    /// The moment so many microseconds after the beginning of 1970. There is none after the year 9999.
+    /// Creates a time from microseconds since the Unix epoch, saturating at the end of the year 9999.
     #[must_use]
     pub const fn from_micros(micros: u64) -> Self {
         Self(if micros < LAST { micros } else { LAST })
     }
 
-    /// Microseconds since 1970.
+    /// Returns the microseconds since the Unix epoch.
     #[must_use]
     pub const fn micros(self) -> u64 {
         self.0
     }
 
-    /// This moment less so much time.
+    /// Subtracts a duration, saturating at the Unix epoch.
     #[must_use]
     pub fn before(self, time: Duration) -> Self {
         let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
@@ -53,12 +53,12 @@ impl Time {
         self.before(CLOCK_TOLERANCE) > other
     }
 
-    /// As it stands in names: `20261217T140305.123456Z`.
+    /// Formats the time for object names: `20261217T140305.123456Z`.
     pub(crate) fn compact(self) -> String {
         format!("{}.{:06}Z", self.seconds(), self.0 % SECOND)
     }
 
-    /// Reads what [`compact`](Self::compact) has written.
+    /// Parses the output of [`compact`](Self::compact).
     pub(crate) fn from_compact(text: &str) -> Option<Self> {
         let (date, clock) = text.strip_suffix('Z')?.split_once('T')?;
         let (clock, micros) = clock.split_once('.')?;
@@ -72,7 +72,7 @@ impl Time {
         (time.compact() == text).then_some(time)
     }
 
-    /// `20261217T140305`.
+    /// Formats the time in whole seconds: `20261217T140305`.
     pub(crate) fn seconds(self) -> String {
         let (year, month, day, hour, minute, second) = self.calendar();
         format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}")
@@ -93,7 +93,7 @@ impl Time {
 }
 
 impl From<SystemTime> for Time {
-    /// What lies before 1970 is its beginning.
+    /// Times before the Unix epoch saturate to it.
     fn from(time: SystemTime) -> Self {
         let since = time.duration_since(SystemTime::UNIX_EPOCH);
         let micros = since.map_or(0, |since| since.as_micros());
@@ -115,7 +115,7 @@ impl fmt::Display for Time {
 impl FromStr for Time {
     type Err = InvalidTime;
 
-    /// Reads `YYYY-MM-DD[( |T)HH:MM[:SS[.FRACTION]]][Z|±HH:MM]`. Without an offset it is UTC.
+    /// Parses `YYYY-MM-DD[( |T)HH:MM[:SS[.FRACTION]]][Z|±HH:MM]`. The default offset is UTC.
     fn from_str(text: &str) -> Result<Self, InvalidTime> {
         read(text.trim()).ok_or_else(|| InvalidTime(text.to_owned()))
     }
@@ -145,7 +145,7 @@ fn read(text: &str) -> Option<Time> {
     };
     let micros = match fraction {
         None => 0,
-        // What is finer than a microsecond is cut off.
+        // Truncate to microseconds.
         Some(digits)
             if digits.bytes().all(|digit| digit.is_ascii_digit()) && !digits.is_empty() =>
         {
@@ -175,7 +175,7 @@ fn read(text: &str) -> Option<Time> {
     (utc <= LAST).then_some(Time(utc))
 }
 
-/// The number that a text of so many digits is.
+/// Parses a number of exactly `digits` decimal digits.
 fn number(text: &str, digits: usize) -> Option<u64> {
     let is_number = text.len() == digits && text.bytes().all(|digit| digit.is_ascii_digit());
     is_number.then(|| text.parse().ok())?
@@ -185,7 +185,7 @@ fn field(text: &str, at: usize, digits: usize) -> Option<u64> {
     number(text.get(at..at + digits)?, digits)
 }
 
-/// Seconds since midnight.
+/// Returns the seconds since midnight, or `None` if a field is out of range.
 fn seconds(hour: u64, minute: u64, second: u64) -> Option<u64> {
     (hour < 24 && minute < 60 && second < 60).then_some((hour * 60 + minute) * 60 + second)
 }
@@ -272,7 +272,7 @@ mod tests {
         }
     }
 
-    /// Every form says the same moment, on each day up to the last, and all of them sort as their texts do.
+    /// Both text forms round-trip across the whole range, and the compact form sorts chronologically.
     #[test]
     fn written_and_read() {
         let mut last = String::new();

@@ -1,7 +1,7 @@
-//! Commands: entries that change databases.
+//! Commands: the log entries that change databases.
 //!
-//! Today each is one transaction. Before version 1.6 a large one was several, of which the last commits; until then its pages are only
-//! remembered where they are.
+//! In current dqlite, each command is one transaction. Before version 1.6, a large transaction was split into several
+//! commands, of which the last commits. Until that commit, only the file offsets of its pages are kept.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use crate::reader::{FileReader, Reader};
 const FRAMES: u8 = 2;
 const UNDO: u8 = 3;
 
-/// Most parts of transactions that are remembered. Writers of that time held few, of hundreds of pages each.
+/// Maximum number of uncommitted transaction parts. Old dqlite versions wrote only a few, of hundreds of pages each.
 const MAX_PENDING: usize = 1 << 16;
 
-/// Pages of a transaction.
+/// A `FRAMES` command: pages of a transaction.
 #[derive(Debug)]
 struct Frames {
     path: Arc<Path>,
@@ -24,11 +24,11 @@ struct Frames {
     transaction: u64,
     page_bytes: usize,
     count: u64,
-    /// Where the numbers of the pages are. The pages themselves follow.
+    /// File offset of the page numbers. The pages follow them.
     numbers_at: u64,
 }
 
-/// Applies commands to databases, in their order.
+/// Applies commands to databases in log order.
 #[derive(Debug)]
 pub(crate) struct Commands<'d> {
     databases: &'d mut Databases,
@@ -43,7 +43,7 @@ impl<'d> Commands<'d> {
         }
     }
 
-    /// Applies the command that the reader stands before.
+    /// Applies the command at the reader's position.
     pub fn apply(&mut self, reader: &mut FileReader) -> Result<()> {
         let place = reader.location();
         let [format, kind, ..] = reader.array::<8>()?;
@@ -57,7 +57,7 @@ impl<'d> Commands<'d> {
                 self.pending.retain(|part| part.transaction != transaction);
                 Ok(())
             }
-            // To open a database, and to checkpoint it.
+            // The open and checkpoint commands have no effect here.
             1 | 4 => Ok(()),
             other => Err(place.expected(format!("a command of type 1 to 4, not {other}"))),
         }
@@ -75,7 +75,7 @@ impl<'d> Commands<'d> {
         }
         let of_database = |part: &mut Frames| part.database == frames.database;
         let mut parts: Vec<Frames> = self.pending.extract_if(.., of_database).collect();
-        // Whoever began another one has gone.
+        // Other pending transactions on this database were abandoned.
         parts.retain(|part| part.transaction == frames.transaction);
         let pages = frames.count + parts.iter().map(|part| part.count).sum::<u64>();
         if pages == 0 {
@@ -91,7 +91,7 @@ impl<'d> Commands<'d> {
 }
 
 impl Frames {
-    /// Reads all but the pages, and whether they commit.
+    /// Reads the command up to its pages. Also returns whether it commits.
     fn read(reader: &mut FileReader) -> Result<(Self, bool)> {
         let database = reader.padded_text()?;
         let transaction = reader.u64()?;
@@ -121,7 +121,7 @@ impl Frames {
     }
 
     fn write(&self, reader: &mut FileReader, to: &mut Transaction<'_>) -> Result<()> {
-        /// Numbers that are read at once.
+        /// Number of page numbers to read at once.
         const BATCH_PAGES: u16 = 512;
         let mut page = vec![0; self.page_bytes];
         let pages_at = self.numbers_at + self.count * 8;

@@ -1,8 +1,8 @@
-//! Databases, written transaction by transaction.
+//! Reconstruction of database files, transaction by transaction.
 //!
-//! Pages go straight to their places. How many of them there are is what page 1 says after each transaction; what lies beyond is cut
-//! off, since dqlite does not always do that itself. SQLite writes every page by which a database grows, in the transaction with which
-//! it does. So no file becomes much longer than what was read for it, whatever the numbers of pages say.
+//! Pages are written directly to their offsets. After each transaction, the file is truncated to the page count in page
+//! 1, because dqlite does not always do so. SQLite writes every new page in the transaction that grows the database. An
+//! output file is therefore never much larger than its input, whatever page numbers the input claims.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -15,27 +15,27 @@ use crate::sys;
 
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Most databases in a directory. Each becomes a file.
+/// Maximum number of databases in a directory. Each becomes a file.
 const MAX_DATABASES: usize = 1 << 16;
 
-/// Where a page 1 says how many pages the database has.
+/// Position of the page count in page 1.
 const SIZE: std::ops::Range<usize> = 28..32;
 
-/// A database that was written into a file.
+/// A database that was written to a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Database {
-    /// Its name in the cluster.
+    /// The database's name in the cluster.
     pub name: String,
-    /// An SQLite file that is complete by itself.
+    /// The path of a self-contained SQLite file.
     pub path: PathBuf,
-    /// How long that is.
+    /// The file's size in bytes.
     pub bytes: u64,
 }
 
-/// All databases as they are after what has been read so far.
+/// The state of all databases after the input read so far.
 #[derive(Debug)]
 pub(crate) struct Databases {
-    /// Where their files are. There are none if only names and sizes are asked for.
+    /// The output directory, or `None` to track only names and sizes.
     into: Option<PathBuf>,
     files: u64,
     found: BTreeMap<String, State>,
@@ -44,25 +44,25 @@ pub(crate) struct Databases {
 #[derive(Debug, Clone)]
 struct State {
     file: Option<Arc<Path>>,
-    /// 0 until the first page is there.
+    /// 0 until the first page is written.
     page_bytes: usize,
     pages: u64,
 }
 
-/// Pages that belong together. They count once it is committed.
+/// A set of page writes. The database's state is updated on commit.
 #[derive(Debug)]
 pub(crate) struct Transaction<'d> {
     databases: &'d mut Databases,
     name: String,
     state: State,
     file: Option<BufWriter<File>>,
-    /// Where the next byte goes to in the file.
+    /// The current write offset in the file.
     position: u64,
-    /// How many pages are there.
+    /// The number of pages in the file.
     present: u64,
-    /// The highest page that there may be.
+    /// The highest permitted page number.
     max_page: u64,
-    /// How many pages page 1 says there are, and where.
+    /// The page count in page 1, and the location it was read from.
     declared_size: Option<(u64, Location)>,
 }
 
@@ -79,7 +79,7 @@ impl Databases {
         std::mem::take(&mut self.found).into_keys().collect()
     }
 
-    /// The files, which stay from now on.
+    /// Returns the files, which are then no longer removed on drop.
     pub fn into_files(mut self) -> Vec<Database> {
         let found = std::mem::take(&mut self.found);
         let files = found.into_iter().map(|(name, state)| Database {
@@ -94,7 +94,7 @@ impl Databases {
         files.collect()
     }
 
-    /// Begins a transaction of up to so many pages, which is read from `place` on.
+    /// Begins a transaction of at most `pages` pages. `place` is its input location, for errors.
     pub fn begin(&mut self, name: &str, pages: u64, place: &Location) -> Result<Transaction<'_>> {
         let state = match self.found.get(name) {
             Some(state) => state.clone(),
@@ -116,7 +116,7 @@ impl Databases {
                 .map(|file| BufWriter::with_capacity(BUFFER_BYTES, file)),
             position: 0,
             present: state.pages,
-            // SQLite leaves out one page, the one with the bytes that it locks.
+            // Add one for the lock-byte page, which SQLite never writes.
             max_page: state.pages + pages + 1,
             declared_size: None,
             state,
@@ -128,7 +128,7 @@ impl Databases {
         let file = match &self.into {
             Some(into) => {
                 self.files += 1;
-                // The name may be anything.
+                // The database name may not be a safe file name.
                 let path: Arc<Path> = into.join(format!("{}.sqlite", self.files)).into();
                 let mut options = sys::private_file_options();
                 let created = options.write(true).create_new(true).open(&path);
@@ -155,10 +155,10 @@ impl Databases {
 }
 
 impl Drop for Databases {
-    /// Removes files that nobody will use.
+    /// Removes the files of an unfinished conversion.
     fn drop(&mut self) {
         for path in self.found.values().filter_map(|state| state.file.as_ref()) {
-            // Whoever gave the directory removes the rest of it.
+            // Ignore errors: the caller owns the directory and removes any leftovers.
             let _ = fs::remove_file(path);
         }
     }
@@ -171,12 +171,12 @@ impl State {
 }
 
 impl Transaction<'_> {
-    /// Says that there are more pages than it was begun for.
+    /// Raises the transaction's page limit by `pages`.
     pub fn allow(&mut self, pages: u64) {
         self.max_page += pages;
     }
 
-    /// Writes a page, which was read at `place`.
+    /// Writes a page. `place` is its input location, for errors.
     pub fn write(&mut self, number: u64, page: &[u8], place: &Location) -> Result<()> {
         if self.state.page_bytes == 0 {
             self.state.page_bytes = page.len();
@@ -204,7 +204,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Has the transaction count, which ends at `place`.
+    /// Commits the transaction. `place` is its input location, for errors.
     pub fn commit(mut self, place: &Location) -> Result<()> {
         if let Some((pages, place)) = self.declared_size.take() {
             if pages == 0 {

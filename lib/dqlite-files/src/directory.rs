@@ -1,4 +1,4 @@
-//! A directory as a whole: which of its segments count, and what they say.
+//! The data directory: selects the valid segments and reads the log from them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,45 +13,47 @@ use crate::metadata::{self, Vote};
 use crate::reader::FileReader;
 use crate::segment::{Entry, Kind, Segment};
 
-/// Where an entry is in the log.
+/// The position of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
-    /// The term of the leader that has made it.
+    /// The term of the leader that created the entry.
     pub term: u64,
-    /// Its number in the log, from 1.
+    /// The log index, starting at 1.
     pub index: u64,
 }
 
-/// The data directory of a dqlite or cowsql node that does not run.
+/// The data directory of a stopped dqlite or cowsql node.
 ///
-/// A node of version 1.16.5 or later cannot start on it as long as this value lives. Of older ones nobody can tell whether they run.
+/// While this value exists, nodes of version 1.16.5 or later cannot start on the directory. Older versions take no
+/// lock, so it is impossible to detect whether they are running.
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
     vote: Option<Vote>,
     snapshot: Option<Snapshot>,
-    /// Those with entries after the snapshot.
+    /// The segments with entries after the snapshot.
     segments: Vec<Segment>,
     last_entry: Option<Position>,
     members: Vec<Member>,
     torn_write: Option<Location>,
-    /// Held for as long as the directory is read.
+    /// Held while the directory is read.
     _lock: Option<Lock>,
 }
 
 impl Directory {
-    /// Whether there are files of dqlite in a directory. It may not exist, and may have other files too.
+    /// Returns whether a directory contains dqlite files. The directory may be missing or contain other files too.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Returns [`Io`](crate::Error::Io) if the directory cannot be read.
     pub fn is_at(path: &Path) -> Result<bool> {
         Ok(!Listing::read(path)?.is_empty())
     }
 
-    /// Opens a directory, and reads the log that is in it. There is none where none of dqlite's files are.
+    /// Opens a directory and reads its log. Returns `None` if it contains no dqlite files.
     ///
     /// # Errors
-    /// [`Running`](crate::Error::Running) when a node is using it, [`Damaged`](crate::Error::Damaged) when something is wrong with a file or missing, and the system's.
+    /// Returns [`Running`](crate::Error::Running) if a node is using the directory, [`Damaged`](crate::Error::Damaged)
+    /// if a file is corrupt or missing, and [`Io`](crate::Error::Io) if a read fails.
     pub fn open(path: &Path) -> Result<Option<Self>> {
         if !Self::is_at(path)? {
             return Ok(None);
@@ -84,32 +86,32 @@ impl Directory {
         }))
     }
 
-    /// Where the directory is.
+    /// Returns the directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The cluster's members, as the newest configuration has them. A node that was not added to a cluster yet knows of none.
+    /// Returns the members in the newest configuration. The list is empty if the node has not joined a cluster yet.
     #[must_use]
     pub fn members(&self) -> &[Member] {
         &self.members
     }
 
-    /// The last entry of the log, also if only a snapshot has it.
+    /// Returns the last log entry, even if only a snapshot covers it.
     #[must_use]
     pub fn last_entry(&self) -> Option<Position> {
         self.last_entry
     }
 
-    /// The node's term, and for whom it has voted. There is none if it has never heard of a term.
+    /// Returns the node's term and vote, or `None` if it has never seen a term.
     #[must_use]
     pub fn vote(&self) -> Option<Vote> {
         self.vote
     }
 
-    /// Where a crash has cut off the last write, if that is to be seen. What was written there was acknowledged to nobody, and is left
-    /// out.
+    /// Returns the location of a torn write at the end of the log, if one was detected. That write was never
+    /// acknowledged and is ignored.
     #[must_use]
     pub fn torn_write(&self) -> Option<&Location> {
         self.torn_write.as_ref()
@@ -122,22 +124,23 @@ impl Directory {
         self.torn_write()
     }
 
-    /// The names of the databases, in order. That reads all of them.
+    /// Returns the sorted names of the databases. This reads all databases.
     ///
     /// # Errors
-    /// Those of [`write_databases`](Self::write_databases), but for writing.
+    /// Fails like [`write_databases`](Self::write_databases), except for write errors.
     pub fn database_names(&self) -> Result<Vec<String>> {
         Ok(self.replay(None)?.into_names())
     }
 
-    /// Writes each database into a new file in the directory `into`, in the order of their names. The files are not synced. If there is
-    /// an error, none of them stays.
+    /// Writes each database to a new file in the directory `into`, and returns them sorted by name. The files are not
+    /// synced. On error, all of them are removed.
     ///
-    /// The databases are in WAL mode, as SQLite calls it, and complete without a `-wal` file. Their pages are copied as they are: what
-    /// was wrong within a database still is.
+    /// The databases are in SQLite's WAL mode and complete without a `-wal` file. Pages are copied verbatim, so any
+    /// corruption within a database is preserved.
     ///
     /// # Errors
-    /// [`Damaged`](crate::Error::Damaged) when something is wrong with a snapshot or a command of the log, and the system's.
+    /// Returns [`Damaged`](crate::Error::Damaged) if a snapshot or a command in the log is corrupt, and
+    /// [`Io`](crate::Error::Io) if a read or write fails.
     pub fn write_databases(&self, into: &Path) -> Result<Vec<Database>> {
         Ok(self.replay(Some(into))?.into_files())
     }
@@ -160,9 +163,9 @@ impl Directory {
     }
 }
 
-/// What is gathered from the segments.
+/// The state accumulated while reading the segments.
 struct Log {
-    /// The index up to which a snapshot has everything, or 0.
+    /// The snapshot's index, or 0 without a snapshot.
     covered: u64,
     segments: Vec<Segment>,
     last_entry: Option<Position>,
@@ -198,7 +201,7 @@ impl Log {
             let (segment, torn_write) = Segment::recover(&open.path, next, visit)?;
             self.torn_write = torn_write.or_else(|| before.clone());
             let Some(segment) = segment else { continue };
-            // They are written one after the other.
+            // Segments are written sequentially, so only the last one can end in a torn write.
             if let Some(before) = before {
                 return Err(
                     before.expected("intact entries, since others follow them in another file")
@@ -208,7 +211,7 @@ impl Log {
             newest = Some(begin(&segment.path));
             self.segments.push(segment);
         }
-        // Then it cannot be told which entries these are.
+        // The indexes of these entries cannot be determined.
         if let Some(place) = newest.filter(|_| next <= self.covered) {
             let expected = format!("entries up to {}, which the snapshot has", self.covered);
             return Err(place.expected(expected));
@@ -220,7 +223,7 @@ impl Log {
         if entry.index <= self.covered {
             return Ok(());
         }
-        // Every log begins with the members. If this one does not, a snapshot is missing, and these are later entries.
+        // Every log starts with a configuration. Otherwise a snapshot is missing, and these are later entries.
         if entry.index == 1 && entry.kind != Kind::Configuration {
             return Err(reader.location().expected("entry 1, a configuration"));
         }
@@ -235,7 +238,7 @@ impl Log {
     }
 }
 
-/// The closed segments that count: from the last one backwards, as long as they join.
+/// Returns the longest contiguous suffix of the closed segments.
 fn chain(closed: &[Closed]) -> &[Closed] {
     let joins = |pair: &[Closed]| matches!(pair, [older, newer] if older.last + 1 == newer.first);
     let joining = closed.windows(2).rev().take_while(|pair| joins(pair));

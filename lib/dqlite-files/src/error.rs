@@ -1,4 +1,4 @@
-//! What can be wrong with a directory, and where.
+//! Errors and their locations in files.
 
 use std::fmt;
 use std::io;
@@ -8,14 +8,14 @@ use std::sync::Arc;
 /// The result of reading a directory or a part of it.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// A byte of a file.
+/// A byte position in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Location {
-    /// The file.
+    /// The file's path.
     pub path: Arc<Path>,
-    /// The byte, from 0.
+    /// The byte offset.
     pub offset: u64,
-    /// Whether the byte is counted in what a compressed file unpacks to.
+    /// Whether the offset refers to the decompressed content of the file.
     pub unpacked: bool,
 }
 
@@ -31,38 +31,38 @@ impl fmt::Display for Location {
     }
 }
 
-/// Why a directory cannot be read, or its databases cannot be written.
+/// An error while reading a directory or writing its databases.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A file is damaged, missing a part, or of an unknown version.
+    /// A file is corrupt, truncated, or of an unknown version.
     #[error("{place}: expected {expected}")]
     Damaged {
-        /// Where that shows.
+        /// Where the problem was detected.
         place: Location,
-        /// What should be there, and mostly what is there instead.
+        /// What was expected there, usually with what was found instead.
         expected: String,
     },
-    /// The system has refused something.
+    /// An I/O operation failed.
     #[error("cannot {doing} {place}: {source}")]
     Io {
-        /// What was being done: "read" or "write".
+        /// The operation, such as "read" or "write".
         doing: &'static str,
-        /// To what.
+        /// The file and offset.
         place: Location,
-        /// The system's reason.
+        /// The underlying error.
         source: io::Error,
     },
     /// A node is using the directory.
     #[error("a dqlite node is running on {}; stop it first", path.display())]
     Running {
-        /// The directory.
+        /// The directory's path.
         path: PathBuf,
     },
 }
 
 impl Error {
-    /// An error of the system, at the beginning of a file or directory.
+    /// Returns a function that wraps an I/O error for offset 0 of `path`.
     pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let place = Location {
             path: path.into(),
@@ -78,7 +78,7 @@ impl Error {
 }
 
 impl Location {
-    /// The error that something else should be here.
+    /// Returns an [`Error::Damaged`] for this location.
     pub(crate) fn expected(self, expected: impl Into<String>) -> Error {
         Error::Damaged {
             place: self,

@@ -1,15 +1,16 @@
-//! Reads the data directories of dqlite and cowsql: who belonged to the cluster, how far the log goes, and the databases, each as one
-//! SQLite file.
+//! A reader for the data directories of dqlite and cowsql. It extracts the cluster members, the last log position, and
+//! each database as an SQLite file.
 //!
-//! Nothing in such a directory is changed, and nothing in it is believed before it was checked. What is damaged is an
-//! [`Error::Damaged`], which names the file and the byte. Databases are streamed: no size of a snapshot or segment needs more memory.
-//! All functions block; they read files, and no more.
+//! The directory is never modified, and all of its content is validated. Corruption is reported as [`Error::Damaged`],
+//! with the file and byte offset. Databases are streamed, so memory use does not depend on the size of snapshots or
+//! segments. All functions block on file I/O.
 //!
-//! What follows the last entry that the cluster has committed is not marked in a log. [`Directory`] takes all entries for committed, as
-//! dqlite's own recovery does. A single server loses nothing by that. Of several, take the directory whose
-//! [last entry](Directory::last_entry) has the highest term, and among those the highest index: it has all that was ever acknowledged.
+//! The log does not record which entries are committed. [`Directory`] treats all of them as committed, as dqlite's own
+//! recovery does. For a single server, this loses nothing. For a cluster, choose the directory whose
+//! [last entry](Directory::last_entry) has the highest term, and then the highest index. It contains every acknowledged
+//! write.
 //!
-//! The directory of a node that has heard of term 5, and has nothing yet:
+//! This example reads the directory of a node that has seen term 5 and has no entries yet:
 //!
 //! ```
 //! use ferrolite_dqlite_files::{Directory, Vote};
@@ -31,8 +32,8 @@
 //! # }
 //! ```
 //!
-//! The parts, from the bottom up: a [`reader`] of fields that knows where it is; the files that count, by their names ([`listing`]);
-//! [`segment`]s of the log; [`databases`] as they are written; [`command`]s of the log and [`snapshot`]s, which change them.
+//! The modules, from the bottom up: `reader` reads fields and tracks their location, `listing` selects files by name,
+//! `segment` reads the log, `databases` writes the output, and `command` and `snapshot` apply changes to it.
 #![forbid(unsafe_code)]
 #![allow(rustdoc::private_intra_doc_links)]
 
@@ -58,6 +59,6 @@ pub use error::{Error, Location, Result};
 pub use members::{Member, Role};
 pub use metadata::Vote;
 
-// Former names, kept for compatibility.
+// The former name, kept for compatibility.
 #[doc(hidden)]
 pub use self::Location as Place;

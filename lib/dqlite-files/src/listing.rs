@@ -1,4 +1,4 @@
-//! Which files of a directory are dqlite's, by their names.
+//! Directory listing: recognizes dqlite's files by name.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, Result};
 
-/// A segment that is complete, and says in its name which entries it has.
+/// A closed segment. Its name gives the range of its entries.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Closed {
     pub first: u64,
@@ -15,25 +15,25 @@ pub(crate) struct Closed {
     pub path: Arc<Path>,
 }
 
-/// A segment that was being written. They are used in the order of their numbers.
+/// An open segment. Open segments are filled in the order of their numbers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Open {
     pub number: u64,
     pub path: Arc<Path>,
 }
 
-/// A snapshot that has both of its files.
+/// A snapshot with both its data file and its metadata file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Snapshot {
     pub term: u64,
     pub index: u64,
     pub time: u64,
     pub path: Arc<Path>,
-    /// What describes it.
+    /// The path of the metadata file.
     pub meta: Arc<Path>,
 }
 
-/// The files that count, each kind in order.
+/// The relevant files of a directory, each kind sorted.
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
     pub metadata: Vec<Arc<Path>>,
@@ -43,7 +43,7 @@ pub(crate) struct Listing {
 }
 
 impl Listing {
-    /// Looks at the names in a directory. There is nothing in one that does not exist.
+    /// Lists a directory. A missing directory gives an empty listing.
     pub fn read(directory: &Path) -> Result<Self> {
         let unreadable = |source| Error::io("read", directory)(source);
         let mut listing = Self::default();
@@ -89,7 +89,7 @@ impl Listing {
             self.closed.push(Closed { first, last, path });
         } else if let Some([term, index, time]) = name.strip_prefix("snapshot-").and_then(numbers) {
             let meta: Arc<Path> = directory.join(format!("{name}.meta")).into();
-            // One that has only one of them was being written, or removed.
+            // A snapshot with only one of its files was being written or removed.
             let has_bytes = |path: &Path| path.metadata().is_ok_and(|found| found.len() > 0);
             if has_bytes(&path) && has_bytes(&meta) {
                 self.snapshots.push(Snapshot {
@@ -104,7 +104,7 @@ impl Listing {
     }
 }
 
-/// `N` numbers with dashes between them, and nothing else. Each can be counted up.
+/// Parses exactly `N` dash-separated numbers. Each is below `u64::MAX`, so it can be incremented.
 fn numbers<const N: usize>(text: &str) -> Option<[u64; N]> {
     let number = |part: &str| {
         let digits = part.bytes().all(|byte| byte.is_ascii_digit());
@@ -121,7 +121,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: what else lies in such directories, or has lain there before a crash.
+    /// Unrelated files and leftovers from crashes are ignored.
     #[test]
     fn only_what_dqlite_reads_counts() {
         let directory = tempfile::tempdir().unwrap();

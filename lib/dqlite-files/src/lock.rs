@@ -1,4 +1,4 @@
-//! The lock by which nodes of dqlite are kept from a directory while it is read.
+//! The lock that keeps dqlite nodes out of a directory while it is read.
 
 use std::fs::{File, TryLockError};
 use std::io::ErrorKind;
@@ -8,12 +8,12 @@ use crate::error::{Error, Result};
 
 const NAME: &str = "dqlite-lock";
 
-/// Keeps nodes from starting until it is dropped, if they are of a version that looks.
+/// Prevents nodes from starting until it is dropped. Old dqlite versions ignore the lock.
 #[derive(Debug)]
 pub(crate) struct Lock(File);
 
 impl Lock {
-    /// There is none in a directory that no such version has used.
+    /// Acquires the lock. Returns `None` if there is no lock file, as in directories of old versions.
     pub(crate) fn take(directory: &Path) -> Result<Option<Self>> {
         let path = directory.join(NAME);
         let file = match File::open(&path) {
@@ -24,16 +24,16 @@ impl Lock {
             Err(TryLockError::WouldBlock) => Err(Error::Running {
                 path: directory.to_owned(),
             }),
-            // Some file systems have no locks; then dqlite does not run there.
+            // Some file systems have no locks, but then dqlite cannot run on them either.
             Ok(()) | Err(TryLockError::Error(_)) => Ok(Some(Self(file))),
         }
     }
 }
 
 impl Drop for Lock {
-    /// To close the file would not do: a child that the host has forked has it open, too.
+    /// Unlocks explicitly. Closing the file is not enough, because a forked child process may have inherited it.
     fn drop(&mut self) {
-        // Should it fail, the lock still ends with the last descriptor.
+        // If this fails, the lock is still released when the last descriptor is closed.
         drop(self.0.unlock());
     }
 }
@@ -43,7 +43,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: the way back to dqlite in a program that starts others all the time, as LXD does.
+    /// A program that forks frequently, such as LXD, must be able to fall back to dqlite.
     #[test]
     fn a_child_does_not_keep_the_lock() {
         let directory = tempfile::tempdir().unwrap();

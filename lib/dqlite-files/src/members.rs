@@ -1,36 +1,36 @@
-//! Configurations: who belongs to a cluster.
+//! Cluster configurations: the members and their roles.
 
 use std::io::Read;
 
 use crate::error::Result;
 use crate::reader::Reader;
 
-/// Longest configuration that is read, in bytes. Clusters have a handful of members, of some 30 bytes each.
+/// Maximum size of a configuration. Clusters have a few members of about 30 bytes each.
 pub(crate) const MAX_BYTES: u64 = 1 << 20;
 
 /// A member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Its id.
+    /// The node id.
     pub id: u64,
-    /// Where the others reach it, as they were told; not always something that can be resolved.
+    /// The configured address, which may not be resolvable.
     pub address: String,
-    /// What it does.
+    /// The member's role.
     pub role: Role,
 }
 
-/// What a member does. The numbers in the files are not those of dqlite's client protocol.
+/// The role of a member. Its codes in the files differ from those in dqlite's client protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// It has the log, and votes.
+    /// Replicates the log and votes.
     Voter,
-    /// It has the log.
+    /// Replicates the log, but does not vote.
     Standby,
-    /// It has neither.
+    /// Neither replicates nor votes.
     Spare,
 }
 
-/// Reads a configuration, up to the end that is set.
+/// Reads a configuration, bounded by the reader's end.
 pub(crate) fn read<R: Read>(reader: &mut Reader<R>) -> Result<Vec<Member>> {
     if reader.left() > MAX_BYTES {
         let place = reader.location();

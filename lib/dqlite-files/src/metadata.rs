@@ -1,4 +1,4 @@
-//! What a node has promised: its term, and its vote in it.
+//! The metadata files, which store a node's term and vote.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,18 +11,18 @@ const BYTES: u64 = 32;
 /// A node's term and vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Vote {
-    /// The highest term that the node has heard of.
+    /// The highest term that the node has seen.
     pub term: u64,
-    /// The id of the node that it has voted for in this term.
+    /// The id of the candidate that the node voted for in this term.
     pub candidate: Option<u64>,
 }
 
-/// Reads the newer one of the two files.
+/// Reads the newer of the two metadata files.
 pub(crate) fn read(files: &[Arc<Path>]) -> Result<Option<Vote>> {
     let mut newest = None;
     for path in files {
         let mut reader = Reader::open(path)?;
-        // It was being written for the first time.
+        // The first write of this file was interrupted.
         if reader.end() < BYTES {
             continue;
         }

@@ -1,4 +1,4 @@
-//! Reading fields from a file, with an eye on where they are.
+//! A field reader that tracks its location for error messages.
 
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom};
@@ -11,10 +11,10 @@ use crate::error::{Error, Location, Result};
 
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// Longest name of a database or address of a member. dqlite allows 512 bytes.
+/// Maximum length of a database name or member address. dqlite allows 512 bytes.
 const MAX_TEXT_BYTES: usize = 4096;
 
-/// The polynomial of zlib's CRC, with the highest bit first and nothing inverted.
+/// dqlite's CRC: zlib's polynomial, most significant bit first, without inversion.
 const ALGORITHM: Algorithm<u32> = Algorithm {
     width: 32,
     poly: 0x04c1_1db7,
@@ -28,8 +28,8 @@ const ALGORITHM: Algorithm<u32> = Algorithm {
 
 pub(crate) static CHECKSUM: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&ALGORITHM);
 
-/// Reads little-endian fields one after the other. No more is read than up to its end, which is that of the file, or of the part
-/// that the fields must lie in.
+/// Reads little-endian fields sequentially. It never reads past its end, which is the end of the file or of the
+/// enclosing structure.
 #[derive(Debug)]
 pub(crate) struct Reader<R> {
     inner: R,
@@ -49,7 +49,7 @@ impl FileReader {
     }
 
     pub fn seek(&mut self, to: u64) -> Result<()> {
-        // What is in the buffer stays there, if it can.
+        // A relative seek keeps the buffer if possible.
         let by = i64::try_from(i128::from(to) - i128::from(self.place.offset));
         let moved = match by {
             Ok(by) => self.inner.seek_relative(by),
@@ -60,7 +60,7 @@ impl FileReader {
         Ok(())
     }
 
-    /// The checksum of the next `bytes`, after which it stands again where it stood.
+    /// Returns the checksum of the next `bytes` bytes without advancing the reader.
     pub fn checksum(&mut self, bytes: u64) -> Result<u32> {
         if bytes > self.left() {
             return Err(self.too_short(bytes));
@@ -92,7 +92,7 @@ impl<R: Read> Reader<R> {
         Self { inner, place, end }
     }
 
-    /// Where the next field is.
+    /// Returns the location of the next field.
     pub fn location(&self) -> Location {
         self.place.clone()
     }
@@ -109,7 +109,7 @@ impl<R: Read> Reader<R> {
         self.end.saturating_sub(self.place.offset)
     }
 
-    /// Lets fields lie before `end` only, and returns the end so far.
+    /// Limits reads to offsets before `end`, and returns the previous limit.
     pub fn set_end(&mut self, end: u64) -> u64 {
         std::mem::replace(&mut self.end, end)
     }
@@ -118,7 +118,7 @@ impl<R: Read> Reader<R> {
         &mut self.inner
     }
 
-    /// Fills `buffer`, or says what is missing.
+    /// Fills `buffer`, or fails if too few bytes remain.
     pub fn fill(&mut self, buffer: &mut [u8]) -> Result<()> {
         let wanted = buffer.len() as u64;
         if wanted > self.left() {
@@ -134,20 +134,20 @@ impl<R: Read> Reader<R> {
         }
     }
 
-    /// Reads some bytes, and none only at the end.
+    /// Reads up to `buffer.len()` bytes. Returns 0 only at the end of the input.
     pub fn read_some(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.inner.read(buffer)?;
         self.place.offset += read as u64;
         Ok(read)
     }
 
-    /// Says that something ends before `wanted` more bytes.
+    /// Returns the error for input that ends before `wanted` more bytes.
     pub fn too_short(&self, wanted: u64) -> Error {
         self.location()
             .expected(format!("{wanted} more bytes, which are not there"))
     }
 
-    /// An error of the system, or of whoever unpacks.
+    /// Converts an I/O or decompression error.
     pub fn failed(&self, source: io::Error) -> Error {
         if source
             .get_ref()
@@ -184,7 +184,7 @@ impl<R: Read> Reader<R> {
         self.array().map(u64::from_le_bytes)
     }
 
-    /// A `u64` that has to be 1: the version of all of dqlite's formats.
+    /// Reads a format version, which is 1 in all of dqlite's formats.
     pub fn format(&mut self) -> Result<()> {
         let place = self.location();
         match self.u64()? {
@@ -193,7 +193,7 @@ impl<R: Read> Reader<R> {
         }
     }
 
-    /// A text that ends with a NUL.
+    /// Reads a NUL-terminated string.
     pub fn text(&mut self) -> Result<String> {
         let place = self.location();
         let mut bytes = Vec::new();
@@ -209,7 +209,7 @@ impl<R: Read> Reader<R> {
         String::from_utf8(bytes).map_err(|_| place.expected("a text in UTF-8"))
     }
 
-    /// A text that ends with a NUL, and is filled up to whole words.
+    /// Reads a NUL-terminated string that is padded to a multiple of 8 bytes.
     pub fn padded_text(&mut self) -> Result<String> {
         let text = self.text()?;
         for _ in text.len() % 8..7 {
@@ -223,7 +223,7 @@ impl<R: Read> Reader<R> {
 mod tests {
     use super::*;
 
-    /// Protects: the one number in the description of the format by which its checksum can be told.
+    /// The CRC matches the check value in the format description.
     #[test]
     fn the_checksum_is_the_right_one() {
         assert_eq!(CHECKSUM.checksum(b"123456789"), 0x89a1_897f);

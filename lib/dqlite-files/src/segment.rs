@@ -1,4 +1,4 @@
-//! A segment of the log: batches of entries, each with a checksum for its header and one for its data.
+//! Log segments. A segment holds batches of entries, each with a header checksum and a data checksum.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -6,10 +6,10 @@ use std::sync::Arc;
 use crate::error::{Error, Location, Result};
 use crate::reader::{FileReader, Reader};
 
-/// Most entries in a batch. dqlite reads no more either: as many of the smallest kind fill a segment.
+/// Maximum number of entries in a batch, as in dqlite: the number of minimal entries that fill a segment.
 const MAX_BATCH_ENTRIES: u64 = (8 << 20) / 32;
 
-/// What an entry is.
+/// The type of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Command,
@@ -17,7 +17,7 @@ pub(crate) enum Kind {
     Configuration,
 }
 
-/// An entry, whose payload the reader stands before, and may not read beyond.
+/// The metadata of an entry. Visitors receive it with a reader that is limited to the entry's payload.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Entry {
     pub index: u64,
@@ -25,13 +25,13 @@ pub(crate) struct Entry {
     pub kind: Kind,
 }
 
-/// A segment with the entries that are in it.
+/// A segment and the range of its entries.
 #[derive(Debug, Clone)]
 pub(crate) struct Segment {
     pub path: Arc<Path>,
     pub first: u64,
     pub last: u64,
-    /// Whether it has to end with its last entry.
+    /// Whether the file must end after its last entry.
     pub is_closed: bool,
 }
 
@@ -41,7 +41,7 @@ struct EntryHeader {
     bytes: u32,
 }
 
-/// What is where a batch may begin.
+/// The result of reading at a batch boundary.
 enum Found {
     Batch(Vec<EntryHeader>),
     /// The end of the file, or zeros.
@@ -49,7 +49,7 @@ enum Found {
 }
 
 impl Segment {
-    /// Gives every entry to `visit`.
+    /// Calls `visit` for every entry.
     pub fn read(&self, mut visit: impl FnMut(Entry, &mut FileReader) -> Result<()>) -> Result<()> {
         let mut reader = Reader::open(&self.path)?;
         reader.format()?;
@@ -71,8 +71,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Looks for the entries of a segment that was being written, whose first entry has the index `first`, and gives them to `visit`.
-    /// There is no segment if it has none. Where something else than nothing follows them, that is told too.
+    /// Scans an open segment whose first entry has the index `first`, and calls `visit` for every entry. Returns the
+    /// segment, unless it is empty, and the location of any torn write after its entries.
     pub fn recover(
         path: &Arc<Path>,
         first: u64,
@@ -96,7 +96,7 @@ impl Segment {
                     next = visit_batch(&mut reader, headers, next, &mut visit)?;
                 }
                 Ok(Found::Nothing) => break None,
-                // A crash has cut the last write off, which was promised to nobody.
+                // A crash tore the last write, which was never acknowledged.
                 Err(Error::Damaged { .. }) => break Some(place),
                 Err(error) => return Err(error),
             }
@@ -111,7 +111,7 @@ impl Segment {
     }
 }
 
-/// Reads a batch's header, checks all of the batch, and stops before its data.
+/// Reads a batch header and verifies the whole batch. Leaves the reader at the batch's data.
 fn batch(reader: &mut FileReader) -> Result<Found> {
     if reader.left() == 0 {
         return Ok(Found::Nothing);
@@ -159,7 +159,7 @@ fn batch(reader: &mut FileReader) -> Result<Found> {
     Ok(Found::Batch(headers))
 }
 
-/// Gives the entries of a batch to `visit`. Returns the index after the last one.
+/// Calls `visit` for every entry of a batch. Returns the index after the last entry.
 fn visit_batch(
     reader: &mut FileReader,
     headers: Vec<EntryHeader>,

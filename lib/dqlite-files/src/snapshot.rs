@@ -1,4 +1,4 @@
-//! Snapshots: all databases at one index of the log, plain or as one LZ4 frame.
+//! Snapshots: all databases at one log index, either uncompressed or in one LZ4 frame.
 
 use std::io::{self, ErrorKind, Read};
 
@@ -13,11 +13,11 @@ use crate::wal;
 
 const LZ4_MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 
-/// The part of page 1 that says how long pages are.
+/// Position of the page size in page 1.
 const PAGE_SIZE: std::ops::Range<usize> = 16..18;
 
 impl Snapshot {
-    /// Who belonged to the cluster.
+    /// Reads the cluster members from the snapshot's metadata.
     pub fn members(&self) -> Result<Vec<Member>> {
         let mut reader = Reader::open(&self.meta)?;
         reader.format()?;
@@ -41,7 +41,7 @@ impl Snapshot {
         members::read(&mut reader)
     }
 
-    /// Makes the databases what they are in the snapshot.
+    /// Restores the databases from the snapshot.
     pub fn restore(&self, databases: &mut Databases) -> Result<()> {
         let mut reader = Reader::open(&self.path)?;
         let begins = if reader.left() < 4 {
@@ -60,9 +60,9 @@ impl Snapshot {
         });
         let mut reader = Reader::new(compressed, self.path.clone(), u64::MAX, true);
         restore(&mut reader, databases)?;
-        // The frame's end has the checksum of all that was unpacked, and is looked at only if one asks for more.
+        // The decoder verifies the content checksum at the end of the frame only on a further read.
         let more = match reader.inner().read(&mut [0]) {
-            // Said below.
+            // Reported below.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => 0,
             more => more.map_err(|error| reader.failed(error))?,
         };
@@ -97,7 +97,7 @@ fn restore_database<R: Read>(reader: &mut Reader<R>, databases: &mut Databases) 
     let name = reader.padded_text()?;
     let main_bytes = reader.u64()?;
     let wal_bytes = reader.u64()?;
-    // It was opened, and nothing was written to it.
+    // The database was opened but never written.
     if main_bytes == 0 && wal_bytes == 0 {
         return Ok(());
     }
@@ -135,7 +135,7 @@ fn restore_database<R: Read>(reader: &mut Reader<R>, databases: &mut Databases) 
     transaction.commit(&begins)
 }
 
-/// The page size that page 1 has. The field is too small for the largest, which is written as 1.
+/// Returns the page size in page 1. The value 1 encodes 65536, which does not fit in the field.
 fn page_bytes(page: &[u8]) -> usize {
     match page.get(PAGE_SIZE) {
         Some([0, 1]) => 65536,
@@ -144,7 +144,7 @@ fn page_bytes(page: &[u8]) -> usize {
     }
 }
 
-/// The file that is unpacked. `FrameDecoder` takes one that ends too early for one that ends.
+/// The compressed input. It records EOF, because `FrameDecoder` treats a truncated frame as complete.
 struct CompressedFile {
     file: FileReader,
     has_ended: bool,

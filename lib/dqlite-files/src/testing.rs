@@ -1,6 +1,6 @@
-//! The contents of dqlite's files, for tests that need a directory.
+//! Builders for dqlite's files, for tests that need a data directory.
 //!
-//! Nothing here is shared with what reads them, so that one mistake cannot hide another.
+//! They share no code with the reader, so that a bug cannot cancel itself out.
 //!
 //! ```
 //! use ferrolite_dqlite_files::testing::{Entry, Frames, page_one, segment};
@@ -24,34 +24,34 @@ use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
 use crate::{Member, Role};
 
-/// How long the pages of dqlite's databases are.
+/// The page size of dqlite's databases.
 pub const PAGE_BYTES: usize = 4096;
 
-/// An entry of the log.
+/// A log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     /// The leader's term.
     pub term: u64,
     /// 1 for a command, 2 for a barrier, 3 for a configuration.
     pub kind: u8,
-    /// What it says.
+    /// The entry's payload.
     pub payload: Vec<u8>,
 }
 
 impl Entry {
-    /// An entry with a command.
+    /// Creates a command entry.
     #[must_use]
     pub fn command(term: u64, command: &[u8]) -> Self {
         Self::new(term, 1, command)
     }
 
-    /// An entry that says nothing.
+    /// Creates a barrier entry.
     #[must_use]
     pub fn barrier(term: u64) -> Self {
         Self::new(term, 2, &[0; 8])
     }
 
-    /// An entry with the cluster's members.
+    /// Creates a configuration entry.
     #[must_use]
     pub fn configuration(term: u64, members: &[Member]) -> Self {
         Self::new(term, 3, &configuration(members))
@@ -71,16 +71,16 @@ impl Entry {
 pub struct Frames {
     /// The database's name.
     pub database: String,
-    /// The transaction's number. Today it is 0.
+    /// The transaction id. Always 0 in current dqlite.
     pub transaction: u64,
-    /// Whether the transaction ends here. Today it does.
+    /// Whether the command commits the transaction. Always true in current dqlite.
     pub commits: bool,
-    /// The pages, by their numbers.
+    /// The page numbers and pages.
     pub pages: Vec<(u64, Vec<u8>)>,
 }
 
 impl Frames {
-    /// A whole transaction.
+    /// Creates a command with a complete transaction.
     #[must_use]
     pub fn new(database: &str, pages: Vec<(u64, Vec<u8>)>) -> Self {
         Self {
@@ -91,7 +91,7 @@ impl Frames {
         }
     }
 
-    /// The command's bytes.
+    /// Encodes the command.
     #[must_use]
     pub fn command(&self) -> Vec<u8> {
         let mut bytes = vec![1, 2, 0, 0, 0, 0, 0, 0];
@@ -115,7 +115,7 @@ impl Frames {
     }
 }
 
-/// The command that gives up a transaction.
+/// Encodes the command that aborts a transaction.
 #[must_use]
 pub fn undo(transaction: u64) -> Vec<u8> {
     let mut bytes = vec![1, 3, 0, 0, 0, 0, 0, 0];
@@ -123,11 +123,11 @@ pub fn undo(transaction: u64) -> Vec<u8> {
     bytes
 }
 
-/// A page 1 that counts `pages`, with some bytes of content.
+/// Builds page 1 with a page count of `pages`, and `content` after the header.
 #[must_use]
 pub fn page_one(pages: u32, content: &[u8]) -> Vec<u8> {
     let mut page = b"SQLite format 3\0".to_vec();
-    // 4096 bytes for each page, WAL mode, nothing reserved; the change counter.
+    // Page size 4096, WAL mode, no reserved bytes, and the change counter.
     page.extend([16, 0, 2, 2, 0, 64, 32, 32, 0, 0, 0, 1]);
     page.extend(pages.to_be_bytes());
     page.resize(92, 0);
@@ -137,13 +137,13 @@ pub fn page_one(pages: u32, content: &[u8]) -> Vec<u8> {
     page
 }
 
-/// A `metadata1` or `metadata2`.
+/// Builds a `metadata1` or `metadata2` file.
 #[must_use]
 pub fn metadata(version: u64, term: u64, voted_for: u64) -> Vec<u8> {
     [1, version, term, voted_for].map(u64::to_le_bytes).concat()
 }
 
-/// A closed segment, or the used part of an open one, with some batches of entries.
+/// Builds a closed segment, or the used part of an open segment.
 #[must_use]
 pub fn segment(batches: &[Vec<Entry>]) -> Vec<u8> {
     let mut bytes = 1_u64.to_le_bytes().to_vec();
@@ -166,7 +166,7 @@ pub fn segment(batches: &[Vec<Entry>]) -> Vec<u8> {
     bytes
 }
 
-/// The `.meta` file of a snapshot.
+/// Builds the `.meta` file of a snapshot.
 #[must_use]
 pub fn snapshot_meta(configuration_index: u64, members: &[Member]) -> Vec<u8> {
     let configuration = configuration(members);
@@ -179,7 +179,7 @@ pub fn snapshot_meta(configuration_index: u64, members: &[Member]) -> Vec<u8> {
     bytes
 }
 
-/// A snapshot: of each database its name, its main file and its `-wal` file.
+/// Builds a snapshot from each database's name, main file and `-wal` file.
 #[must_use]
 pub fn snapshot(databases: &[(&str, Vec<u8>, Vec<u8>)]) -> Vec<u8> {
     let mut bytes = 1_u64.to_le_bytes().to_vec();
@@ -194,10 +194,10 @@ pub fn snapshot(databases: &[(&str, Vec<u8>, Vec<u8>)]) -> Vec<u8> {
     bytes
 }
 
-/// What dqlite makes of a snapshot today.
+/// Compresses a snapshot as current dqlite does.
 ///
 /// # Errors
-/// When it cannot be compressed.
+/// Fails if the LZ4 encoder fails.
 pub fn compressed(snapshot: &[u8]) -> io::Result<Vec<u8>> {
     let info = FrameInfo::new()
         .block_size(BlockSize::Max64KB)
@@ -209,7 +209,7 @@ pub fn compressed(snapshot: &[u8]) -> io::Result<Vec<u8>> {
     Ok(encoder.finish()?)
 }
 
-/// A `-wal` file with some pages, each with the size of the database if a transaction ends there, and else 0.
+/// Builds a `-wal` file. Each frame is a page number, the database size for a commit frame or else 0, and the page.
 #[must_use]
 pub fn wal(frames: &[(u32, u32, Vec<u8>)]) -> Vec<u8> {
     const SALTS: [u8; 8] = *b"saltsalt";
@@ -274,12 +274,12 @@ fn length(length: usize) -> Vec<u8> {
     (length as u64).to_le_bytes().to_vec()
 }
 
-/// A length in four bytes. Tests have no longer ones.
+/// Encodes a length in four bytes, which is enough for tests.
 fn length32(length: usize) -> [u8; 4] {
     u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes()
 }
 
-/// The checksum, bit by bit.
+/// Computes dqlite's CRC bit by bit.
 fn checksum(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0, |sum, byte| {
         (0..8).fold(sum ^ u32::from(*byte) << 24, |sum, _| match sum >> 31 {
@@ -289,6 +289,6 @@ fn checksum(bytes: &[u8]) -> u32 {
     })
 }
 
-// Former names, kept for compatibility.
+// The former name, kept for compatibility.
 #[doc(hidden)]
 pub use self::compressed as packed;

@@ -1,7 +1,8 @@
-//! The write-ahead logs in older snapshots: `-wal` files as SQLite has them, of whole transactions.
+//! The write-ahead logs in older snapshots: SQLite `-wal` files that contain only whole transactions.
 //!
-//! What is wrong with one is an error, where SQLite would take the database as it was before: the snapshot was complete when it got its
-//! name, and an older state than that is none that a node ever had. The layout: <https://www.sqlite.org/fileformat2.html#walformat>.
+//! SQLite ignores a corrupt WAL tail, but here it is an error. The snapshot was complete when it got its name, so an
+//! earlier state is not one that a node ever had. See <https://www.sqlite.org/fileformat2.html#walformat> for the
+//! format.
 
 use std::io::Read;
 
@@ -13,7 +14,7 @@ const HEADER_BYTES: u64 = 32;
 const FRAME_HEADER_BYTES: u64 = 24;
 const MAGIC: u32 = 0x377f_0682;
 
-/// SQLite's checksum of a log: two sums, over words in the order of bytes that the header says.
+/// SQLite's WAL checksum: two running sums over 32-bit words, in the byte order that the header specifies.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Checksum {
     is_big_endian: bool,
@@ -28,7 +29,7 @@ impl Checksum {
         }
     }
 
-    /// Adds some bytes, a multiple of 8.
+    /// Adds `bytes`, whose length must be a multiple of 8, and returns the checksum so far.
     pub fn add(&mut self, bytes: &[u8]) -> [u8; 8] {
         let word = |bytes: [u8; 4]| match self.is_big_endian {
             true => u32::from_be_bytes(bytes),
@@ -45,7 +46,7 @@ impl Checksum {
     }
 }
 
-/// How a log begins.
+/// A WAL header.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Header {
     page_bytes: usize,
@@ -55,7 +56,7 @@ pub(crate) struct Header {
 }
 
 impl Header {
-    /// Reads the header of a log of so many bytes.
+    /// Reads the header of a WAL that is `bytes` long.
     pub fn read<R: Read>(reader: &mut Reader<R>, bytes: u64) -> Result<Self> {
         let place = reader.location();
         let header = reader.array::<32>()?;
@@ -92,12 +93,12 @@ impl Header {
         })
     }
 
-    /// How many pages there are in the log.
+    /// Returns the number of frames in the WAL.
     pub fn pages(&self) -> u64 {
         self.frames
     }
 
-    /// Writes the pages of the log, which the reader stands before, to a database.
+    /// Reads the frames that follow the header and writes their pages to a database.
     pub fn apply<R: Read>(self, reader: &mut Reader<R>, to: &mut Transaction<'_>) -> Result<()> {
         let mut sum = self.sum;
         let mut page = vec![0; self.page_bytes];

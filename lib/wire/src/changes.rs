@@ -1,10 +1,11 @@
-//! What a transaction has changed, as the feed of a database tells it.
+//! Change feed messages: the row and schema changes of transactions.
 //!
-//! A message of the feed, and a record of a node's journal, hold some [`Changes`] of one transaction. They are encoded by
-//! [postcard](https://postcard.jamesmunns.com/wire-format), as `docs/client-protocol.md` has it: rows are small, and whole words for
-//! each value would make them several times as long. A table is described once in a message, before its rows.
+//! A feed message, like a record in a node's journal, holds some [`Changes`] of one transaction. They are encoded with
+//! [postcard](https://postcard.jamesmunns.com/wire-format), as `docs/client-protocol.md` specifies. Rows are small, and
+//! padding each value to a word would make them several times larger. A message describes each table once, before its
+//! rows.
 //!
-//! For people and programs that read no such bytes each change is also a line of JSON ([`json`]).
+//! Each change also has a JSON form; see [`json`].
 
 mod encoding;
 mod history;
@@ -19,70 +20,70 @@ pub use self::history::{FullPosition, History, InvalidPosition};
 pub use self::position::{InvalidBarePosition, Position};
 use crate::{Value, WireError};
 
-/// Some changes of one transaction, in their order. None at all say how far the feed has been read.
+/// Consecutive changes of one transaction. An empty list only reports the feed's progress.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Changes {
-    /// The log entry that committed the transaction.
+    /// The index of the log entry that committed the transaction.
     pub index: u64,
-    /// Whether the transaction has no changes after these.
+    /// Whether these are the transaction's last changes.
     pub is_last: bool,
-    /// When it was committed by the clock of the node that tells it, in microseconds since 1970.
+    /// The commit time by the serving node's clock, in microseconds since the Unix epoch.
     pub time: u64,
-    /// The user who has committed it; none if nobody was logged in, or this is not known.
+    /// The user that committed the transaction, or `None` if there was no login or the user is unknown.
     pub user: Option<Arc<str>>,
-    /// The changes, each with its number in the transaction, from 1.
+    /// The changes, each with its number in the transaction, starting at 1.
     pub changes: Vec<(u64, Change)>,
 }
 
-/// A change.
+/// A change to a database.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Change {
-    /// Of a row.
+    /// A row change.
     Row(RowChange),
-    /// Of the schema.
+    /// A schema change.
     Definition(Definition),
-    /// More has changed than is told: the whole database is to be read anew.
+    /// The changes are not itemized. The consumer must reload the whole database.
     Replaced,
 }
 
-/// A row that came, went, or is another one.
+/// An inserted, updated or deleted row.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RowChange {
-    /// Its table.
+    /// The row's table.
     pub table: Arc<ChangedTable>,
-    /// The row as it was; none if it was inserted.
+    /// The old row, or `None` for an insert.
     pub before: Option<ChangedRow>,
-    /// The row as it is; none if it was deleted.
+    /// The new row, or `None` for a delete.
     pub after: Option<ChangedRow>,
 }
 
-/// All values of a row.
+/// The values of a row.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct ChangedRow {
-    /// Its rowid, unless the table has none.
+    /// The rowid, unless the table has none.
     pub row_id: Option<i64>,
-    /// A value for each column of the table.
+    /// One value for each column of the table.
     pub values: Vec<Value>,
 }
 
-/// A table some of whose rows have changed.
+/// A table with changed rows.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ChangedTable {
-    /// Its name.
+    /// The table's name.
     pub name: String,
-    /// Its columns, those left out that were not asked for.
+    /// The table's columns, limited to those requested.
     pub columns: Vec<ChangedColumn>,
 }
 
 /// A column of a [`ChangedTable`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ChangedColumn {
-    /// Its name.
+    /// The column's name.
     pub name: String,
-    /// Its place in the primary key, from 0, if it is part of that.
+    /// The column's zero-based position in the primary key, if any.
     pub key: Option<u32>,
-    /// Whether its values are computed from others, so that none can be inserted.
+    /// Whether this is a generated column, which cannot be inserted into.
     pub is_generated: bool,
 }
 
@@ -93,16 +94,16 @@ pub struct Definition {
     pub deed: String,
     /// `table`, `index`, `view` or `trigger`.
     pub kind: String,
-    /// Its name.
+    /// The object's name.
     pub name: String,
-    /// The table that it belongs to; of a table, its own name.
+    /// The table that the object belongs to. For a table, this is its own name.
     pub table: String,
-    /// The statement that does the same to a copy of the database.
+    /// The SQL statement that applies the change to a copy of the database.
     pub statement: String,
 }
 
 impl RowChange {
-    /// `insert`, `update` or `delete`.
+    /// Returns `insert`, `update` or `delete`.
     #[must_use]
     pub fn operation(&self) -> &'static str {
         match (&self.before, &self.after) {
@@ -121,7 +122,7 @@ impl RowChange {
 }
 
 impl Changes {
-    /// How far somebody has read who has read the change of this number.
+    /// Returns the feed position after the change with this number.
     #[must_use]
     pub fn position_of(&self, number: u64) -> Position {
         let last = self.changes.last().map(|(number, _)| *number);
@@ -134,7 +135,7 @@ impl Changes {
         }
     }
 
-    /// How far somebody has read who has read all of these.
+    /// Returns the feed position after all of these changes.
     #[must_use]
     pub fn position(&self) -> Position {
         match self.changes.last() {
@@ -144,23 +145,23 @@ impl Changes {
         }
     }
 
-    /// The changes as bytes.
+    /// Encodes the changes.
     ///
     /// # Errors
-    /// [`WireError::TooLarge`].
+    /// Returns [`WireError::TooLarge`] if they exceed the limits of the encoding.
     pub fn encode(&self) -> Result<Bytes, WireError> {
         encoding::encode(self)
     }
 
-    /// Reads what [`encode`](Self::encode) has written.
+    /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
-    /// [`WireError::Changes`].
+    /// Returns [`WireError::Changes`] if the bytes are malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         encoding::decode(bytes).ok_or(WireError::Changes)
     }
 }
 
-// Former names, kept for compatibility.
+// The former name, kept for compatibility.
 #[doc(hidden)]
 pub use self::InvalidBarePosition as NoPosition;

@@ -1,16 +1,15 @@
-//! The numbers that a FAILURE carries.
+//! The error codes of FAILURE responses.
 //!
-//! Most are SQLite's result codes: the low byte is the primary code, the bits above it the extended one
-//! (<https://sqlite.org/rescode.html>). dqlite adds two extended I/O errors about leadership and, from 1001 up,
-//! codes about the protocol itself, which are outside SQLite's range. Ferrolite adds an extended BUSY, numbered in the
-//! same manner as dqlite's.
+//! Most are SQLite's [result codes](https://sqlite.org/rescode.html): the low byte is the primary code, and the higher
+//! bits extend it. dqlite adds two extended I/O errors for leadership, and protocol errors from 1001 up, outside
+//! SQLite's range. Ferrolite adds extended BUSY and RANGE codes, numbered like dqlite's.
 
 use std::fmt;
 
-/// The message of [`ErrorCode::IOERR_NOT_LEADER`] for a text of several statements of which none has taken effect.
+/// The message of [`ErrorCode::IOERR_NOT_LEADER`] for a multi-statement request in which no statement took effect.
 pub const NO_STATEMENT_RUN: &str = "not leader: no statement was run";
 
-/// The code of a FAILURE: an SQLite (extended) result code, or one of the protocol's own.
+/// The code of a FAILURE: an SQLite result code, possibly extended, or a protocol error code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ErrorCode(pub u64);
 
@@ -19,8 +18,8 @@ macro_rules! codes {
         impl ErrorCode {
             $($(#[$doc])* pub const $name: Self = Self($value);)*
 
-            /// The code's usual name, such as `SQLITE_BUSY_SNAPSHOT`; for an unknown extended code the name of
-            /// its primary code, and `UNKNOWN` where that is unknown too.
+            /// Returns the code's symbolic name, such as `SQLITE_BUSY_SNAPSHOT`. An unknown extended code falls back to
+            /// the name of its primary code, and then to `UNKNOWN`.
             pub fn name(self) -> &'static str {
                 match self.0 {
                     $($value => $text,)*
@@ -35,27 +34,27 @@ macro_rules! codes {
 codes! {
     /// Success; dqlite sends it with the message "empty statement".
     OK = 0, "SQLITE_OK";
-    /// A generic error: most often a mistake in the SQL.
+    /// A generic error, usually a mistake in the SQL.
     ERROR = 1, "SQLITE_ERROR";
-    /// An inconsistency inside the engine.
+    /// An internal error in the engine.
     INTERNAL = 2, "SQLITE_INTERNAL";
     /// The operation is not allowed.
     PERM = 3, "SQLITE_PERM";
     /// The operation was aborted.
     ABORT = 4, "SQLITE_ABORT";
-    /// Another connection holds the writer's turn.
+    /// Another connection holds the write lock.
     BUSY = 5, "SQLITE_BUSY";
     /// A conflict inside the same connection or shared cache.
     LOCKED = 6, "SQLITE_LOCKED";
     /// Out of memory.
     NOMEM = 7, "SQLITE_NOMEM";
-    /// A write to something read-only.
+    /// An attempt to write to a read-only database.
     READONLY = 8, "SQLITE_READONLY";
     /// The statement was interrupted.
     INTERRUPT = 9, "SQLITE_INTERRUPT";
     /// Reading or writing storage failed.
     IOERR = 10, "SQLITE_IOERR";
-    /// The database is damaged.
+    /// The database is corrupt.
     CORRUPT = 11, "SQLITE_CORRUPT";
     /// No such database or statement.
     NOTFOUND = 12, "SQLITE_NOTFOUND";
@@ -67,9 +66,9 @@ codes! {
     PROTOCOL = 15, "SQLITE_PROTOCOL";
     /// Unused by SQLite today.
     EMPTY = 16, "SQLITE_EMPTY";
-    /// The schema changed under the statement.
+    /// The schema changed after the statement was prepared.
     SCHEMA = 17, "SQLITE_SCHEMA";
-    /// A text, blob or row exceeds a limit.
+    /// A string, blob or row exceeds a size limit.
     TOOBIG = 18, "SQLITE_TOOBIG";
     /// A constraint would be violated.
     CONSTRAINT = 19, "SQLITE_CONSTRAINT";
@@ -77,7 +76,7 @@ codes! {
     MISMATCH = 20, "SQLITE_MISMATCH";
     /// The interface was misused.
     MISUSE = 21, "SQLITE_MISUSE";
-    /// The platform lacks large files.
+    /// The platform lacks large file support.
     NOLFS = 22, "SQLITE_NOLFS";
     /// Authorization was denied.
     AUTH = 23, "SQLITE_AUTH";
@@ -85,23 +84,25 @@ codes! {
     FORMAT = 24, "SQLITE_FORMAT";
     /// A parameter number is out of range.
     RANGE = 25, "SQLITE_RANGE";
-    /// The server does not have all changes of the database since the position that was asked for. Another may. Ferrolite's own.
+    /// The server does not have all changes since the requested position, but another server may. A Ferrolite
+    /// extension.
     RANGE_CHANGES = 10265, "SQLITE_RANGE_CHANGES";
-    /// The position belongs to another cluster or history, so no server has the changes since. Ferrolite's own.
+    /// The position belongs to another cluster or history, so no server has the changes since. A Ferrolite extension.
     RANGE_HISTORY = 10521, "SQLITE_RANGE_HISTORY";
-    /// The file is no database.
+    /// The file is not a database.
     NOTADB = 26, "SQLITE_NOTADB";
-    /// A statement that was run for its effect has a row to show.
+    /// A statement that was executed without a result set returned a row.
     ROW = 100, "SQLITE_ROW";
     /// A statement has finished.
     DONE = 101, "SQLITE_DONE";
-    /// A statement that needs another process to finish first (recovery of a hot journal).
+    /// Another process is recovering the database.
     BUSY_RECOVERY = 261, "SQLITE_BUSY_RECOVERY";
-    /// A read transaction cannot become a write transaction: its snapshot is no longer the newest.
+    /// A read transaction cannot upgrade to a write transaction, because its snapshot is outdated.
     BUSY_SNAPSHOT = 517, "SQLITE_BUSY_SNAPSHOT";
-    /// The busy timeout passed.
+    /// The busy timeout expired.
     BUSY_TIMEOUT = 773, "SQLITE_BUSY_TIMEOUT";
-    /// What this node has is older than the reader allows: ask another, or later, or allow more. Ferrolite's own.
+    /// This node's data is staler than the reader allows. Retry on another node, later, or with a higher limit. A
+    /// Ferrolite extension.
     BUSY_TOO_STALE = 10245, "SQLITE_BUSY_TOO_STALE";
     /// A read from storage failed.
     IOERR_READ = 266, "SQLITE_IOERR_READ";
@@ -113,7 +114,7 @@ codes! {
     READONLY_DBMOVED = 1032, "SQLITE_READONLY_DBMOVED";
     /// A CHECK constraint failed.
     CONSTRAINT_CHECK = 275, "SQLITE_CONSTRAINT_CHECK";
-    /// A commit hook refused.
+    /// A commit hook rejected the transaction.
     CONSTRAINT_COMMITHOOK = 531, "SQLITE_CONSTRAINT_COMMITHOOK";
     /// A foreign key has no parent row, or a parent row still has children.
     CONSTRAINT_FOREIGNKEY = 787, "SQLITE_CONSTRAINT_FOREIGNKEY";
@@ -129,26 +130,25 @@ codes! {
     CONSTRAINT_ROWID = 2579, "SQLITE_CONSTRAINT_ROWID";
     /// A value does not fit the column of a STRICT table.
     CONSTRAINT_DATATYPE = 3091, "SQLITE_CONSTRAINT_DATATYPE";
-    /// This node is not the leader: nothing of the request took effect, ask the leader.
+    /// This node is not the leader. The request had no effect and can be retried on the leader.
     IOERR_NOT_LEADER = 10250, "SQLITE_IOERR_NOT_LEADER";
-    /// The leader lost its office while the write was on its way: whether it took effect is unknown.
+    /// The node lost leadership while replicating the write. The write may or may not have taken effect.
     IOERR_LEADERSHIP_LOST = 10506, "SQLITE_IOERR_LEADERSHIP_LOST";
-    /// A breach of the protocol.
+    /// A protocol violation.
     PROTO = 1001, "DQLITE_PROTO";
-    /// No such thing.
+    /// The requested item does not exist.
     DQLITE_NOTFOUND = 1002, "DQLITE_NOTFOUND";
     /// The request cannot be parsed.
     PARSE = 1005, "DQLITE_PARSE";
 }
 
 impl ErrorCode {
-    /// Whether the code is the protocol's own, not one of SQLite's: the three of dqlite, which a plain look at
-    /// the low byte would take for extended codes of something else.
+    /// Returns whether this is one of dqlite's protocol error codes. Their low byte is not an SQLite primary code.
     pub fn is_protocol(self) -> bool {
         (1001..=1005).contains(&self.0)
     }
 
-    /// The primary result code: the low byte of one of SQLite's codes, the code itself if it is the protocol's.
+    /// Returns the primary result code: the low byte of an SQLite code, or a protocol error code unchanged.
     #[must_use]
     pub fn primary(self) -> Self {
         if self.is_protocol() {
@@ -158,12 +158,12 @@ impl ErrorCode {
         }
     }
 
-    /// Whether another connection was in the way: `SQLITE_BUSY` in any of its extended forms.
+    /// Returns whether this is `SQLITE_BUSY` or one of its extended codes.
     pub fn is_busy(self) -> bool {
         self.primary() == Self::BUSY
     }
 
-    /// Whether a constraint was violated, of whichever kind.
+    /// Returns whether this is a constraint violation of any kind.
     pub fn is_constraint(self) -> bool {
         self.primary() == Self::CONSTRAINT
     }

@@ -1,17 +1,16 @@
-//! What can go wrong when bytes become messages, or messages bytes.
+//! Encoding and decoding errors.
 
 use crate::ErrorCode;
 
-/// A message that could not be decoded or encoded.
+/// An error while encoding or decoding a message.
 ///
-/// Decoding errors say which rule of the protocol the bytes broke; they never depend on how the bytes were
-/// split over reads. A server answers most of them with a FAILURE carrying [`WireError::failure_code`], and
-/// closes the connection when [`WireError::is_fatal`], because after such an error it no longer knows where the
-/// next message starts.
+/// A decoding error names the protocol rule that was violated. It never depends on how the bytes were split across
+/// reads. A server responds to most errors with a FAILURE that carries [`WireError::failure_code`]. It closes the
+/// connection if [`WireError::is_fatal`], because the start of the next message is then unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WireError {
-    /// The first word of a connection is not a protocol version this codec knows.
+    /// The first word of a connection is not a known protocol version.
     #[error("unknown protocol version {0:#018x} (is this a dqlite client?)")]
     UnknownVersion(u64),
     /// A header announces a body larger than the caller allows.
@@ -22,18 +21,18 @@ pub enum WireError {
         /// The caller's limit in bytes.
         limit_bytes: u64,
     },
-    /// The body handed to the decoder is not as long as its header says.
+    /// The body's length does not match its header.
     #[error("a body of {found_bytes} bytes came with a header that says {expected_bytes}")]
     BodyLength {
-        /// The length in bytes by the header.
+        /// The length in bytes according to the header.
         expected_bytes: u64,
-        /// The length in bytes of the body.
+        /// The actual length in bytes.
         found_bytes: u64,
     },
-    /// No request has this type.
+    /// The request type is unknown.
     #[error("unrecognized request type {0}")]
     UnknownRequest(u8),
-    /// No response has this type.
+    /// The response type is unknown.
     #[error("unrecognized response type {0}")]
     UnknownResponse(u8),
     /// The message type exists, but not with this schema.
@@ -44,16 +43,16 @@ pub enum WireError {
         /// The schema of the header.
         schema: u8,
     },
-    /// The request asks for an answer format that does not exist.
+    /// The request specifies an unknown response format.
     #[error("unrecognized format {0}")]
     UnknownFormat(u64),
     /// The body ends inside a field.
     #[error("the message ends inside {0}")]
     Truncated(&'static str),
-    /// A text has no terminating NUL inside the body.
+    /// A string has no terminating NUL inside the body.
     #[error("a text is not NUL-terminated")]
     UnterminatedText,
-    /// A text that must be UTF-8 is not.
+    /// A string is not valid UTF-8.
     #[error("a text is not UTF-8")]
     InvalidUtf8,
     /// A count is larger than what the rest of the body can hold.
@@ -61,22 +60,22 @@ pub enum WireError {
     CountTooLarge {
         /// What is counted.
         what: &'static str,
-        /// The count as it stands in the message.
+        /// The count in the message.
         count: u64,
     },
-    /// A value carries a type code that the protocol does not have.
+    /// A value has an unknown type code.
     #[error("unknown value type {0}")]
     UnknownValueType(u8),
     /// A role other than voter, standby and spare.
     #[error("unknown role {0}")]
     UnknownRole(u64),
-    /// What tells of changes makes no sense.
+    /// A change feed message is malformed.
     #[error("a message about changes cannot be read")]
     Changes,
-    /// A batch of rows stops without its end word.
+    /// A batch of rows lacks its end word.
     #[error("a batch of rows has no end word")]
     MissingEndWord,
-    /// A text to encode holds a NUL, which the protocol has no way to carry.
+    /// A string to encode contains a NUL, which the protocol cannot represent.
     #[error("a text with a NUL character cannot be sent; send it as a blob")]
     NulInText,
     /// A row does not have one value per column.
@@ -94,7 +93,7 @@ pub enum WireError {
 }
 
 impl WireError {
-    /// The code that a server puts into the FAILURE answering a request with this error.
+    /// Returns the code of the FAILURE with which a server reports this error.
     pub fn failure_code(&self) -> ErrorCode {
         match self {
             Self::UnknownVersion(_) | Self::BodyTooLarge { .. } | Self::BodyLength { .. } => {
@@ -106,8 +105,7 @@ impl WireError {
         }
     }
 
-    /// Whether the connection is of no use any more: the position of the next message is unknown, or will not
-    /// be waited for.
+    /// Returns whether the connection must be closed, because the start of the next message is unknown or too far away.
     pub fn is_fatal(&self) -> bool {
         matches!(
             self,
@@ -115,7 +113,7 @@ impl WireError {
         )
     }
 
-    /// Whether the error lies in what the caller wanted to send, not in what a peer sent.
+    /// Returns whether the error is in the caller's outgoing message rather than in a received one.
     pub fn is_encoding(&self) -> bool {
         matches!(
             self,

@@ -1,8 +1,7 @@
-//! Fields: what bodies are made of. Words, texts and blobs, each padded to a whole word.
+//! Encoding of body fields: integers, strings and blobs, each padded to a whole word.
 //!
-//! A [`Reader`] walks over a body it shares; a blob that it yields is a slice of the same memory. It checks every
-//! length against what is left before it uses it, and it never allocates in proportion to a number that the
-//! message merely claims.
+//! A [`Reader`] shares the body's memory and returns blobs as slices of it. It checks every length against the
+//! remaining bytes, and never allocates based on an unchecked count.
 
 use std::ffi::CStr;
 
@@ -11,13 +10,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::frame::WORD_BYTES;
 use crate::{Header, WireError};
 
-/// A length in memory as it goes onto the wire.
+/// Converts a length to its wire type.
 pub(crate) fn len_u64(len: usize) -> u64 {
     // No platform has a usize wider than 64 bits.
     u64::try_from(len).unwrap_or(u64::MAX)
 }
 
-/// How many zero bytes follow `len` bytes up to the next word.
+/// Returns the number of zero bytes that pad `len` bytes to a whole word.
 pub(crate) fn padding(len: usize) -> usize {
     len.wrapping_neg() % WORD_BYTES
 }
@@ -38,17 +37,17 @@ impl Reader {
         self.body.get(self.position..).unwrap_or_default()
     }
 
-    /// How many bytes are left.
+    /// Returns the number of unread bytes.
     pub(crate) fn remaining(&self) -> usize {
         self.body.len().saturating_sub(self.position)
     }
 
-    /// The next word, without moving past it.
+    /// Returns the next word without consuming it.
     pub(crate) fn peek_word(&self) -> Option<[u8; WORD_BYTES]> {
         self.rest().first_chunk().copied()
     }
 
-    /// Moves on by `len` bytes and returns where they start.
+    /// Consumes `len` bytes and returns their offset.
     fn advance(&mut self, len: usize, what: &'static str) -> Result<usize, WireError> {
         if len > self.remaining() {
             return Err(WireError::Truncated(what));
@@ -83,18 +82,18 @@ impl Reader {
         self.array(what).map(i64::from_le_bytes)
     }
 
-    /// `len` bytes as they are, without padding.
+    /// Reads `len` raw bytes, without padding.
     pub(crate) fn bytes(&mut self, len: usize, what: &'static str) -> Result<Bytes, WireError> {
         let start = self.advance(len, what)?;
         Ok(self.body.slice(start..start + len))
     }
 
-    /// Moves to the next whole word, counted from the start of the body.
+    /// Skips to the next word boundary of the body.
     pub(crate) fn align(&mut self, what: &'static str) -> Result<(), WireError> {
         self.advance(padding(self.position), what).map(drop)
     }
 
-    /// A NUL-terminated text's bytes, NUL and padding consumed.
+    /// Reads the bytes of a NUL-terminated string, and skips the NUL and the padding.
     pub(crate) fn text_bytes(&mut self) -> Result<Bytes, WireError> {
         let text =
             CStr::from_bytes_until_nul(self.rest()).map_err(|_| WireError::UnterminatedText)?;
@@ -104,7 +103,7 @@ impl Reader {
         Ok(bytes)
     }
 
-    /// A text that has to be UTF-8.
+    /// Reads a string that must be valid UTF-8.
     pub(crate) fn text(&mut self) -> Result<String, WireError> {
         let bytes = self.text_bytes()?;
         match std::str::from_utf8(&bytes) {
@@ -113,7 +112,7 @@ impl Reader {
         }
     }
 
-    /// A blob: its length, its bytes (shared with the body), its padding.
+    /// Reads a length-prefixed, padded blob. The result shares the body's memory.
     pub(crate) fn blob(&mut self) -> Result<Bytes, WireError> {
         let len = self.u64("a blob's length")?;
         let len = usize::try_from(len).map_err(|_| WireError::Truncated("a blob"))?;
@@ -122,7 +121,7 @@ impl Reader {
         Ok(bytes)
     }
 
-    /// A `u64` count of things that take at least `min_bytes` each, checked against what is left.
+    /// Reads a `u64` count, and checks that the rest of the body can hold that many items of `min_bytes` each.
     pub(crate) fn count(
         &mut self,
         what: &'static str,
@@ -144,7 +143,7 @@ pub(crate) fn put_u64(out: &mut BytesMut, value: u64) {
     out.put_u64_le(value);
 }
 
-/// A text; fails if it holds the very byte that ends it.
+/// Writes a string. Fails if it contains a NUL.
 pub(crate) fn put_text(out: &mut BytesMut, text: &str) -> Result<(), WireError> {
     if contains_nul(text) {
         return Err(WireError::NulInText);
@@ -153,7 +152,7 @@ pub(crate) fn put_text(out: &mut BytesMut, text: &str) -> Result<(), WireError> 
     Ok(())
 }
 
-/// A text that has to go out in any case: cut at a NUL.
+/// Writes a string that must be sent regardless, truncating it at the first NUL.
 pub(crate) fn put_text_truncated(out: &mut BytesMut, text: &str) {
     put_terminated(out, text.split('\0').next().unwrap_or_default());
 }
@@ -165,7 +164,7 @@ fn put_terminated(out: &mut BytesMut, text: &str) {
     out.put_bytes(0, zeros);
 }
 
-/// Whether a text holds a NUL. Without an early exit the loop is vectorized.
+/// Returns whether a string contains a NUL. The loop has no early exit so that it is vectorized.
 pub(crate) fn contains_nul(text: &str) -> bool {
     text.bytes().fold(false, |found, byte| found | (byte == 0))
 }
@@ -178,7 +177,7 @@ pub(crate) fn put_blob(out: &mut BytesMut, blob: &[u8]) {
     out.put_bytes(0, zeros);
 }
 
-/// Appends a message whose body `write` appends, and fills in its header. On an error `out` is as it was.
+/// Appends a message whose body `write` produces, and fills in its header. On error, `out` is unchanged.
 pub(crate) fn put_message(
     out: &mut BytesMut,
     kind: u8,
@@ -194,7 +193,7 @@ pub(crate) fn put_message(
     written
 }
 
-/// Fills in the header of the message that starts at `start` and ends where the buffer ends.
+/// Fills in the header of the message that spans from `start` to the end of the buffer.
 pub(crate) fn seal_message(
     out: &mut BytesMut,
     start: usize,
@@ -205,7 +204,7 @@ pub(crate) fn seal_message(
     put_header(out, start, body_len, kind, schema)
 }
 
-/// Fills in the header at `start`, of a message whose body has, or will have, so many bytes.
+/// Fills in the header at `start` for a body of `body_len` bytes, which need not be written yet.
 pub(crate) fn put_header(
     out: &mut BytesMut,
     start: usize,

@@ -1,21 +1,20 @@
-//! The outermost layer: the first word of a connection, and the header word before every body.
+//! Framing: the version word that opens a connection, and the header before each message body.
 //!
-//! Everything else of the protocol lives inside a body, so this is the only place where a reader has to decide
-//! how many bytes to wait for. The length is the peer's word: it is checked against the caller's limit before
-//! anything is reserved for it, and [`Progress::Partial`] suggests growing the buffer in steps that follow what
-//! has really arrived, so that announcing much costs the announcer as much as sending it.
+//! This is the only layer that decides how many bytes to wait for. The announced length is untrusted, so it is checked
+//! against the caller's limit before any allocation. [`Progress::Partial`] suggests growing the buffer in proportion to
+//! the bytes received, so a peer cannot cause a large allocation without sending the data.
 
 use bytes::{Buf, Bytes, BytesMut};
 
 use crate::WireError;
 
-/// The unit of the protocol's layout, in bytes.
+/// The size of a protocol word in bytes.
 pub const WORD_BYTES: usize = 8;
 
-/// A limit for request bodies that lets a blob of 100 MB through, in bytes.
+/// The default limit for request bodies in bytes. It admits a blob of 100 MB.
 pub const DEFAULT_MAX_BODY_BYTES: u64 = 128 * 1024 * 1024 + 64 * 1024;
 
-/// The smallest step in which a buffer should grow, in bytes.
+/// The minimum step for growing a buffer, in bytes.
 const GROWTH_STEP_BYTES: u64 = 64 * 1024;
 
 /// The protocol version that a connection opens with.
@@ -24,7 +23,7 @@ pub enum Version {
     /// Version 1, the current one.
     #[default]
     One,
-    /// The version from before dqlite 1.0: LEADER is answered with an address alone.
+    /// The version before dqlite 1.0, whose LEADER response contains only an address.
     Legacy,
 }
 
@@ -32,10 +31,11 @@ impl Version {
     const ONE_WORD: u64 = 1;
     const LEGACY_WORD: u64 = 0x8610_4dd7_6043_3fe5;
 
-    /// Reads the first word of a connection.
+    /// Decodes the first word of a connection.
     ///
     /// # Errors
-    /// [`WireError::UnknownVersion`] for any other word: an HTTP request, noise, a client of a later protocol.
+    /// Returns [`WireError::UnknownVersion`] for any other word, such as the start of an HTTP request or a later
+    /// protocol version.
     pub fn decode(word: [u8; WORD_BYTES]) -> Result<Self, WireError> {
         match u64::from_le_bytes(word) {
             Self::ONE_WORD => Ok(Self::One),
@@ -44,7 +44,7 @@ impl Version {
         }
     }
 
-    /// The word to open a connection with.
+    /// Encodes the first word of a connection.
     pub fn encode(self) -> [u8; WORD_BYTES] {
         match self {
             Self::One => Self::ONE_WORD.to_le_bytes(),
@@ -58,7 +58,7 @@ impl Version {
 pub struct Header {
     /// The length of the body in words of eight bytes.
     pub words: u32,
-    /// What the body is: a request type or a response type, by direction.
+    /// The message type: a request or response type, depending on the direction.
     pub kind: u8,
     /// The version of the body's layout.
     pub schema: u8,
@@ -68,7 +68,7 @@ impl Header {
     /// The length of an encoded header in bytes.
     pub const LEN_BYTES: usize = WORD_BYTES;
 
-    /// Reads a header. Every word is one; the unused bytes are ignored, as they may mean something one day.
+    /// Decodes a header. Any word is valid. The unused bytes are reserved and ignored.
     pub fn decode(word: [u8; Self::LEN_BYTES]) -> Self {
         let [w0, w1, w2, w3, kind, schema, _, _] = word;
         Self {
@@ -78,13 +78,13 @@ impl Header {
         }
     }
 
-    /// The header as it goes onto the wire.
+    /// Encodes the header.
     pub fn encode(self) -> [u8; Self::LEN_BYTES] {
         let [w0, w1, w2, w3] = self.words.to_le_bytes();
         [w0, w1, w2, w3, self.kind, self.schema, 0, 0]
     }
 
-    /// The length of the body in bytes, at most 32 GiB.
+    /// Returns the length of the body in bytes, at most 32 GiB.
     pub fn body_len_bytes(self) -> u64 {
         u64::from(self.words) * 8
     }
@@ -92,7 +92,7 @@ impl Header {
     /// Checks the body's length against a limit in bytes.
     ///
     /// # Errors
-    /// [`WireError::BodyTooLarge`] if it is exceeded.
+    /// Returns [`WireError::BodyTooLarge`] if the limit is exceeded.
     pub fn check_limit(self, limit_bytes: u64) -> Result<(), WireError> {
         let len_bytes = self.body_len_bytes();
         if len_bytes > limit_bytes {
@@ -104,7 +104,7 @@ impl Header {
         Ok(())
     }
 
-    /// Checks that a body is as long as this header says.
+    /// Checks that a body's length matches this header.
     pub(crate) fn check_body(self, body: &Bytes) -> Result<(), WireError> {
         let found_bytes = u64::try_from(body.len()).unwrap_or(u64::MAX);
         if found_bytes != self.body_len_bytes() {
@@ -117,25 +117,25 @@ impl Header {
     }
 }
 
-/// What a buffer of received bytes holds at its front.
+/// The result of [`take_message`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Progress {
-    /// A whole message; its bytes have left the buffer.
+    /// A complete message, which has been removed from the buffer.
     Message(Header, Bytes),
-    /// The beginning of a message, or nothing.
+    /// The buffer is empty or holds an incomplete message.
     Partial {
-        /// How many more bytes to make room for before the next read: never more than the message still needs
-        /// plus one step, and in proportion to what has arrived of it.
+        /// The number of bytes to reserve before the next read. It is proportional to the bytes received so far, and
+        /// exceeds the rest of the message by at most one step.
         reserve_bytes: usize,
     },
 }
 
-/// Takes one message off the front of a buffer.
+/// Removes one message from the front of a buffer.
 ///
-/// The body is split off, not copied: it shares the buffer's memory.
+/// The body shares the buffer's memory and is not copied.
 ///
 /// # Errors
-/// [`WireError::BodyTooLarge`] when the header announces more than `limit_bytes`; the buffer is left alone.
+/// Returns [`WireError::BodyTooLarge`] if the header announces more than `limit_bytes`. The buffer is then unchanged.
 pub fn take_message(buffer: &mut BytesMut, limit_bytes: u64) -> Result<Progress, WireError> {
     let Some(word) = buffer.first_chunk::<{ Header::LEN_BYTES }>() else {
         return Ok(Progress::Partial {
@@ -146,7 +146,7 @@ pub fn take_message(buffer: &mut BytesMut, limit_bytes: u64) -> Result<Progress,
     header.check_limit(limit_bytes)?;
     let arrived_bytes = u64::try_from(buffer.len() - Header::LEN_BYTES).unwrap_or(u64::MAX);
     let missing_bytes = header.body_len_bytes().saturating_sub(arrived_bytes);
-    // A body that is all here has a length that fits a usize; the conversion fails only where it is not here.
+    // The length of a fully received body always fits in a `usize`.
     if let (0, Ok(len)) = (missing_bytes, usize::try_from(header.body_len_bytes())) {
         buffer.advance(Header::LEN_BYTES);
         return Ok(Progress::Message(header, buffer.split_to(len).freeze()));
@@ -162,7 +162,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// The two versions are told apart, and an HTTP request is no version.
+    /// Both versions are recognized, and an HTTP request is rejected.
     #[test]
     fn first_word() {
         for version in [Version::One, Version::Legacy] {
@@ -172,7 +172,7 @@ mod tests {
         assert!(err.is_fatal());
     }
 
-    /// Messages come off one after the other, however the bytes were cut.
+    /// Messages are extracted in order, however the bytes are split across reads.
     #[test]
     fn messages_from_any_cut() {
         let header = Header {
@@ -198,7 +198,7 @@ mod tests {
         }
     }
 
-    /// An announced length reserves little until bytes arrive, and too large a one is refused by its header.
+    /// Little memory is reserved until bytes arrive, and an oversized message is rejected by its header alone.
     #[test]
     fn announced_lengths_cost_nothing() {
         let header = Header {

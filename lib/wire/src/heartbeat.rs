@@ -1,8 +1,9 @@
-//! Heartbeats, by which a client distinguishes a long statement from a connection that has gone silent.
+//! Heartbeats, which let a client distinguish a long-running statement from a dead connection.
 //!
-//! A client requests them with [`REQUEST`], a LEADER request whose otherwise unused word has a fixed value. A server that supports
-//! heartbeats sends one before its answer; any other server sees an ordinary LEADER request. From then on the server sends a
-//! [`MESSAGE`] every [`INTERVAL`] while it receives or executes a request. Heartbeats are not answers, and clients skip them.
+//! A client enables them with [`REQUEST`], a LEADER request whose otherwise unused word has a fixed value. A server
+//! that supports heartbeats sends one before its response; any other server sees an ordinary LEADER request. From then
+//! on, the server sends a [`MESSAGE`] every [`INTERVAL`] while it receives or executes a request. Heartbeats are not
+//! responses, and clients skip them.
 
 use std::time::Duration;
 

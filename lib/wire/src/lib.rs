@@ -1,21 +1,21 @@
 //! The client protocol of dqlite and Ferrolite, as a codec without I/O.
 //!
-//! # The protocol in one page
-//! A connection opens with one word, the protocol [`Version`]. Then messages go back and forth, each a
-//! [`Header`] word and a body of whole words: requests from the client, and for every request one response, in
-//! order; only ROWS, EXPORT_PAGES and CHANGES may take several messages to say it all. Everything is little-endian and
-//! laid out in words of eight bytes, so a reader never meets a number across a word's edge.
+//! # The protocol
+//! A connection opens with one word, the protocol [`Version`]. Each following message is a [`Header`] word and a body
+//! of whole words. The server sends one response for each request, in order. Only ROWS, EXPORT_PAGES and CHANGES
+//! responses can span several messages. All data is little-endian and aligned to words of eight bytes, so no number
+//! crosses a word boundary.
 //!
 //! # The crate
-//! Both directions are here, since a server decodes what a client encodes. Bytes become messages in two steps:
-//! [`take_message`] cuts a message off a buffer of received bytes, and [`decode_request`] or [`decode_response`]
-//! reads its body. [`Request::encode`] and [`Response::encode`] append to a buffer. A long result is encoded while
-//! it is stepped through, by [`RowsEncoder`].
+//! The crate encodes and decodes both requests and responses. Decoding takes two steps: [`take_message`] splits a
+//! message off a receive buffer, and [`decode_request`] or [`decode_response`] parses its body. [`Request::encode`] and
+//! [`Response::encode`] append to a buffer. [`RowsEncoder`] encodes a long result incrementally.
 //!
-//! What it promises: no bytes make it panic; it reserves no memory for what a message merely claims to hold;
-//! it keeps no state between messages; a blob in a received message is a slice of that message, not a copy. What
-//! is absent on purpose: sockets, clocks, limits of its own (they are arguments), and the protocol's *behaviour*,
-//! which `docs/client-protocol.md` describes and the server and the client live up to.
+//! The codec never panics on any input, never allocates based on unchecked lengths, and keeps no state between
+//! messages. Blobs in a received message are slices of it, not copies.
+//!
+//! Sockets, clocks and limits are left to the caller. So is the protocol's behaviour, which `docs/client-protocol.md`
+//! specifies and the server and client implement.
 //!
 //! # Example
 //! ```

@@ -1,23 +1,23 @@
-//! Nodes as the protocol describes them.
+//! Cluster nodes and their roles in protocol messages.
 
 use bytes::BytesMut;
 
 use crate::WireError;
 use crate::field::{Reader, put_text, put_u64};
 
-/// What a node does in the cluster.
+/// A node's role in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Role {
     /// Replicates, votes, and may lead.
     Voter,
-    /// Replicates and has no vote.
+    /// Replicates, but does not vote.
     Standby,
     /// Neither replicates nor votes.
     Spare,
 }
 
 impl Role {
-    /// The role's number on the wire.
+    /// Returns the role's wire code.
     pub fn code(self) -> u64 {
         match self {
             Self::Voter => 0,
@@ -26,10 +26,10 @@ impl Role {
         }
     }
 
-    /// The role with this number.
+    /// Returns the role with this wire code.
     ///
     /// # Errors
-    /// [`WireError::UnknownRole`] for any number above 2.
+    /// Returns [`WireError::UnknownRole`] for any code above 2.
     pub fn from_code(code: u64) -> Result<Self, WireError> {
         match code {
             0 => Ok(Self::Voter),
@@ -39,7 +39,7 @@ impl Role {
         }
     }
 
-    /// The role's name in lower case.
+    /// Returns the role's name in lower case.
     pub fn name(self) -> &'static str {
         match self {
             Self::Voter => "voter",
@@ -60,9 +60,9 @@ impl std::fmt::Display for Role {
 pub struct NodeInfo {
     /// The id that the node was added with.
     pub id: u64,
-    /// The address at which its peers and clients reach it, as `HOST:PORT`.
+    /// The address at which peers and clients reach the node, as `HOST:PORT`.
     pub address: String,
-    /// Its role. Format 0 does not carry it: a node decoded from that format is taken for a voter.
+    /// The node's role. Format 0 has no roles, so its nodes decode as voters.
     pub role: Role,
 }
 
@@ -76,7 +76,7 @@ pub enum NodesFormat {
 }
 
 impl NodesFormat {
-    /// The format's number on the wire.
+    /// Returns the format's wire code.
     pub fn code(self) -> u64 {
         match self {
             Self::V0 => 0,
@@ -84,10 +84,10 @@ impl NodesFormat {
         }
     }
 
-    /// The format with this number.
+    /// Returns the format with this wire code.
     ///
     /// # Errors
-    /// [`WireError::UnknownFormat`] for any number above 1.
+    /// Returns [`WireError::UnknownFormat`] for any code above 1.
     pub fn from_code(code: u64) -> Result<Self, WireError> {
         match code {
             0 => Ok(Self::V0),

@@ -1,7 +1,7 @@
-//! Requests: what a client asks of a server.
+//! Client requests and their encoding.
 //!
-//! The types up to 19 are dqlite's. Those from 192 on are Ferrolite's own, in a range that dqlite does not use:
-//! a dqlite server answers them with a FAILURE and goes on. `docs/client-protocol.md` has the table.
+//! Types up to 19 are dqlite's. Types from 192 up are Ferrolite extensions. dqlite does not use that range: it responds
+//! with a FAILURE and keeps the connection open. `docs/client-protocol.md` lists all types.
 
 use bytes::{Bytes, BytesMut};
 
@@ -46,33 +46,33 @@ mod kind {
     pub(super) const EXPORT_POSITION: u8 = 204;
 }
 
-/// The bit of DATABASES' flags that allows a stale list.
+/// The DATABASES flag that allows a stale list.
 const DATABASES_STALE: u64 = 1;
-/// The bit of IMPORT's flags that lets it replace a database that exists.
+/// The IMPORT flag that allows replacing an existing database.
 const IMPORT_REPLACE: u64 = 1;
-/// The bit of PREPARE_IMPORT's flags that lets bytes be lost that are no text.
+/// The PREPARE_IMPORT flag that allows replacing invalid bytes in text values.
 const IMPORT_LOSSY: u64 = 1;
-/// The bits of CHANGES' flags: the feed begins with the oldest change that is kept, or after a position; and it ends with what has been
-/// committed by now; its client reads who has made the changes.
+/// The CHANGES flags: start at the oldest retained change, start after a position, stop at the current commit, and
+/// include user names.
 const CHANGES_FROM_FIRST: u64 = 1;
 const CHANGES_FROM_POSITION: u64 = 2;
 const CHANGES_UNTIL_NOW: u64 = 4;
 const CHANGES_WITH_USERS: u64 = 8;
-/// Most names that PREPARE_IMPORT and CHANGES take.
+/// Maximum number of names in a list of PREPARE_IMPORT or CHANGES.
 const MAX_NAMES: u64 = 4096;
 
-/// A request of a client.
+/// A client request.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Request {
-    /// Who leads? Answered by [`Response::Leader`](crate::Response::Leader) on any node.
+    /// Requests the current leader. Any node responds with [`Response::Leader`](crate::Response::Leader).
     Leader,
-    /// A client introduces itself. Answered by [`Response::Welcome`](crate::Response::Welcome).
+    /// Registers the client. The response is [`Response::Welcome`](crate::Response::Welcome).
     Client {
-        /// A number of the client's choice.
+        /// An id that the client chooses.
         id: u64,
     },
-    /// Opens a database, creating it if it is new. Answered by [`Response::Database`](crate::Response::Database).
+    /// Opens a database, creating it if necessary. The response is [`Response::Database`](crate::Response::Database).
     Open {
         /// The database's name in the cluster.
         name: String,
@@ -81,41 +81,43 @@ pub enum Request {
         /// The name of a VFS; servers ignore it.
         vfs: String,
     },
-    /// Prepares a statement. Answered by [`Response::Statement`](crate::Response::Statement).
+    /// Prepares a statement. The response is [`Response::Statement`](crate::Response::Statement).
     Prepare {
         /// The open database.
         db: u64,
         /// The statement's text.
         sql: String,
-        /// Whether the answer shall say where the text's unparsed rest begins (schema 1).
+        /// Whether the response should include the offset of the unparsed tail of `sql` (schema 1).
         with_tail: bool,
     },
-    /// Runs a prepared statement for its effect. Answered by [`Response::Result`](crate::Response::Result).
+    /// Executes a prepared statement without returning rows. The response is
+    /// [`Response::Result`](crate::Response::Result).
     Exec {
         /// The open database.
         db: u32,
         /// The prepared statement.
         stmt: u32,
-        /// The parameters, the first one first.
+        /// The parameters, in order.
         params: Vec<Value>,
     },
-    /// Runs a prepared statement for its rows. Answered by one or more [`Response::Rows`](crate::Response::Rows).
+    /// Runs a prepared query. The response is one or more [`Response::Rows`](crate::Response::Rows).
     Query {
         /// The open database.
         db: u32,
         /// The prepared statement.
         stmt: u32,
-        /// The parameters, the first one first.
+        /// The parameters, in order.
         params: Vec<Value>,
     },
-    /// Drops a prepared statement. Answered by [`Response::Empty`](crate::Response::Empty).
+    /// Finalizes a prepared statement. The response is [`Response::Empty`](crate::Response::Empty).
     Finalize {
         /// The open database.
         db: u32,
         /// The prepared statement.
         stmt: u32,
     },
-    /// Runs every statement of a text. Answered by the [`Response::Result`](crate::Response::Result) of the last.
+    /// Executes one or more statements. The response is the [`Response::Result`](crate::Response::Result) of the last
+    /// one.
     ExecSql {
         /// The open database.
         db: u64,
@@ -124,169 +126,170 @@ pub enum Request {
         /// The parameters of the first statement.
         params: Vec<Value>,
     },
-    /// Runs one statement for its rows. Answered by one or more [`Response::Rows`](crate::Response::Rows).
+    /// Runs one query. The response is one or more [`Response::Rows`](crate::Response::Rows).
     QuerySql {
         /// The open database.
         db: u64,
         /// The statement's text.
         sql: String,
-        /// The parameters, the first one first.
+        /// The parameters, in order.
         params: Vec<Value>,
     },
-    /// Ends the query that is running on this connection. Answered by [`Response::Empty`](crate::Response::Empty)
-    /// after whatever the query still had to say.
+    /// Interrupts the query that is running on this connection. The response is
+    /// [`Response::Empty`](crate::Response::Empty), after the query's remaining messages.
     Interrupt {
         /// The open database.
         db: u64,
     },
-    /// Turns the connection into one between peers.
+    /// Turns the connection into a peer connection.
     Connect {
-        /// The id of the node that connects.
+        /// The id of the connecting node.
         id: u64,
-        /// Its address.
+        /// The address of the connecting node.
         address: String,
     },
-    /// Adds a node as a spare. Answered by [`Response::Empty`](crate::Response::Empty).
+    /// Adds a node as a spare. The response is [`Response::Empty`](crate::Response::Empty).
     Add {
         /// The new node's id.
         id: u64,
-        /// Its address.
+        /// The new node's address.
         address: String,
     },
-    /// Gives a node a role. Answered by [`Response::Empty`](crate::Response::Empty) once that is committed.
+    /// Assigns a role to a node. The response is [`Response::Empty`](crate::Response::Empty), once the change is
+    /// committed.
     Assign {
         /// The node's id.
         id: u64,
-        /// Its new role. An old client that sends none means a voter.
+        /// The new role. Old clients omit it, which means voter.
         role: Role,
     },
-    /// Removes a node. Answered by [`Response::Empty`](crate::Response::Empty).
+    /// Removes a node. The response is [`Response::Empty`](crate::Response::Empty).
     Remove {
         /// The node's id.
         id: u64,
     },
-    /// Asks for a database's files. Answered by [`Response::Files`](crate::Response::Files).
+    /// Requests a database's files. The response is [`Response::Files`](crate::Response::Files).
     Dump {
         /// The database's name.
         name: String,
     },
-    /// Asks for the cluster's nodes. Answered by [`Response::Nodes`](crate::Response::Nodes).
+    /// Lists the cluster's nodes. The response is [`Response::Nodes`](crate::Response::Nodes).
     Cluster {
-        /// The layout of the answer.
+        /// The format of the response.
         format: NodesFormat,
     },
-    /// Hands leadership to a node. Answered by [`Response::Empty`](crate::Response::Empty) once it leads.
+    /// Transfers leadership to a node. The response is [`Response::Empty`](crate::Response::Empty), once that node
+    /// leads.
     Transfer {
-        /// The node's id; 0 leaves the choice to the leader.
+        /// The node's id, or 0 to let the leader choose.
         id: u64,
     },
-    /// Asks for the connected node's metadata. Answered by [`Response::Metadata`](crate::Response::Metadata).
+    /// Requests the connected node's metadata. The response is [`Response::Metadata`](crate::Response::Metadata).
     Describe {
-        /// The layout of the answer: 0 is all there is.
+        /// The format of the response. Only 0 is defined.
         format: u64,
     },
-    /// Sets the connected node's weight. Answered by [`Response::Empty`](crate::Response::Empty).
+    /// Sets the connected node's weight. The response is [`Response::Empty`](crate::Response::Empty).
     Weight {
-        /// The new weight; among equals the lightest node is promoted first.
+        /// The new weight. Among otherwise equal nodes, the one with the lowest weight is promoted first.
         weight: u64,
     },
-    /// Begins to load a database by its pages. Answered by [`Response::Empty`](crate::Response::Empty).
+    /// Starts importing a database page by page. The response is [`Response::Empty`](crate::Response::Empty).
     Import {
         /// The database's name in the cluster.
         name: String,
         /// The size of a page in bytes.
         page_size: u64,
-        /// The number of pages that will come.
+        /// The total number of pages to import.
         pages: u64,
         /// Whether a database of that name may be replaced.
         replace: bool,
     },
-    /// Brings pages of the import under way. Answered by [`Response::Empty`](crate::Response::Empty).
+    /// Uploads pages of the current import. The response is [`Response::Empty`](crate::Response::Empty).
     ImportPages {
-        /// The number of the first page; as in SQLite a file's first page is page 1.
+        /// The number of the first page. As in SQLite, page numbers start at 1.
         first_page: u64,
-        /// Whole pages, one after the other.
+        /// Consecutive whole pages.
         pages: Bytes,
     },
-    /// Has the node look at the imported pages, and make another file of them if a cluster cannot have this one. Answered soon by
-    /// [`Response::Result`](crate::Response::Result), with how much of that is done in place of the rows, and of how much in place of the last
-    /// id. It is to be sent again until these are the same.
+    /// Validates the imported pages, and converts the file if a cluster cannot use it as is. The server responds
+    /// promptly with a [`Response::Result`](crate::Response::Result) that reports progress: `rows_affected` is the work
+    /// done, and `last_insert_id` is the total. Repeat the request until they are equal.
     PrepareImport {
-        /// Whether what is no text in a text may be replaced.
+        /// Whether invalid bytes in text values may be replaced.
         lossy: bool,
-        /// Names of what is left out.
+        /// The names of schema objects to omit.
         without: Vec<String>,
     },
-    /// Makes the imported pages the database. Answered by [`Response::Empty`](crate::Response::Empty) once a
-    /// quorum has it.
+    /// Commits the import. The response is [`Response::Empty`](crate::Response::Empty), once a quorum has the database.
     ImportCommit,
-    /// Asks for a database's pages. Answered by one or more
-    /// [`Response::ExportPages`](crate::Response::ExportPages) of one consistent snapshot.
+    /// Exports a consistent snapshot of a database. The response is one or more
+    /// [`Response::ExportPages`](crate::Response::ExportPages).
     Export {
         /// The database's name.
         name: String,
     },
-    /// Asks which databases there are. Answered by [`Response::Databases`](crate::Response::Databases).
+    /// Lists the databases. The response is [`Response::Databases`](crate::Response::Databases).
     Databases,
-    /// The same for a list that may be stale, which any node returns. A node of an older release treats it as [`Self::Databases`].
+    /// Lists the databases on any node, possibly with a stale result. Older releases treat it as [`Self::Databases`].
     StaleDatabases,
-    /// Deletes a database. Answered by [`Response::Empty`](crate::Response::Empty) once a quorum has that.
+    /// Deletes a database. The response is [`Response::Empty`](crate::Response::Empty), once the deletion is committed.
     DropDatabase {
         /// The database's name in the cluster.
         name: String,
     },
-    /// Says who the client is, until the next LOGIN. Answered by [`Response::Empty`](crate::Response::Empty).
+    /// Authenticates the client until the next LOGIN. The response is [`Response::Empty`](crate::Response::Empty).
     Login {
-        /// The user. Empty with a token, which says itself whose it is.
+        /// The user name. Empty for a token, which identifies its user.
         name: String,
         /// The user's password, or the token.
         secret: Secret,
     },
-    /// Asks for what transactions change in a database from now on, or from some moment of the past. Answered by one
-    /// [`Response::Changes`](crate::Response::Changes) after the other, some of them without any changes, until the client has gone.
+    /// Subscribes to a database's change feed. The response is a stream of
+    /// [`Response::Changes`](crate::Response::Changes), some of them empty, until the client disconnects.
     Changes {
         /// The database's name.
         name: String,
-        /// Where the feed begins.
+        /// Where the feed starts.
         from: ChangesFrom,
-        /// Whether it ends with what has been committed by now.
+        /// Whether the feed ends after the transactions committed so far.
         until_now: bool,
-        /// Whether the client reads who has made the changes. Those from before that do not.
+        /// Whether the client accepts user names in the changes. Older clients do not.
         with_users: bool,
-        /// Only changes of these tables are told, if any are named.
+        /// If not empty, only changes to these tables are reported.
         tables: Vec<String>,
-        /// Only values of these columns are told, and only changes of them, if any are named.
+        /// If not empty, only these columns are reported, and only changes that affect them.
         columns: Vec<String>,
     },
-    /// Has the nodes no longer keep the changes of a database. Answered by [`Response::Empty`](crate::Response::Empty).
+    /// Stops recording a database's changes. The response is [`Response::Empty`](crate::Response::Empty).
     EndChanges {
         /// The database's name.
         name: String,
     },
-    /// Asks for the node's state in words. Answered by [`Response::Status`](crate::Response::Status).
+    /// Requests the node's status. The response is [`Response::Status`](crate::Response::Status).
     Status,
-    /// Asks for the [`History`] in each message of the connection's next feed. Answered by POSITION without a position. A Ferrolite
-    /// extension.
+    /// Requests a [`History`] in each message of the connection's next feed. The response is POSITION without a
+    /// position. A Ferrolite extension.
     History {
-        /// The history of the position at which that feed begins, for the server to check.
+        /// The history of that feed's start position, for the server to verify.
         from: Option<History>,
     },
-    /// Asks for the feed position of the connection's last export. Answered by POSITION. A Ferrolite extension.
+    /// Requests the feed position of the connection's last export. The response is POSITION. A Ferrolite extension.
     ExportPosition,
 }
 
-/// Where a feed of changes begins.
+/// Where a change feed starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChangesFrom {
-    /// With the next transaction. If the changes of the database are not kept so far, they are from then on.
+    /// At the next transaction. Enables change recording for the database if necessary.
     Now,
-    /// With the oldest change that the server has. If the changes of the database are not kept so far, they are from then on.
+    /// At the oldest change that the server retains. Enables change recording for the database if necessary.
     First,
-    /// After what has been read.
+    /// After the given position.
     After(Position),
 }
 
-/// A password or a token: a text that no log shows.
+/// A password or token. Its `Debug` output is redacted.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(pub String);
 
@@ -298,11 +301,11 @@ impl std::fmt::Debug for Secret {
 
 /// Decodes a request's body.
 ///
-/// Words after the last field are ignored, and so are bodies that stand in for no fields at all: a later client
-/// may say more than this codec knows. Blobs share the body's memory.
+/// Words after the last field are ignored, as is the body of a request without fields, because newer clients may send
+/// more. Blobs share the body's memory.
 ///
 /// # Errors
-/// Any of the decoding errors of [`WireError`]; only [`WireError::BodyLength`] is fatal to the connection.
+/// Returns a decoding error if the request is malformed. Only [`WireError::BodyLength`] is fatal to the connection.
 pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError> {
     header.check_body(&body)?;
     let r = &mut Reader::new(body);
@@ -437,7 +440,7 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
     })
 }
 
-/// Some names, with their number before them.
+/// Reads a count-prefixed list of names.
 fn names(r: &mut Reader) -> Result<Vec<String>, WireError> {
     let names = r.u64("a number of names")?;
     if names > MAX_NAMES {
@@ -454,8 +457,8 @@ fn put_names(out: &mut BytesMut, names: &[String]) -> Result<(), WireError> {
     names.iter().try_for_each(|name| put_text(out, name))
 }
 
-/// Checks the schema of a request. Only five requests have a schema 1: for PREPARE it asks for the tail, for the
-/// other four it is the parameter tuple with the wider count.
+/// Validates a request's schema. Only five requests have a schema 1: for PREPARE it requests the tail offset, and for
+/// the other four it selects a 32-bit parameter count.
 fn schema_of(header: Header) -> Result<ParamsSchema, WireError> {
     match (header.kind, header.schema) {
         (_, 0) => Ok(ParamsSchema::Byte),
@@ -472,17 +475,18 @@ fn is_request(kind: u8) -> bool {
 }
 
 impl Request {
-    /// The type of INTERRUPT in a message's header: a server looks out for it before its turn in the queue.
+    /// The message type of INTERRUPT, which a server detects ahead of queued requests.
     pub const INTERRUPT: u8 = kind::INTERRUPT;
-    /// The type of CONNECT in a message's header: the first message of a peer.
+    /// The message type of CONNECT, the first message from a peer.
     pub const CONNECT: u8 = kind::CONNECT;
     /// The type of [`Request::Login`], the only large request that a server accepts before authentication.
     pub const LOGIN: u8 = kind::LOGIN;
 
-    /// Appends the request to `out`, header and body. Statements with more than 255 parameters take schema 1.
+    /// Appends the request's header and body to `out`. Statements with more than 255 parameters use schema 1.
     ///
     /// # Errors
-    /// [`WireError::NulInText`] and [`WireError::TooLarge`]; `out` is then as it was.
+    /// Returns [`WireError::NulInText`] if a string contains a NUL, and [`WireError::TooLarge`] if the message is too
+    /// large. `out` is then unchanged.
     pub fn encode(&self, out: &mut BytesMut) -> Result<(), WireError> {
         let schema = self.schema();
         put_message(out, self.kind(), schema.code(), |out| {
@@ -490,7 +494,7 @@ impl Request {
         })
     }
 
-    /// The request's type on the wire.
+    /// Returns the request's message type.
     pub fn kind(&self) -> u8 {
         match self {
             Self::Leader => kind::LEADER,
@@ -528,7 +532,7 @@ impl Request {
         }
     }
 
-    /// The request's name as the protocol's documentation writes it.
+    /// Returns the request's name in the protocol documentation.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Leader => "LEADER",

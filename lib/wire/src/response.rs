@@ -1,9 +1,8 @@
-//! Responses: what a server answers.
+//! Server responses and their encoding.
 //!
-//! The type of an answer does not always tell its layout: a list of nodes has the format that the request asked
-//! for, and a LEADER answer lacks the id on a legacy connection. The server knows which, so [`Response`] can say
-//! both; [`decode_response`] reads what a current client asks for (version 1, nodes in format 1), and
-//! [`decode_nodes_v0`] the older list.
+//! The message type does not always determine the layout: a node list uses the requested format, and a LEADER response
+//! has no id on a legacy connection. [`Response`] can encode all of these layouts. [`decode_response`] decodes those
+//! that a current client requests (version 1, nodes in format 1), and [`decode_nodes_v0`] decodes the older node list.
 
 use bytes::{Bytes, BytesMut};
 
@@ -34,62 +33,62 @@ pub(crate) mod kind {
     pub(crate) const POSITION: u8 = 196;
 }
 
-/// A file of a database, as DUMP returns it.
+/// A database file in the response to DUMP.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseFile {
-    /// The file's name: the database's, or that with `-wal` behind it.
+    /// The file name: the database's name, with or without a `-wal` suffix.
     pub name: String,
-    /// All of its bytes.
+    /// The file's content.
     pub content: Bytes,
 }
 
 /// A database of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseInfo {
-    /// Its name.
+    /// The database's name.
     pub name: String,
-    /// Its size in bytes, as the pages that it has.
+    /// The total size of the database's pages in bytes.
     pub size_bytes: u64,
 }
 
-/// A response of a server.
+/// A server response.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Response {
-    /// The request failed; the connection lives on.
+    /// The request failed. The connection stays open.
     Failure {
-        /// Why, as a number.
+        /// The error code.
         code: ErrorCode,
-        /// Why, in words.
+        /// The error message.
         message: String,
     },
-    /// The leader; id 0 and an empty address while there is none.
+    /// The current leader, or id 0 and an empty address if there is none.
     Leader {
-        /// Its id.
+        /// The leader's id.
         id: u64,
-        /// Its address.
+        /// The leader's address.
         address: String,
     },
-    /// The leader, to a client of the legacy version. Only a server encodes it; the decoder never yields it.
+    /// The current leader, for a legacy client. The decoder never returns this variant.
     LeaderLegacy {
-        /// Its address.
+        /// The leader's address.
         address: String,
     },
-    /// The client is welcome.
+    /// The client is registered.
     Welcome {
-        /// How often a client of old had to send heartbeats, in milliseconds.
+        /// The heartbeat timeout for old clients, in milliseconds.
         heartbeat_timeout_ms: u64,
     },
     /// The cluster's nodes.
     Nodes {
-        /// The layout.
+        /// The format of the list.
         format: NodesFormat,
         /// The nodes.
         nodes: Vec<NodeInfo>,
     },
     /// A database is open.
     Database {
-        /// Its id on this connection.
+        /// The database's id on this connection.
         id: u32,
     },
     /// A statement is prepared.
@@ -98,29 +97,29 @@ pub enum Response {
         db: u32,
         /// The statement's id on this connection.
         id: u32,
-        /// How many parameters it has.
+        /// The number of parameters.
         params: u64,
-        /// Where the unparsed rest of the text begins, in bytes, if the request asked for it (schema 1).
+        /// The byte offset of the unparsed tail of the SQL, if requested (schema 1).
         tail_bytes: Option<u64>,
     },
-    /// The outcome of a statement that was run for its effect.
+    /// The result of a statement that was executed without returning rows.
     Result {
         /// SQLite's `last_insert_rowid()`: a signed number, sent as the same 64 bits.
         last_insert_id: u64,
         /// SQLite's `changes()`.
         rows_affected: u64,
     },
-    /// Rows.
+    /// A batch of rows.
     Rows(RowsBatch),
-    /// Done, nothing to say.
+    /// The request succeeded and has no result.
     Empty,
     /// A database's files.
     Files(Vec<DatabaseFile>),
     /// A node's metadata.
     Metadata {
-        /// Its failure domain.
+        /// The node's failure domain.
         failure_domain: u64,
-        /// Its weight.
+        /// The node's weight.
         weight: u64,
     },
     /// Pages of a database.
@@ -129,35 +128,35 @@ pub enum Response {
         page_size: u64,
         /// The number of pages of the whole database.
         total_pages: u64,
-        /// The number of the first page here; as in SQLite a file's first page is page 1.
+        /// The number of the first page in this message. As in SQLite, page numbers start at 1.
         first_page: u64,
         /// Whether another such message follows.
         more: bool,
-        /// Whole pages, one after the other.
+        /// Consecutive whole pages.
         pages: Bytes,
     },
-    /// Some changes of a database.
+    /// A message of a change feed.
     Changes {
         /// Whether another such message follows.
         more: bool,
-        /// As [`Changes::encode`](crate::changes::Changes::encode) writes them.
+        /// The output of [`Changes::encode`](crate::changes::Changes::encode).
         changes: Bytes,
     },
     /// The databases of the cluster.
     Databases(Vec<DatabaseInfo>),
-    /// A node's state.
+    /// A node's status.
     Status {
-        /// As a JSON object.
+        /// The status as a JSON object.
         json: String,
     },
     /// A position of the change feed at the end of a transaction, if there is one. A Ferrolite extension.
     Position(Option<FullPosition>),
 }
 
-/// Decodes a response's body: version 1, nodes in format 1. Blobs share the body's memory.
+/// Decodes a response's body, assuming version 1 and nodes in format 1. Blobs share the body's memory.
 ///
 /// # Errors
-/// Any of the decoding errors of [`WireError`]; a client should then give the connection up.
+/// Returns a decoding error if the response is malformed. A client should then close the connection.
 pub fn decode_response(header: Header, body: Bytes) -> Result<Response, WireError> {
     header.check_body(&body)?;
     let kind = header.kind;
@@ -251,10 +250,10 @@ pub fn decode_response(header: Header, body: Bytes) -> Result<Response, WireErro
     })
 }
 
-/// Decodes the answer to CLUSTER in format 0, whose nodes have no role: they are taken for voters.
+/// Decodes the response to CLUSTER in format 0. That format has no roles, so all nodes decode as voters.
 ///
 /// # Errors
-/// As [`decode_response`]; [`WireError::UnknownResponse`] if the message is no list of nodes.
+/// Fails like [`decode_response`]. Returns [`WireError::UnknownResponse`] if the message is not a node list.
 pub fn decode_nodes_v0(header: Header, body: Bytes) -> Result<Vec<NodeInfo>, WireError> {
     header.check_body(&body)?;
     match header.kind {
@@ -264,13 +263,13 @@ pub fn decode_nodes_v0(header: Header, body: Bytes) -> Result<Vec<NodeInfo>, Wir
 }
 
 impl Response {
-    /// Appends the response to `out`, header and body.
+    /// Appends the response's header and body to `out`.
     ///
-    /// A FAILURE's message is cut at a NUL, for the answer has to go out in any case.
+    /// A FAILURE's message is truncated at a NUL, because the response must be sent regardless.
     ///
     /// # Errors
-    /// [`WireError::NulInText`] (in names and addresses), [`WireError::RowWidth`] and [`WireError::TooLarge`];
-    /// `out` is then as it was.
+    /// Returns [`WireError::NulInText`] if a name or address contains a NUL, [`WireError::RowWidth`] if a row has the
+    /// wrong number of values, and [`WireError::TooLarge`] if the message is too large. `out` is then unchanged.
     pub fn encode(&self, out: &mut BytesMut) -> Result<(), WireError> {
         let schema = match self {
             Self::Statement {
@@ -282,7 +281,7 @@ impl Response {
         put_message(out, self.kind(), schema, |out| self.encode_body(out))
     }
 
-    /// The response's type on the wire.
+    /// Returns the response's message type.
     pub fn kind(&self) -> u8 {
         match self {
             Self::Failure { .. } => kind::FAILURE,
@@ -304,7 +303,7 @@ impl Response {
         }
     }
 
-    /// The response's name as the protocol's documentation writes it.
+    /// Returns the response's name in the protocol documentation.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Failure { .. } => "FAILURE",

@@ -1,11 +1,11 @@
-//! Rows: results of any length, in batches of about one buffer.
+//! Result rows, streamed in batches.
 //!
-//! A batch is a message of its own: the number of columns, their names, row tuples, and an end word that says
-//! whether another batch follows. Repeating the names costs little and makes every batch readable alone. The end
-//! words cannot be mistaken for the types of a row, because 14 and 15 are no type codes.
+//! Each batch is one message: the column count, the column names, row tuples, and an end word that indicates whether
+//! another batch follows. Repeating the names is cheap and makes every batch self-contained. The end words cannot be
+//! mistaken for a row's types, because 14 and 15 are not type codes.
 //!
-//! [`RowsEncoder`] is for a server that steps through a result: it needs memory for one batch, however long the
-//! result is. [`RowsBatch`] is one batch, decoded.
+//! [`RowsEncoder`] lets a server stream a result of any length with memory for one batch. [`RowsBatch`] is a decoded
+//! batch.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -17,13 +17,13 @@ use crate::tuple::{decode_row, encode_row, put_row_types, row_len};
 use crate::value::{Content, Value, ValueRef};
 use crate::{Header, WireError};
 
-/// The body length at which a batch is full, in bytes: one page, as dqlite's buffers have it.
+/// The body length in bytes at which a batch is full: one page, as in dqlite.
 pub const BATCH_BYTES: usize = 4096;
 
-/// Parts of a message that is not in memory as a whole have so many bytes, but for the last.
+/// The chunk size for messages that are sent in parts. The last part may be shorter.
 const PART_BYTES: usize = 256 << 10;
 
-/// The end word of a batch that another one follows.
+/// The end word of every batch but the last.
 const MORE: u64 = 0xeeee_eeee_eeee_eeee;
 /// The end word of the last batch.
 const DONE: u64 = 0xffff_ffff_ffff_ffff;
@@ -51,7 +51,7 @@ impl RowsBatch {
             let more = match reader.peek_word().map(u64::from_le_bytes) {
                 Some(MORE) => true,
                 Some(DONE) => false,
-                // Without columns a row has no length: only an end word can follow.
+                // Without columns, a row would be empty, so only an end word is valid.
                 Some(_) if count > 0 => {
                     rows.push(decode_row(count, reader)?);
                     continue;
@@ -77,8 +77,8 @@ impl RowsBatch {
     }
 }
 
-/// The column count and names. A column may be named by any expression of the SQL: a NUL in it cuts the name
-/// short rather than refusing the rows.
+/// Writes the column count and names. Any SQL expression can name a column, so a name is truncated at a NUL instead of
+/// failing the query.
 fn put_columns<S: AsRef<str>>(columns: &[S], out: &mut BytesMut) {
     put_u64(out, len_u64(columns.len()));
     for name in columns {
@@ -93,7 +93,7 @@ fn check_width(expected: usize, found: usize) -> Result<(), WireError> {
     }
 }
 
-/// The columns of a result, as every batch of it begins.
+/// The encoded column list that starts every batch of a result.
 #[derive(Debug, Clone)]
 pub struct RowsPreamble {
     width: usize,
@@ -101,7 +101,7 @@ pub struct RowsPreamble {
 }
 
 impl RowsPreamble {
-    /// Encodes columns of these names.
+    /// Encodes the given column names.
     #[must_use]
     pub fn new<S: AsRef<str>>(columns: &[S]) -> Self {
         let mut bytes = BytesMut::new();
@@ -113,11 +113,11 @@ impl RowsPreamble {
     }
 }
 
-/// Turns a result into ROWS messages while the engine steps through it.
+/// Encodes a result as ROWS messages while the engine steps through it.
 ///
-/// A batch closes before the row that would take it past [`BATCH_BYTES`], so a larger row travels alone. Nothing
-/// closes the last batch but [`finish`](Self::finish); a result that fails half-way is given up by dropping the
-/// encoder and sending a FAILURE after what [`take_ready`](Self::take_ready) has yielded.
+/// A batch is closed before a row that would take it past [`BATCH_BYTES`], so a larger row gets its own batch. Only
+/// [`finish`](Self::finish) closes the last batch. If a query fails midway, drop the encoder and send a FAILURE after
+/// the messages that [`take_ready`](Self::take_ready) has returned.
 ///
 /// ```
 /// use ferrolite_wire::{RowsEncoder, ValueRef};
@@ -126,7 +126,7 @@ impl RowsPreamble {
 /// for n in 0..1000 {
 ///     encoder.push(&[ValueRef::Integer(n)])?;
 ///     if let Some(messages) = encoder.take_ready() {
-///         // write them to the client; what is not yet ready stays in the encoder
+///         // Send them to the client. The open batch stays in the encoder.
 /// #       assert!(messages.len() <= 4096 + 8);
 ///     }
 /// }
@@ -136,15 +136,15 @@ impl RowsPreamble {
 /// ```
 #[derive(Debug)]
 pub struct RowsEncoder {
-    /// How many columns every row has.
+    /// The number of columns.
     width: usize,
-    /// The column count and names, as every batch repeats them.
+    /// The column count and names, repeated in every batch.
     preamble: Bytes,
     /// Closed messages, then the open one.
     buffer: BytesMut,
-    /// Where the open message's header stands in `buffer`.
+    /// The offset of the open message's header in `buffer`.
     open_at: usize,
-    /// The rows in the open message.
+    /// The number of rows in the open message.
     open_rows: usize,
 }
 
@@ -154,7 +154,7 @@ impl RowsEncoder {
         Self::with_preamble(&RowsPreamble::new(columns))
     }
 
-    /// Likewise, with columns that were encoded before: for a statement that is run again and again.
+    /// Starts a result with pre-encoded columns, for statements that run repeatedly.
     #[must_use]
     pub fn with_preamble(preamble: &RowsPreamble) -> Self {
         let mut encoder = Self {
@@ -168,20 +168,19 @@ impl RowsEncoder {
         encoder
     }
 
-    /// Adds a row. A text with a NUL inside goes as a blob of the same bytes, because the text encoding would
-    /// cut it short.
+    /// Adds a row. Text that contains a NUL is sent as a blob, because the text encoding would truncate it.
     ///
     /// # Errors
-    /// [`WireError::RowWidth`] if it has not one value per column, or the result has no columns;
-    /// [`WireError::TooLarge`] if a message cannot hold it. The encoder is unchanged by the former.
+    /// Returns [`WireError::RowWidth`] if the row does not have one value per column or the result has no columns. The
+    /// encoder is then unchanged. Returns [`WireError::TooLarge`] if the row does not fit in a message.
     pub fn push(&mut self, row: &[ValueRef<'_>]) -> Result<(), WireError> {
         self.push_values(row.iter().copied())
     }
 
-    /// Likewise, with the values wherever they are.
+    /// Like [`push`](Self::push), but takes the values from an iterator.
     ///
     /// # Errors
-    /// As [`push`](Self::push).
+    /// Fails like [`push`](Self::push).
     pub fn push_values<'a>(
         &mut self,
         row: impl Iterator<Item = ValueRef<'a>> + Clone,
@@ -195,13 +194,13 @@ impl RowsEncoder {
         Ok(())
     }
 
-    /// Adds a row as a message of its own that is never in memory as a whole: its parts, with what is ready before them, go to
-    /// `send` one after the other, in pieces of some hundred kilobytes. For rows with values of many megabytes.
+    /// Sends a row as its own message without buffering it whole. Use this for rows with values of many megabytes. Any
+    /// pending messages and then the row are passed to `send`, in parts of a few hundred kilobytes.
     ///
-    /// The inner result is what `send` failed with; then half a message may have been sent.
+    /// The inner result is the error of `send`. After such an error, a partial message may have been sent.
     ///
     /// # Errors
-    /// As [`push`](Self::push), before anything of the row is sent.
+    /// Fails like [`push`](Self::push), before any part of the row is sent.
     pub fn push_in_parts<'a, E>(
         &mut self,
         row: impl Iterator<Item = ValueRef<'a>> + Clone,
@@ -220,10 +219,10 @@ impl RowsEncoder {
         Ok(sent)
     }
 
-    /// Closes the open batch early, if it has a row, so that a slow result shows what it has.
+    /// Closes the open batch early unless it is empty, so that a slow query delivers its rows promptly.
     ///
     /// # Errors
-    /// [`WireError::TooLarge`] if a single row exceeds what a message can hold.
+    /// Returns [`WireError::TooLarge`] if a single row does not fit in a message.
     pub fn cut(&mut self) -> Result<(), WireError> {
         if self.open_rows > 0 {
             self.close(MORE)?;
@@ -232,7 +231,7 @@ impl RowsEncoder {
         Ok(())
     }
 
-    /// The messages that are complete and not taken yet.
+    /// Removes and returns the complete messages.
     pub fn take_ready(&mut self) -> Option<Bytes> {
         if self.open_at == 0 {
             return None;
@@ -242,10 +241,10 @@ impl RowsEncoder {
         Some(ready)
     }
 
-    /// Closes the last batch and returns every message not taken yet.
+    /// Closes the last batch and returns all remaining messages.
     ///
     /// # Errors
-    /// [`WireError::TooLarge`] if a single row exceeds what a message can hold.
+    /// Returns [`WireError::TooLarge`] if a single row does not fit in a message.
     pub fn finish(mut self) -> Result<Bytes, WireError> {
         self.close(DONE)?;
         Ok(self.buffer.freeze())
@@ -271,9 +270,9 @@ impl RowsEncoder {
     }
 }
 
-/// A message on its way.
+/// A message that is being sent in parts.
 struct Parts<F> {
-    /// What was not sent yet.
+    /// The unsent bytes.
     open: BytesMut,
     send: F,
 }

@@ -1,8 +1,8 @@
-//! Tuples: several values with their types written before them.
+//! Tuples: lists of values, preceded by their types.
 //!
-//! A *parameter* tuple says how many values it has, then one type byte for each. A *row* tuple needs no count,
-//! for the columns give it, and packs two types into a byte, the first of the two in the low half. Both pad the
-//! types to a whole word before the values start.
+//! A *parameter* tuple starts with a count, followed by one type byte per value. A *row* tuple has no count, because
+//! the columns determine it. It packs two types into each byte, the first in the low nibble. Both pad the types to a
+//! whole word before the values.
 
 use bytes::{BufMut, BytesMut};
 
@@ -10,7 +10,7 @@ use crate::WireError;
 use crate::field::{Reader, padding};
 use crate::value::{Value, ValueRef};
 
-/// How a parameter tuple writes its count.
+/// The width of a parameter tuple's count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ParamsSchema {
     /// A `u8`: at most 255 parameters.
@@ -20,7 +20,7 @@ pub(crate) enum ParamsSchema {
 }
 
 impl ParamsSchema {
-    /// The smaller schema that can hold so many parameters; the schema number is the message's.
+    /// Returns the smallest schema that can hold `count` parameters. Its code is the message's schema number.
     pub(crate) fn for_count(count: usize) -> Self {
         if count <= usize::from(u8::MAX) {
             Self::Byte
@@ -37,7 +37,7 @@ impl ParamsSchema {
     }
 }
 
-/// Reads a parameter tuple. A body that ends before it binds no parameters: that is how clients say so.
+/// Reads a parameter tuple. Clients omit the tuple if there are no parameters.
 pub(crate) fn decode_params(
     schema: ParamsSchema,
     reader: &mut Reader,
@@ -50,7 +50,7 @@ pub(crate) fn decode_params(
         ParamsSchema::Long => reader.u32("a parameter count")?,
     };
     let n = usize::try_from(count).unwrap_or(usize::MAX);
-    // A type byte and at least one word each.
+    // Each parameter takes a type byte and at least one word.
     if n > reader.remaining() / 9 {
         return Err(WireError::CountTooLarge {
             what: "parameters",
@@ -65,7 +65,7 @@ pub(crate) fn decode_params(
         .collect()
 }
 
-/// Writes a parameter tuple; nothing at all if there are no parameters.
+/// Writes a parameter tuple, or nothing if there are no parameters.
 pub(crate) fn encode_params(
     schema: ParamsSchema,
     params: &[Value],
@@ -91,13 +91,13 @@ pub(crate) fn encode_params(
         .try_for_each(|value| value.as_ref().encode(out))
 }
 
-/// The length of a row's type nibbles with their padding, in bytes.
+/// Returns the padded length of a row's type nibbles, in bytes.
 fn row_header_len(columns: usize) -> usize {
     let len = columns.div_ceil(2);
     len + padding(len)
 }
 
-/// The length of a row tuple in bytes.
+/// Returns the length of a row tuple in bytes.
 pub(crate) fn row_len<'a>(row: impl Iterator<Item = ValueRef<'a>>) -> usize {
     let (columns, values) = row.fold((0, 0), |(columns, values), value| {
         (columns + 1, values + value.as_cell().encoded_len())
@@ -105,7 +105,7 @@ pub(crate) fn row_len<'a>(row: impl Iterator<Item = ValueRef<'a>>) -> usize {
     row_header_len(columns) + values
 }
 
-/// Reads a row tuple of so many columns.
+/// Reads a row tuple of `columns` values.
 pub(crate) fn decode_row(columns: usize, reader: &mut Reader) -> Result<Vec<Value>, WireError> {
     let nibbles = reader.bytes(row_header_len(columns), "a row's types")?;
     if columns > reader.remaining() / 8 {
@@ -127,7 +127,7 @@ pub(crate) fn encode_row<'a>(
     row.try_for_each(|value| value.as_cell().encode(out))
 }
 
-/// Writes what a row tuple begins with.
+/// Writes the type nibbles that start a row tuple.
 pub(crate) fn put_row_types<'a>(row: impl Iterator<Item = ValueRef<'a>>, out: &mut BytesMut) {
     let mut kinds = row.map(|value| value.as_cell().kind());
     let mut types = 0;

@@ -1,18 +1,18 @@
-//! Values: what parameters and rows are made of.
+//! Values of parameters and rows.
 //!
-//! SQLite has five storage classes; the protocol adds three types for columns that were declared as a time or
-//! as a boolean, so that a client may hand out its language's own type. They are presentation only: a bound
-//! boolean is stored as an integer, a bound ISO-8601 time as text.
+//! SQLite has five storage classes. The protocol adds three types for columns declared as a time or a boolean, so that
+//! clients can return native types. These affect only presentation: a bound boolean is stored as an integer, and a
+//! bound ISO-8601 time as text.
 //!
-//! [`Value`] owns what it holds and [`ValueRef`] borrows it. A blob is a [`Bytes`], so that decoding shares the
-//! memory of the received message and a blob of 100 MB is not copied on its way in.
+//! [`Value`] owns its data and [`ValueRef`] borrows it. Blobs are [`Bytes`], so decoding shares the received message's
+//! memory instead of copying large blobs.
 
 use bytes::{Bytes, BytesMut};
 
 use crate::WireError;
 use crate::field::{Reader, contains_nul, put_blob, put_text, put_u64};
 
-/// The type codes that stand before values in tuples.
+/// The type codes of values in tuples.
 pub(crate) mod kind {
     pub(crate) const INTEGER: u8 = 1;
     pub(crate) const FLOAT: u8 = 2;
@@ -24,10 +24,10 @@ pub(crate) mod kind {
     pub(crate) const BOOLEAN: u8 = 11;
 }
 
-/// A value that owns its bytes.
+/// An owned value.
 ///
-/// Two values are equal if type and content are: `Integer(1)` is neither `Float(1.0)` nor `Boolean(true)`, and a
-/// NaN equals nothing.
+/// Two values are equal if both type and content are equal: `Integer(1)` equals neither `Float(1.0)` nor
+/// `Boolean(true)`. NaN equals nothing.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub enum Value {
     /// SQL NULL.
@@ -35,22 +35,21 @@ pub enum Value {
     Null,
     /// A 64-bit integer.
     Integer(i64),
-    /// A double. Its bits travel unchanged, NaN and infinities too.
+    /// A double. Its bits are transmitted unchanged, including NaN and infinities.
     Float(f64),
-    /// A text.
+    /// A string.
     Text(String),
-    /// Bytes.
+    /// A blob.
     Blob(Bytes),
-    /// A time in seconds since 1970, from an integer in a column declared as a time.
+    /// A time in seconds since the Unix epoch, from an integer in a column declared as a time.
     UnixTime(i64),
-    /// A time as ISO-8601 text, from a text in a column declared as a time.
+    /// An ISO-8601 time, from text in a column declared as a time.
     Iso8601(String),
-    /// A truth value, from an integer in a column declared BOOLEAN.
+    /// A boolean, from an integer in a column declared BOOLEAN.
     Boolean(bool),
 }
 
-/// A value that borrows its bytes: what an encoder wants, so that an engine's row needs no copy before it is
-/// written into the message.
+/// A borrowed value. Encoders take it so that the engine's rows are not copied before encoding.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ValueRef<'a> {
     /// SQL NULL.
@@ -59,15 +58,15 @@ pub enum ValueRef<'a> {
     Integer(i64),
     /// A double.
     Float(f64),
-    /// A text.
+    /// A string.
     Text(&'a str),
-    /// Bytes.
+    /// A blob.
     Blob(&'a [u8]),
-    /// A time in seconds since 1970.
+    /// A time in seconds since the Unix epoch.
     UnixTime(i64),
     /// A time as ISO-8601 text.
     Iso8601(&'a str),
-    /// A truth value.
+    /// A boolean.
     Boolean(bool),
 }
 
@@ -91,7 +90,7 @@ impl Value {
         matches!(self, Self::Null)
     }
 
-    /// The type's name in lower case, for messages.
+    /// Returns the type's name in lower case, for error messages.
     pub fn type_name(&self) -> &'static str {
         self.as_ref().type_name()
     }
@@ -113,8 +112,8 @@ impl Value {
         })
     }
 
-    /// Like `decode`, for rows: SQLite lets a text hold any bytes, and one such cell must not make a whole
-    /// result unreadable, so a text that is not UTF-8 becomes a blob of the same bytes.
+    /// Like `decode`, but for result rows. SQLite allows any bytes in text, and one such cell must not fail the whole
+    /// result, so invalid UTF-8 is decoded as a blob.
     pub(crate) fn decode_cell(code: u8, reader: &mut Reader) -> Result<Self, WireError> {
         if code != kind::TEXT && code != kind::ISO8601 {
             return Self::decode(code, reader);
@@ -128,17 +127,17 @@ impl Value {
     }
 }
 
-/// What stands for a value in a message, besides its type.
+/// The encoded form of a value, without its type.
 pub(crate) enum Content<'a> {
     Word(u64),
-    /// With a zero byte behind it.
+    /// Followed by a NUL.
     Text(&'a str),
-    /// With its length before it.
+    /// Preceded by its length.
     Blob(&'a [u8]),
 }
 
 impl<'a> ValueRef<'a> {
-    /// Copies what the value borrows.
+    /// Converts to an owned value.
     pub fn to_owned(self) -> Value {
         match self {
             Self::Null => Value::Null,
@@ -152,7 +151,7 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// How many bytes a text or a blob has; of other values 0.
+    /// Returns the length of a string or blob in bytes, or 0 for other types.
     pub fn content_len(self) -> usize {
         match self.content() {
             Content::Word(_) => 0,
@@ -161,7 +160,7 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// The type's name in lower case, for messages.
+    /// Returns the type's name in lower case, for error messages.
     pub fn type_name(self) -> &'static str {
         match self {
             Self::Null => "null",
@@ -188,8 +187,8 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// How a cell of a row travels: a text with a NUL inside, which the text encoding would cut short, goes as
-    /// a blob of the same bytes, so that nothing is lost.
+    /// Returns the value as it is sent in a row. Text that contains a NUL becomes a blob, because the text encoding
+    /// would truncate it.
     pub(crate) fn as_cell(self) -> Self {
         match self {
             Self::Text(text) | Self::Iso8601(text) if contains_nul(text) => {
@@ -199,7 +198,7 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// The length of the value in a message, in bytes.
+    /// Returns the encoded length of the value in bytes.
     pub(crate) fn encoded_len(self) -> usize {
         let padded = |len: usize| len + crate::field::padding(len);
         match self {

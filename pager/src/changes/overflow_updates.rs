@@ -1,4 +1,4 @@
-//! Rows whose values were overwritten behind their leaf, which was not written itself.
+//! Detection of rows whose overflow pages were overwritten while their leaf was not written.
 
 use super::Transaction;
 use super::rows::Chain;
@@ -7,8 +7,10 @@ use crate::error::Error;
 use crate::format::TreePage;
 use crate::format::table_page::PageKind;
 
-/// The leaves of such rows, with the roots of their tables. `overflow_candidates` are the pages that may hold such values: written, in use before and
-/// after, and no pages of a tree. What is `free` after the transaction says nothing.
+/// Returns the leaves of such rows as (table root, leaf) pairs.
+///
+/// `overflow_candidates` are the pages that were written, are in use before and after the transaction, and are not
+/// b-tree pages. Pages in `free` are free after the transaction, and their content is ignored.
 pub(super) fn leaves(
     transaction: &Transaction<'_>,
     before: &Version<'_>,
@@ -17,8 +19,8 @@ pub(super) fn leaves(
     free: &[u32],
 ) -> Result<Vec<(u32, u32)>, Error> {
     let mut found = Vec::new();
-    // All belong to rows and records of indexes that were written, too, if each value gets pages of its own. Without this look, a
-    // transaction that puts large values where others were would cost as much as the database is large.
+    // If every value gets new overflow pages, all candidates belong to written rows or index records. Without this
+    // pass, a transaction that reuses overflow pages would cost time proportional to the database size.
     for page in transaction.changed {
         if overflow_candidates.is_empty() {
             return Ok(found);
@@ -40,7 +42,7 @@ pub(super) fn leaves(
     Ok(found)
 }
 
-/// Takes those pages out of `overflow_candidates` that hold what did not fit into a page. Whether there were any.
+/// Removes the overflow pages of the cells in `page` from `overflow_candidates`. Returns whether any were removed.
 fn take(
     version: &Version<'_>,
     page: u32,
@@ -50,7 +52,7 @@ fn take(
     if node.kind() == PageKind::Other {
         return Ok(false);
     }
-    // One that cannot be read is not in use.
+    // A page that does not parse is not in use.
     let Ok(parsed) = TreePage::parse(node.usable(), page) else {
         return Ok(false);
     };

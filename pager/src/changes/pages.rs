@@ -1,4 +1,4 @@
-//! Which tables the pages of a transaction belong to, before and after it.
+//! Page ownership: maps the pages of a transaction to their tables, before and after the transaction.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use super::{Transaction, overflow_updates};
 use crate::error::Error;
 use crate::format::table_page::{PageKind, TablePage};
 
-/// For how many pages the last owner is remembered.
+/// Number of slots in the [`OwnerCache`].
 const OWNER_CACHE_SLOTS: usize = 1 << 14;
-/// From how many pages on a transaction that has written half of the database is taken for one that has written all of it: each table is read
-/// from its root then, instead of being looked for from each leaf.
+/// A transaction that writes more pages than this, and more than half of the database, counts as a full rewrite. Each
+/// table is then read from its root, instead of finding the owner of each leaf.
 const MANY_PAGES: usize = 1024;
 
-/// The table to which a page belonged when it was last written, with others that have the same place here.
+/// A direct-mapped cache of the table that owned a page when it was last written. Colliding pages share a slot.
 #[derive(Debug, Default)]
 pub(super) struct OwnerCache {
     roots: Vec<u32>,
@@ -37,7 +37,7 @@ impl OwnerCache {
     }
 }
 
-/// Pages of a tree that a transaction has written.
+/// The pages of one b-tree that a transaction wrote.
 #[derive(Debug, Default)]
 struct Written {
     leaves: Vec<u32>,
@@ -47,7 +47,7 @@ struct Written {
 #[derive(Debug, Default)]
 pub(super) struct Touched {
     is_everything: bool,
-    /// By their roots: what was theirs, and what is.
+    /// The written pages of each tree before and after the transaction, by root page.
     trees: BTreeMap<u32, [Written; 2]>,
     has_overflow_updates: bool,
 }
@@ -108,7 +108,7 @@ impl Touched {
         if overflow_candidates.is_empty() {
             return Ok(touched);
         }
-        // Few transactions come to this, so the whole free list may be read.
+        // Few transactions reach this point, so reading the whole freelist is acceptable.
         let free = [before.free(|_| true)?, after.free(|_| true)?];
         overflow_candidates
             .retain(|page| free.iter().all(|free| free.binary_search(page).is_err()));
@@ -127,12 +127,12 @@ impl Touched {
         Ok(touched)
     }
 
-    /// Whether single pages say nothing, and tables are to be compared as they are.
+    /// Returns whether tables must be compared in full instead of page by page.
     pub(super) fn is_everything(&self) -> bool {
         self.is_everything
     }
 
-    /// Those of these roots whose tables may have changed.
+    /// Returns the roots of the tables that may have changed. After a full rewrite, these are all of `roots`.
     pub(super) fn among<'r>(
         &'r self,
         roots: impl Iterator<Item = u32> + 'r,
@@ -142,12 +142,12 @@ impl Touched {
         all.chain(known)
     }
 
-    /// Whether a row may have changed of which the part in its leaf has not.
+    /// Returns whether a row may have changed although its local payload did not.
     pub(super) fn has_overflow_updates(&self) -> bool {
         self.has_overflow_updates
     }
 
-    /// The leaves of a table, before and after, in which all rows are that have changed.
+    /// Returns the old and new leaves of a table that together contain all of its changed rows.
     pub(super) fn leaves(
         &self,
         transaction: &Transaction<'_>,
@@ -186,11 +186,11 @@ fn children(version: &Version<'_>, written: &Written) -> Result<Vec<u32>, Error>
     Ok(all)
 }
 
-/// Puts leaves into the order of their rows, each once.
+/// Sorts leaves by row id and removes duplicates.
 fn in_order(version: &Version<'_>, leaves: Vec<u32>) -> Result<Vec<u32>, Error> {
     let mut keyed = Vec::with_capacity(leaves.len());
     for leaf in leaves {
-        // One without rows is as good as none.
+        // Empty leaves are dropped.
         if let Some(key) = version.node(leaf)?.first_key() {
             keyed.push((key, leaf));
         }
@@ -202,12 +202,12 @@ fn in_order(version: &Version<'_>, leaves: Vec<u32>) -> Result<Vec<u32>, Error> 
 
 struct Search<'f, 's> {
     version: &'f Version<'s>,
-    /// The pages that are known to be free, once they were asked for.
+    /// The pages known to be free. Loaded on first use.
     free: Option<Vec<u32>>,
 }
 
 impl Search<'_, '_> {
-    /// The pages that the transaction has taken from the free list, or put there.
+    /// Returns the pages that the transaction took from or added to the freelist.
     fn free(&mut self, transaction: &Transaction<'_>) -> Result<&[u32], Error> {
         if self.free.is_none() {
             self.free = Some(self.version.free(|page| transaction.has_changed(page))?);
@@ -215,7 +215,7 @@ impl Search<'_, '_> {
         Ok(self.free.as_deref().unwrap_or_default())
     }
 
-    /// The root of the table to which a page belongs that looks like one of a table.
+    /// Returns the root of the table that owns `page`, which looks like a table b-tree page.
     fn owner(
         &mut self,
         transaction: &Transaction<'_>,

@@ -1,4 +1,4 @@
-//! Rows of two states, merged by row id.
+//! Row comparison: merges the rows of two database states by row id.
 
 use std::cmp::Ordering;
 
@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::format::table_page::{Cell, TablePage};
 use crate::format::u32_at;
 
-/// Where a row is.
+/// The location of a row: a leaf page and a cell in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RowLocation {
     page: u32,
@@ -24,19 +24,19 @@ impl RowLocation {
     }
 }
 
-/// Rows that lie next to each other.
+/// A run of adjacent rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Run<P> {
     first: P,
     last: P,
 }
 
-/// Rows that were next to each other, and still are.
+/// The old and new locations of a row.
 type Pair = (RowLocation, RowLocation);
 
-/// The rows of a table that a transaction has changed, by their row ids, each in the order of these.
+/// The deleted, updated and inserted rows of one table, each in row id order.
 ///
-/// Rows that lie side by side take no more memory than one.
+/// Adjacent rows are run-length encoded and take no more memory than a single row.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Rows {
     deleted: Vec<Run<RowLocation>>,
@@ -68,51 +68,51 @@ fn next_pair((old, new): Pair) -> Pair {
 }
 
 impl Rows {
-    /// Where the rows were that are no longer there.
+    /// Returns the old locations of the deleted rows.
     pub fn deleted(&self) -> impl Iterator<Item = RowLocation> + '_ {
         each(&self.deleted, RowLocation::next)
     }
 
-    /// Where the rows were, and where they are, whose record is another one.
+    /// Returns the old and new locations of the rows whose record changed.
     pub fn changed(&self) -> impl Iterator<Item = (RowLocation, RowLocation)> + '_ {
         each(&self.changed, next_pair)
     }
 
-    /// Where the rows are that are new.
+    /// Returns the locations of the inserted rows.
     pub fn inserted(&self) -> impl Iterator<Item = RowLocation> + '_ {
         each(&self.inserted, RowLocation::next)
     }
 
-    /// Adds a row that is no longer there.
+    /// Adds a deleted row.
     pub fn add_deleted(&mut self, location: RowLocation) {
         add(&mut self.deleted, location, RowLocation::next);
     }
 
-    /// Adds a row with another record.
+    /// Adds a row whose record changed.
     pub fn add_changed(&mut self, from: RowLocation, to: RowLocation) {
         add(&mut self.changed, (from, to), next_pair);
     }
 
-    /// Adds a new row.
+    /// Adds an inserted row.
     pub fn add_inserted(&mut self, location: RowLocation) {
         add(&mut self.inserted, location, RowLocation::next);
     }
 
-    /// How many places have to be remembered for these rows.
+    /// Returns the number of locations stored for these rows, counting a run of adjacent rows once.
     #[must_use]
     pub fn stored_locations(&self) -> usize {
         self.deleted.len() + 2 * self.changed.len() + self.inserted.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no rows.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.stored_locations() == 0
     }
 }
 
-/// Compares the rows in leaves of the two sides, which are in the order of their rows. `check_overflow`: whether a row may have changed
-/// of which the part in its leaf is the same.
+/// Compares the rows in the old and new leaves, which must be in row id order. `check_overflow` is set if a row may
+/// have changed although its local payload did not.
 pub(super) fn compare(
     transaction: &Transaction<'_>,
     (before, old): (&Version<'_>, &[u32]),
@@ -166,7 +166,7 @@ pub(super) fn compare(
     }
 }
 
-/// Whether two rows have different records. Each cursor is at its row.
+/// Returns whether two rows have different records. Each cursor must be at its row.
 fn differ(
     transaction: &Transaction<'_>,
     old: &Cursor<'_, '_>,
@@ -183,7 +183,7 @@ fn differ(
     }
     let (mut one, mut other) = (Chain::new(old.version, one), Chain::new(new.version, other));
     loop {
-        // A page that both have and that was not written is the same.
+        // A page that is in both chains and was not written is unchanged.
         let is_same = one.next == other.next && !transaction.has_changed(one.next);
         match (one.part()?, other.part()?) {
             (None, None) => return Ok(false),
@@ -193,17 +193,17 @@ fn differ(
     }
 }
 
-/// The part of a record that lies outside of its leaf, page by page.
+/// A cursor over the overflow chain of a record.
 pub(super) struct Chain<'c, 's> {
     version: &'c Version<'s>,
     from: u32,
     /// The next page.
     pub(super) next: u32,
-    /// How many bytes are to come.
+    /// The number of remaining bytes.
     left: u64,
 }
 
-/// A page of it.
+/// One overflow page.
 pub(super) struct Part {
     node: TablePage,
     len: usize,
@@ -243,7 +243,7 @@ impl<'c, 's> Chain<'c, 's> {
         }
         let node = self.version.node(self.next)?;
         let bytes = node.usable().len().saturating_sub(4);
-        // Only what is there can be asked for: no more than all pages hold.
+        // Bound the claimed length by the capacity of all pages.
         if bytes == 0 || self.left / bytes as u64 > u64::from(self.version.pages()) {
             return Err(unsound(self.next, "a record is larger than the database"));
         }
@@ -255,7 +255,7 @@ impl<'c, 's> Chain<'c, 's> {
     }
 }
 
-/// Reads a record in place of what `record` holds.
+/// Replaces the contents of `record` with the cell's full record.
 pub(super) fn gather(
     version: &Version<'_>,
     node: &TablePage,
@@ -283,7 +283,7 @@ pub(super) fn read(
     Ok(cell.row_id)
 }
 
-/// Goes through the rows of some leaves.
+/// A cursor over the rows of a list of leaves.
 struct Cursor<'c, 's> {
     version: &'c Version<'s>,
     leaves: std::slice::Iter<'c, u32>,
@@ -307,7 +307,7 @@ impl<'c, 's> Cursor<'c, 's> {
         Ok(cursor)
     }
 
-    /// The part of a row of this leaf that lies in it.
+    /// Returns the local payload of a row in the current leaf.
     fn local(&self, cell: &Cell) -> &[u8] {
         self.node.as_ref().map_or(&[], |node| node.local(cell))
     }

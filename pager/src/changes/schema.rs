@@ -1,4 +1,4 @@
-//! The schema on one side of a transaction, and whether it is the same on the other.
+//! The schema before or after a transaction, and detection of schema changes.
 
 use std::sync::Arc;
 
@@ -9,27 +9,27 @@ use crate::error::Error;
 use crate::format::{HEADER_BYTES, RawHeader};
 use crate::validate::SchemaEntry;
 
-/// Most bytes of all names and statements.
+/// Maximum total size of the schema's rows.
 const MAX_BYTES: u64 = 256 << 20;
 
-/// What stands in the schema of a database.
+/// The contents of a database's schema table.
 #[derive(Debug, Default)]
 pub struct Schema {
     entries: Vec<SchemaEntry>,
-    /// The roots of its tables, with its own.
+    /// The root pages of all tables, including the schema table.
     roots: Vec<u32>,
-    /// The pages of its own tree.
+    /// The pages of the schema table's b-tree.
     pages: Vec<u32>,
 }
 
 impl Schema {
-    /// Its rows, in their order.
+    /// Returns the rows of the schema table in order.
     #[must_use]
     pub fn entries(&self) -> &[SchemaEntry] {
         &self.entries
     }
 
-    /// The roots of all tables in ascending order, with that of the schema.
+    /// Returns the root pages of all tables in ascending order, including the schema table.
     pub(super) fn roots(&self) -> &[u32] {
         &self.roots
     }
@@ -70,7 +70,7 @@ impl Schema {
         Ok(schema)
     }
 
-    /// The same schema, if a transaction has not written to it. It was read `before`.
+    /// Returns this schema, which was read from `before`, if the transaction did not write to it.
     pub(super) fn if_unchanged(
         self: &Arc<Self>,
         transaction: &Transaction<'_>,

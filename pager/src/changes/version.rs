@@ -1,4 +1,4 @@
-//! The database before a transaction, or after it: its pages, its trees and its schema.
+//! One version of a database, before or after a transaction: its pages, b-trees and schema.
 
 use std::sync::Arc;
 
@@ -18,13 +18,13 @@ pub(super) struct Version<'t> {
 
 impl std::fmt::Debug for Version<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Side")
+        f.debug_struct("Version")
             .field("pages", &self.pages)
             .finish_non_exhaustive()
     }
 }
 
-/// What is wrong, and where.
+/// Creates the error for a corrupt page.
 pub(super) fn unsound(page: u32, description: impl Into<String>) -> Error {
     Error::Unsound {
         path: "the database of a transaction".to_owned(),
@@ -37,7 +37,7 @@ pub(super) fn unsound(page: u32, description: impl Into<String>) -> Error {
 }
 
 impl<'t> Version<'t> {
-    /// `schema` if it is known.
+    /// Reads the schema unless `schema` provides it.
     pub(super) fn new(state: &'t dyn State, schema: Option<Arc<Schema>>) -> Result<Self, Error> {
         let mut version = Self {
             state,
@@ -69,7 +69,7 @@ impl<'t> Version<'t> {
         self.pages
     }
 
-    /// Whether the database has such a page.
+    /// Returns whether `page` is a valid page number.
     pub(super) fn has(&self, page: u32) -> bool {
         (1..=self.pages).contains(&page)
     }
@@ -86,7 +86,7 @@ impl<'t> Version<'t> {
         Ok(TablePage::new(page, self.bytes(page)?, self.reserved))
     }
 
-    /// Whether the way from a root to the row with this id leads over a page.
+    /// Returns whether the search path from `root` to `row_id` includes `page`.
     pub(super) fn path_contains(&self, root: u32, row_id: i64, page: u32) -> Result<bool, Error> {
         let mut at = root;
         for _ in 0..MAX_DEPTH {
@@ -110,7 +110,8 @@ impl<'t> Version<'t> {
         ))
     }
 
-    /// The leaves below a page, in the order of their rows, without those below pages that are not `wanted`. A tree of an index has none.
+    /// Returns the leaves under `root` in row id order, skipping the subtrees of pages that are not `wanted`. Returns
+    /// no leaves for an index b-tree.
     pub(super) fn leaves(
         &self,
         root: u32,
@@ -118,7 +119,7 @@ impl<'t> Version<'t> {
     ) -> Result<Vec<u32>, Error> {
         let mut leaves = Vec::new();
         let mut pending = vec![(root, 1)];
-        // In a sound tree no page comes twice.
+        // A valid tree contains each page at most once.
         let mut left = self.pages;
         while let Some((page, depth)) = pending.pop() {
             if !wanted(page) {
@@ -147,7 +148,8 @@ impl<'t> Version<'t> {
         Ok(leaves)
     }
 
-    /// The first pages of the free list, those that say which others are free, as long as they are `wanted`; and what these say.
+    /// Follows the freelist's trunk pages while they are `wanted`. Returns these trunks and the leaves that they list,
+    /// sorted.
     pub(super) fn free(&self, wanted: impl Fn(u32) -> bool) -> Result<Vec<u32>, Error> {
         let mut free = Vec::new();
         if self.pages == 0 {

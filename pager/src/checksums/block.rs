@@ -1,41 +1,41 @@
-//! One block of a sums file: what is known of forty pages, in a sector, with a checksum of its own.
+//! A block of the checksum file: the entries of 40 pages in one sector, with a checksum of its own.
 
 use super::PageChecksum;
 
-/// Bytes of a block: a disk writes a sector or does not, so a block is never half written.
+/// Size of a block. Sector writes are atomic, so a block is never torn.
 pub(crate) const BLOCK_BYTES: usize = 512;
-/// Pages that a block speaks of.
+/// Number of pages that a block covers.
 pub(crate) const BLOCK_PAGES: u32 = 40;
-/// Bytes for one page: sum (4), log index (8).
+/// Size of an entry: checksum (4) and log index (8).
 const ENTRY_BYTES: usize = 12;
-/// Where the two bit maps, the block's number and its checksum stand.
+/// Offsets of the two bitmaps, the block number and the block checksum.
 const KNOWN_AT: usize = 480;
 const ADOPTED_AT: usize = 488;
 const NUMBER_AT: usize = 496;
 const CHECKSUM_AT: usize = 508;
 
-/// What a block belongs to; part of its checksum, so that one from elsewhere is not believed.
+/// The identity of a block. It is part of the block's checksum, so that a misplaced block is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub version: u32,
     pub page_size: u32,
-    /// Counted from 0.
+    /// The 0-based block number.
     pub number: u32,
 }
 
-/// A block, taken apart. Slot `n` is of the page `40 · number + n + 1`.
+/// A decoded block. Slot `n` describes page `40 · number + n + 1`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Block {
     checksums: [u32; BLOCK_PAGES as usize],
     indexes: [u64; BLOCK_PAGES as usize],
-    /// Bit `n`: slot `n` says something.
+    /// Bit `n` is set if slot `n` has an entry.
     known: u64,
-    /// Bit `n`: what slot `n` says was taken from the file as it was found.
+    /// Bit `n` is set if the entry in slot `n` was adopted from the existing file content.
     adopted: u64,
 }
 
 impl Block {
-    /// A block that knows nothing.
+    /// A block without entries.
     pub(crate) const EMPTY: Block = Block {
         checksums: [0; BLOCK_PAGES as usize],
         indexes: [0; BLOCK_PAGES as usize],
@@ -68,12 +68,12 @@ impl Block {
         }
     }
 
-    /// The last slot that says something.
+    /// Returns the last slot that has an entry.
     pub(crate) fn last(&self) -> Option<u32> {
         self.known.checked_ilog2()
     }
 
-    /// Forgets all slots from `slot` on, and says whether that changed anything.
+    /// Clears `slot` and all later slots. Returns whether anything changed.
     pub(crate) fn cut(&mut self, slot: u32) -> bool {
         let changed = self.known.checked_shr(slot).unwrap_or(0) != 0;
         for slot in slot..BLOCK_PAGES {
@@ -103,7 +103,7 @@ impl Block {
         bytes
     }
 
-    /// Reads a block; `None` when it is not what was written there. One of zeros was never written.
+    /// Decodes a block, or returns `None` if it is corrupt. A block of zeros was never written and is empty.
     pub(crate) fn decode(identity: Identity, bytes: &[u8; BLOCK_BYTES]) -> Option<Block> {
         if bytes.iter().all(|byte| *byte == 0) {
             return Some(Block::EMPTY);
@@ -128,7 +128,7 @@ impl Block {
     }
 }
 
-/// Of what the block belongs to, and all its bytes before the checksum.
+/// Computes the checksum over the block's identity and all bytes before the checksum field.
 fn checksum(identity: Identity, bytes: &[u8; BLOCK_BYTES]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&identity.version.to_le_bytes());
@@ -173,7 +173,7 @@ mod tests {
         block
     }
 
-    /// What was put in is read back; what was not says nothing.
+    /// Entries survive encoding, and unset slots stay empty.
     #[test]
     fn round_trip() {
         let mut block = filled();
@@ -190,7 +190,7 @@ mod tests {
         assert!(!block.cut(BLOCK_PAGES));
     }
 
-    /// One bit anywhere, or the bytes of another block, another file's pages or another version: not believed.
+    /// A block is rejected if a bit is flipped, or if its number, page size or version differs.
     #[test]
     fn every_flipped_bit_is_found() {
         let good = filled().encode(HERE);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     proptest! {
-        /// No bytes panic, and what is believed is written the same way.
+        /// Decoding never panics, and a decoded block survives re-encoding.
         #[test]
         fn any_bytes(noise in prop::collection::vec(any::<u8>(), BLOCK_BYTES - 16)) {
             let mut bytes = [0; BLOCK_BYTES];

@@ -1,7 +1,7 @@
-//! The blocks of a sums file that are in memory, and how they get there and back.
+//! A write-back cache of the blocks of a checksum file.
 //!
-//! Whoever goes through a file from end to end, as a snapshot, a backup and the scrubber do, needs each block once. So there is room for
-//! few blocks at first, and for one more with each that is asked for out of turn: a large file costs memory only if it is read here and there.
+//! A sequential scan, as by a snapshot, a backup or the scrubber, needs each block once. The cache therefore starts
+//! small and grows by one block with each non-sequential miss, so a large file costs memory only under random access.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -17,52 +17,52 @@ use super::{
 use crate::directory::Directory;
 use crate::error::Error;
 
-/// Most blocks of one file that are kept in memory.
+/// Maximum number of cached blocks per file.
 pub const MAX_BLOCKS: usize = 8192;
-/// How many there is room for at first.
+/// Initial capacity of the cache, in blocks.
 const INITIAL_CAPACITY: usize = 256;
-/// A block that lies no further than this from the last one read is in turn.
+/// A miss within this distance of the last loaded block counts as sequential.
 const NEAR_BLOCKS: u32 = 64;
-/// Most blocks that one write carries.
+/// Maximum number of blocks per write.
 const RUN_BLOCKS: usize = 512;
 
-/// The sums of one database file. The caller sees to it that two threads do not change one page at one time.
+/// The checksums of one database file. The caller must ensure that no two threads change the same page concurrently.
 #[derive(Debug)]
 pub(crate) struct ChecksumFile {
     path: PathBuf,
     file: Arc<dyn BackendFile>,
     page_size: u32,
-    /// Boxed, because a map has twice as many places as entries.
+    /// Boxed, because a hash map has about twice as many slots as entries.
     blocks: HashMap<u32, Box<Block>>,
-    /// Blocks that differ from the file; all of them are in `blocks`.
+    /// Blocks with unwritten changes. All of them are in `blocks`.
     dirty: BTreeSet<u32>,
-    /// Blocks, and header, that were found damaged.
+    /// The blocks that were found corrupt, and whether the header was.
     damaged: BTreeSet<u32>,
     header_damaged: bool,
-    /// Blocks that the file has room for.
+    /// Number of blocks in the file.
     in_file: u64,
     /// Whether something was written since [`take_unsynced`](Self::take_unsynced).
     unsynced: bool,
-    /// How many blocks may be in memory now, and ever.
+    /// The current capacity in blocks, and its upper limit.
     capacity: usize,
     max_blocks: usize,
     last_loaded: u32,
 }
 
-/// Block of a page, and its slot there.
+/// Returns the block number and slot of a page.
 fn locate(page_no: u32) -> (u32, u32) {
     let before = page_no.saturating_sub(1);
     (before / BLOCK_PAGES, before % BLOCK_PAGES)
 }
 
-/// Where block `number` begins in the file, after the header.
+/// Returns the file offset of block `number`. The header precedes block 0.
 pub(super) fn position(number: u64) -> u64 {
     (number + 1) * BLOCK_BYTES as u64
 }
 
 impl ChecksumFile {
-    /// Opens the file `name` of `directory`, and makes it if it is not there; then the caller makes the name durable.
-    /// With `truncate` it is emptied first.
+    /// Opens or creates the file `name` in `directory`, and empties it if `truncate` is set. If the file is new, the
+    /// caller must sync the directory.
     pub(crate) fn open(
         directory: &Directory,
         name: &str,
@@ -109,20 +109,20 @@ impl ChecksumFile {
         }
     }
 
-    /// What is known of a page, if its block is in memory.
+    /// Returns the entry of a page if its block is cached.
     pub(crate) fn cached(&self, page_no: u32) -> Option<Option<PageChecksum>> {
         let (number, slot) = locate(page_no);
         self.blocks.get(&number).map(|block| block.get(slot))
     }
 
-    /// What is known of a page.
+    /// Returns the entry of a page, loading its block if necessary.
     pub(crate) fn get(&mut self, page_no: u32) -> io::Result<Option<PageChecksum>> {
         self.shrink()?;
         let (number, slot) = locate(page_no);
         Ok(self.load(number)?.get(slot))
     }
 
-    /// Says what is known of a page from now on. An error leaves it said, unless the block could not be read.
+    /// Sets the entry of a page. The entry is set even on error, unless its block could not be read.
     pub(crate) fn set(&mut self, page_no: u32, entry: Option<PageChecksum>) -> io::Result<()> {
         let (number, slot) = locate(page_no);
         let block = self.load(number)?;
@@ -133,7 +133,7 @@ impl ChecksumFile {
         self.shrink()
     }
 
-    /// Forgets all pages after the first `pages`.
+    /// Removes the entries of all pages after the first `pages`.
     pub(crate) fn cut(&mut self, pages: u32) -> io::Result<()> {
         self.shrink()?;
         let (number, slot) = (pages / BLOCK_PAGES, pages % BLOCK_PAGES);
@@ -158,7 +158,7 @@ impl ChecksumFile {
         Ok(())
     }
 
-    /// The last page that something is known of; 0 for none.
+    /// Returns the last page that has an entry, or 0.
     pub(crate) fn known_pages(&mut self) -> io::Result<u32> {
         let in_memory = self.dirty.last().map_or(0, |last| u64::from(*last) + 1);
         let mut blocks = self.in_file.max(in_memory);
@@ -173,7 +173,7 @@ impl ChecksumFile {
         Ok(0)
     }
 
-    /// Writes all blocks that changed.
+    /// Writes all dirty blocks.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
         while let Some(first) = self.dirty.first().copied() {
             let mut run = Vec::new();
@@ -200,7 +200,7 @@ impl ChecksumFile {
         Ok(())
     }
 
-    /// The file, if something was written to it that no sync of this answer's caller has covered yet.
+    /// Returns the file if it was written since the last call. The caller must then sync it.
     pub(crate) fn take_unsynced(&mut self) -> Option<Arc<dyn BackendFile>> {
         std::mem::take(&mut self.unsynced).then(|| Arc::clone(&self.file))
     }
@@ -210,13 +210,13 @@ impl ChecksumFile {
         self.unsynced = true;
     }
 
-    /// Whether the file has all that is known here.
+    /// Returns whether all entries are synced and no corruption was found.
     pub(crate) fn is_clean(&self) -> bool {
         let is_whole = self.damaged.is_empty() && !self.header_damaged;
         is_whole && self.dirty.is_empty() && !self.unsynced
     }
 
-    /// Where the sectors begin that were found not to be what was written.
+    /// Returns the offsets of the sectors that were found corrupt.
     pub(crate) fn damaged_sectors(&self) -> Vec<u64> {
         let header = self.header_damaged.then_some(0);
         let blocks = self.damaged.iter().map(|number| position((*number).into()));
@@ -249,7 +249,7 @@ impl ChecksumFile {
             .or_insert_with(|| Box::new(Block::EMPTY)))
     }
 
-    /// Makes room in memory once there are too many blocks.
+    /// Evicts blocks if the cache is full.
     fn shrink(&mut self) -> io::Result<()> {
         if self.blocks.len() < self.capacity {
             return Ok(());
@@ -290,7 +290,7 @@ mod tests {
         }
     }
 
-    /// Protects: the memory of backups and snapshots of large databases, and the speed of lookups in them.
+    /// Sequential scans, as in backups and snapshots, keep the cache small. Random lookups grow it and stay fast.
     #[test]
     fn only_random_reads_grow_the_cache() {
         const BLOCKS: u32 = 2000;
@@ -334,7 +334,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever happens to them, and however few blocks are in memory, the sums are those of a plain map.
+        /// For any sequence of operations and any cache size, the file behaves like a map.
         #[test]
         fn matches_a_map(steps in prop::collection::vec(step(), 0..120), most in 1..6_usize) {
             let directory = Directory::on(Arc::new(MemBackend::new()), Path::new("d"));

@@ -1,4 +1,4 @@
-//! Sums as they stand in a file, read in order and without a change.
+//! Sequential, read-only access to a checksum file.
 
 use std::io;
 use std::path::PathBuf;
@@ -14,21 +14,21 @@ use super::{
 use crate::directory::Directory;
 use crate::error::Error;
 
-/// The sums of a database file, for somebody who goes through all of them.
+/// A reader for scanning all checksums of a database file.
 #[derive(Debug)]
 pub(crate) struct ChecksumReader {
     path: PathBuf,
     file: Arc<dyn BackendFile>,
-    /// Bytes of a page; `None` when the header is damaged.
+    /// The page size, or `None` if the header is corrupt.
     page_size: Option<u32>,
-    /// The block that was read last, and whether it was what was written.
+    /// The number and content of the last block read. The content is `None` if the block is corrupt.
     block: Option<(u32, Option<Block>)>,
-    /// Blocks that there are.
+    /// Number of blocks in the file.
     blocks: u32,
 }
 
 impl ChecksumReader {
-    /// Opens the sums beside the database file `name`; `None` when there are none, or they were never written.
+    /// Opens the checksum file of the database file `name`. Returns `None` if it is missing or was never written.
     pub(crate) fn open(directory: &Directory, name: &str) -> Result<Option<ChecksumReader>, Error> {
         let name = format!("{name}{CHECKSUMS_SUFFIX}");
         let path = directory.path_of(&name);
@@ -55,22 +55,22 @@ impl ChecksumReader {
         &self.path
     }
 
-    /// Bytes of a page; `None` when the header is damaged.
+    /// Returns the page size, or `None` if the header is corrupt.
     pub(crate) fn page_size(&self) -> Option<u32> {
         self.page_size
     }
 
-    /// Takes the page size from elsewhere, because the header does not say it any more.
+    /// Supplies the page size if the header is corrupt.
     pub(crate) fn assume_page_size(&mut self, page_size: u32) {
         self.page_size.get_or_insert(page_size);
     }
 
-    /// Pages that the file has room for.
+    /// Returns the number of pages that the file's blocks cover.
     pub(crate) fn pages(&self) -> u32 {
         self.blocks.saturating_mul(BLOCK_PAGES)
     }
 
-    /// What is known of a page; an error that says where when its block is damaged.
+    /// Returns the entry of a page. The inner error is the offset of the page's block, if that is corrupt.
     pub(crate) fn get(&mut self, page_no: u32) -> Result<Result<Option<PageChecksum>, u64>, Error> {
         let before = page_no.saturating_sub(1);
         let number = before / BLOCK_PAGES;

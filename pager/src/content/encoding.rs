@@ -1,23 +1,23 @@
-//! The encodings of SQLite's texts (section 1.3.13), and what a text is in UTF-8.
+//! SQLite's text encodings (section 1.3.13) and their conversion to UTF-8.
 
 use std::borrow::Cow;
 
 use crate::format::Header;
 
-/// How a database keeps its texts.
+/// The text encoding of a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Encoding {
     /// UTF-8.
     #[default]
     Utf8,
-    /// UTF-16, the low byte first.
+    /// UTF-16, little-endian.
     Utf16Le,
-    /// UTF-16, the high byte first.
+    /// UTF-16, big-endian.
     Utf16Be,
 }
 
 impl Encoding {
-    /// The encoding of a database with this header.
+    /// Returns the encoding that a header declares.
     #[must_use]
     pub fn of(header: &Header) -> Self {
         Self::from_code(header.text_encoding)
@@ -32,7 +32,7 @@ impl Encoding {
         }
     }
 
-    /// A text in UTF-8; `None` when the bytes are no text in this encoding.
+    /// Converts `bytes` to UTF-8. Returns `None` if they are invalid in this encoding.
     #[must_use]
     pub fn read(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
         if self == Self::Utf8 {
@@ -44,7 +44,7 @@ impl Encoding {
         text.ok().filter(|_| rest.is_empty()).map(Cow::Owned)
     }
 
-    /// A text in UTF-8, with U+FFFD for what is none in this encoding.
+    /// Converts `bytes` to UTF-8, replacing invalid sequences with U+FFFD.
     #[must_use]
     pub fn read_lossy(self, bytes: &[u8]) -> Cow<'_, str> {
         if self == Self::Utf8 {

@@ -1,4 +1,4 @@
-//! Reads the trees of a database, record by record and in their order.
+//! A b-tree cursor that reads records in key order.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,9 +8,10 @@ use crate::error::Error;
 use crate::format::{Cell, Header, MAX_DEPTH, Payload, TreeKind, TreePage, u32_at};
 use crate::validate::{Opened, Problem, Source, header};
 
-/// A database of any kind that SQLite writes, to be read.
+/// An SQLite database of any layout, open for reading.
 ///
-/// It must not change meanwhile. What is damaged is an error when it is come to; [`validate`](crate::validate) finds it before.
+/// The database must not change while it is open. Corruption is reported when the reader reaches it; use
+/// [`validate`](crate::validate) to find it in advance.
 #[derive(Debug)]
 pub struct Content<'s> {
     source: Opened<'s>,
@@ -23,7 +24,7 @@ impl<'s> Content<'s> {
     /// Opens a database for reading.
     ///
     /// # Errors
-    /// [`Error::NotADatabase`] with the reason, or [`Error::Io`].
+    /// Returns [`Error::NotADatabase`] if the header or file length is invalid, and [`Error::Io`] if reading fails.
     pub fn open<S: Source + ?Sized>(source: &'s S) -> Result<Self, Error> {
         let source = source.open()?;
         let (header, pages) = header::read_any(&source)?;
@@ -35,31 +36,31 @@ impl<'s> Content<'s> {
         })
     }
 
-    /// How many pages were read, of all trees together.
+    /// Returns the number of pages read by all cursors.
     #[must_use]
     pub fn pages_read(&self) -> u64 {
         self.read.load(Ordering::Relaxed)
     }
 
-    /// What the first page says.
+    /// Returns the database header.
     #[must_use]
     pub fn header(&self) -> &Header {
         &self.header
     }
 
-    /// How texts are kept.
+    /// Returns the text encoding.
     #[must_use]
     pub fn encoding(&self) -> Encoding {
         Encoding::of(&self.header)
     }
 
-    /// Pages of the database.
+    /// Returns the number of pages in the database.
     #[must_use]
     pub fn pages(&self) -> u32 {
         self.pages
     }
 
-    /// The tree with this root; that of the schema is page 1.
+    /// Returns a cursor over the b-tree with this root. The schema table's root is page 1.
     #[must_use]
     pub fn tree(&self, root: u32) -> Tree<'_> {
         Tree {
@@ -85,18 +86,18 @@ impl<'s> Content<'s> {
     }
 }
 
-/// A tree of a database, at one of its records or before the first.
+/// A cursor over a b-tree. It starts before the first record.
 #[derive(Debug)]
 pub struct Tree<'c> {
     content: &'c Content<'c>,
-    /// The pages from the root to where the tree is being read.
+    /// The pages from the root to the current position.
     path: Vec<Visit>,
-    /// The bytes of a page that was read, for the next one.
+    /// A reusable page buffer.
     spare: Vec<u8>,
-    /// The page to go down to next.
+    /// The page to descend to next.
     next_child: Option<u32>,
     kind: Option<TreeKind>,
-    /// Pages read so far. In a sound database no page has two uses, so there are no more than the database has.
+    /// Number of pages read. In a valid database, no page is used twice, so this cannot exceed the page count.
     read: u32,
     at: Option<usize>,
 }
@@ -106,15 +107,15 @@ struct Visit {
     page: u32,
     bytes: Vec<u8>,
     parsed: TreePage,
-    /// How many children and cells of it are done.
+    /// Number of children and cells that were visited.
     done: usize,
 }
 
 impl Tree<'_> {
-    /// Goes to the next record. False when there is none.
+    /// Moves to the next record. Returns `false` at the end.
     ///
     /// # Errors
-    /// [`Error::Unsound`] when the tree is damaged, and [`Error::Io`].
+    /// Returns [`Error::Unsound`] if the tree is corrupt, and [`Error::Io`] if reading fails.
     pub fn advance(&mut self) -> Result<bool, Error> {
         self.at = None;
         loop {
@@ -127,7 +128,8 @@ impl Tree<'_> {
             let step = visit.done;
             visit.done += 1;
             let cells = visit.parsed.cells.len();
-            // A table's interior pages only lead to others. Those of an index have a record between two children.
+            // Interior pages of a table have only children. Interior pages of an index also have a record between every
+            // two children.
             let (child, cell) = match (visit.parsed.is_leaf, visit.parsed.kind) {
                 (true, _) => (None, Some(step)),
                 (false, TreeKind::Table) => (Some(step), None),
@@ -172,7 +174,7 @@ impl Tree<'_> {
         Ok(())
     }
 
-    /// Reads the bytes of a page that are SQLite's.
+    /// Reads the usable bytes of a page.
     fn read(&mut self, page: u32, bytes: &mut Vec<u8>) -> Result<(), Error> {
         let content = self.content;
         if page == 0 || page > content.pages {
@@ -189,7 +191,7 @@ impl Tree<'_> {
         content.source.read_at(at, bytes).map(drop)
     }
 
-    /// Whether the tree is a table's by row id or made of records in their own order. Known once the tree was [advanced](Self::advance).
+    /// Returns the kind of the b-tree, which is known after the first call of [`advance`](Self::advance).
     #[must_use]
     pub fn kind(&self) -> Option<TreeKind> {
         self.kind
@@ -207,22 +209,23 @@ impl Tree<'_> {
         Some((visit.page, visit.bytes.get(local)?, payload))
     }
 
-    /// The record's row id, in a table that has them.
+    /// Returns the row id of the current record, in a rowid table.
     #[must_use]
     pub fn row_id(&self) -> Option<i64> {
         self.cell()?.1.key
     }
 
-    /// Bytes of the record.
+    /// Returns the size of the current record in bytes.
     #[must_use]
     pub fn record_bytes(&self) -> u64 {
         self.payload().map_or(0, |(_, _, payload)| payload.total)
     }
 
-    /// Hands out the record part by part.
+    /// Passes the current record to `part` in chunks.
     ///
     /// # Errors
-    /// Those of `part`; [`Error::Unsound`] when less of the record is there than it says, and [`Error::Io`].
+    /// Returns the errors of `part`, [`Error::Unsound`] if the record is shorter than its declared length, and
+    /// [`Error::Io`] if reading fails.
     pub fn read_record(
         &mut self,
         mut part: impl FnMut(&[u8]) -> Result<(), Error>,
@@ -254,20 +257,20 @@ impl Tree<'_> {
         Ok(())
     }
 
-    /// The whole record, if it has at most `max` bytes.
+    /// Returns the current record.
     ///
     /// # Errors
-    /// [`Error::TooLarge`], and those of [`read_record`](Self::read_record).
+    /// Returns [`Error::TooLarge`] if the record exceeds `max` bytes. See also [`read_record`](Self::read_record).
     pub fn gather(&mut self, max: u64) -> Result<Vec<u8>, Error> {
         let mut record = Vec::new();
         self.gather_into(max, &mut record)?;
         Ok(record)
     }
 
-    /// [`gather`](Self::gather) in place of what `record` holds.
+    /// Like [`gather`](Self::gather), but replaces the contents of `record`.
     ///
     /// # Errors
-    /// As there.
+    /// See [`gather`](Self::gather).
     pub fn gather_into(&mut self, max: u64, record: &mut Vec<u8>) -> Result<(), Error> {
         let len = self.record_bytes();
         if len > max {
@@ -278,7 +281,7 @@ impl Tree<'_> {
             });
         }
         record.clear();
-        // Not by what the record says of its length: only what is there takes memory.
+        // Do not reserve the declared length, so that memory use follows the bytes actually present.
         self.read_record(|part| {
             record.extend_from_slice(part);
             Ok(())

@@ -1,8 +1,8 @@
-//! Values out of records, and records of values (section 2.1).
+//! Encoding and decoding of records (section 2.1).
 
 use crate::format::record::{columns, integer};
 
-/// A value as a record has it.
+/// A value in a record.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Value<'a> {
     /// NULL.
@@ -11,16 +11,16 @@ pub enum Value<'a> {
     Integer(i64),
     /// A double.
     Real(f64),
-    /// A text, in the encoding of its database.
+    /// A string in the database's encoding.
     Text(&'a [u8]),
-    /// Bytes.
+    /// A blob.
     Blob(&'a [u8]),
 }
 
-/// The values of a whole record.
+/// Decodes a complete record.
 ///
 /// # Errors
-/// Why it is none.
+/// Returns the reason if the record is malformed.
 pub fn values(record: &[u8]) -> Result<Vec<Value<'_>>, &'static str> {
     let mut values = Vec::new();
     let mut missing = false;
@@ -38,11 +38,11 @@ pub fn values(record: &[u8]) -> Result<Vec<Value<'_>>, &'static str> {
     }
 }
 
-/// The value with this type and these bytes.
+/// Decodes a value from its serial type and bytes.
 pub(super) fn value(serial_type: u64, bytes: &[u8]) -> Value<'_> {
     match serial_type {
         7 => match bytes.first_chunk().map(|bytes| f64::from_be_bytes(*bytes)) {
-            // SQLite has no other name for it.
+            // SQLite represents NaN as NULL.
             Some(real) if !real.is_nan() => Value::Real(real),
             _ => Value::Null,
         },
@@ -53,7 +53,7 @@ pub(super) fn value(serial_type: u64, bytes: &[u8]) -> Value<'_> {
     }
 }
 
-/// Appends the record of these values to `out`.
+/// Encodes `values` as a record and appends it to `out`.
 pub fn encode(values: &[Value<'_>], out: &mut Vec<u8>) {
     let mut types = Vec::with_capacity(values.len() + 1);
     let content: usize = values
@@ -64,7 +64,7 @@ pub fn encode(values: &[Value<'_>], out: &mut Vec<u8>) {
             len
         })
         .sum();
-    // The header's length counts the bytes that it takes itself.
+    // The header length includes its own varint.
     let len = |header: u64| varint_bytes(header) as u64 + types.len() as u64;
     let header = len(len(types.len() as u64));
     out.reserve(usize::try_from(header).unwrap_or(0) + content);
@@ -84,7 +84,7 @@ pub fn encode(values: &[Value<'_>], out: &mut Vec<u8>) {
     }
 }
 
-/// The type of a value in a record's header, and how many bytes the value takes.
+/// Returns the serial type of a value and its size in bytes.
 fn serial_type(value: &Value<'_>) -> (u64, usize) {
     match value {
         Value::Null => (0, 0),
@@ -108,7 +108,7 @@ fn serial_type(value: &Value<'_>) -> (u64, usize) {
 /// Appends a variable-length integer (section 1.6).
 pub(super) fn put_varint(value: u64, out: &mut Vec<u8>) {
     if value >> 56 != 0 {
-        // The ninth byte has all its bits for the number.
+        // All eight bits of the ninth byte are data.
         for place in (0..8).rev() {
             out.push(low_byte(value >> (8 + 7 * place)) | 0x80);
         }

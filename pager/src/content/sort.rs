@@ -1,8 +1,8 @@
-//! The order of an index's records, and records put into it.
+//! Comparison of index records, and an external merge sort for them.
 //!
-//! An index that SQLite has kept in another order, because its texts were in UTF-16 or its file is an old one, is put into the right one
-//! without a look at its table: all that counts is in its records. What does not fit into memory is sorted in parts, which go to a file
-//! and are merged.
+//! An index may be stored in a different order because its strings are UTF-16 or its file has an old format. It can be
+//! re-sorted without reading its table, since its records contain everything that determines the order. Records that
+//! exceed the memory limit are spilled to a file in sorted runs, which are then merged.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -15,28 +15,28 @@ use crate::error::Error;
 use crate::format::record::{value_bytes, varint};
 use crate::sys;
 
-/// How texts are compared.
+/// A collation for strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Collation {
-    /// Byte by byte.
+    /// Compares byte by byte.
     #[default]
     Binary,
-    /// Without a difference between the capitals and small letters of ASCII.
+    /// Ignores ASCII case.
     NoCase,
-    /// Without the blanks at the end.
+    /// Ignores trailing spaces.
     Rtrim,
 }
 
-/// How a column of an index is ordered.
+/// The sort order of an index column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Column {
-    /// How its texts are compared.
+    /// The collation for strings in the column.
     pub collation: Collation,
-    /// Whether the greatest value comes first.
+    /// Whether the column is sorted in descending order.
     pub descending: bool,
 }
 
-/// Which of two records comes first. Columns beyond those that are described, as the row id, are in the order of their values.
+/// Compares two records. Values beyond `columns`, such as the row id, are compared in ascending binary order.
 #[must_use]
 pub fn compare(columns: &[Column], a: &[u8], b: &[u8]) -> Ordering {
     let mut columns = columns.iter().copied();
@@ -55,8 +55,8 @@ pub fn compare(columns: &[Column], a: &[u8], b: &[u8]) -> Ordering {
     }
 }
 
-/// Which of two records comes first by these columns alone, as a unique index has them; `None` when one of them has a NULL there, which is
-/// like no other.
+/// Compares two records by `columns` only, as a unique index does. Returns `None` if the comparison reaches a NULL,
+/// which is distinct from every value.
 #[must_use]
 pub fn compare_keys(columns: &[Column], a: &[u8], b: &[u8]) -> Option<Ordering> {
     for (column, (a, b)) in columns.iter().zip(Values::new(a).zip(Values::new(b))) {
@@ -72,12 +72,12 @@ pub fn compare_keys(columns: &[Column], a: &[u8], b: &[u8]) -> Option<Ordering> 
     Some(Ordering::Equal)
 }
 
-/// The values of a record, one by one, as far as it is one.
+/// An iterator over the values of a record. It stops at the first malformed value.
 struct Values<'r> {
     record: &'r [u8],
-    /// Where the next type is, and where the types end.
+    /// The offsets of the next serial type and of the end of the header.
     types: (usize, usize),
-    /// Where the next value is.
+    /// The offset of the next value.
     content: usize,
 }
 
@@ -129,7 +129,7 @@ fn compare_values(collation: Collation, a: &Value<'_>, b: &Value<'_>) -> Orderin
     }
 }
 
-/// Without losing digits: a double has fewer than an integer.
+/// Compares exactly. Converting the integer to a double would lose precision.
 fn compare_numbers(integer: i64, real: f64) -> Ordering {
     const LIMIT: f64 = 9_223_372_036_854_775_808.0;
     if real >= LIMIT {
@@ -138,7 +138,7 @@ fn compare_numbers(integer: i64, real: f64) -> Ordering {
     if real < -LIMIT {
         return Ordering::Greater;
     }
-    #[allow(clippy::cast_possible_truncation)] // It is within the limits.
+    #[allow(clippy::cast_possible_truncation)] // The value is within the limits.
     let whole = real as i64;
     let rest = 0.0.partial_cmp(&(real - real.trunc()));
     integer.cmp(&whole).then(rest.unwrap_or(Ordering::Equal))
@@ -161,22 +161,22 @@ fn compare_texts(collation: Collation, a: &[u8], b: &[u8]) -> Ordering {
     }
 }
 
-/// Puts the records of an index into their order.
+/// An external merge sorter for index records.
 #[derive(Debug)]
 pub struct Sorter {
     columns: Arc<[Column]>,
     records: Vec<u8>,
-    /// Where each begins and ends.
+    /// The start and end of each record in `records`.
     ranges: Vec<(usize, usize)>,
     memory_bytes: usize,
     spill: Arc<File>,
-    /// Where in that file the sorted parts begin and end.
+    /// The start and end of each sorted run in the spill file.
     runs: Vec<(u64, u64)>,
 }
 
 impl Sorter {
-    /// A sorter that keeps about `memory_bytes` of records in memory. `spill` is its own for as long as it lives, and what it holds is worth
-    /// nothing.
+    /// Creates a sorter that keeps about `memory_bytes` of records in memory. It needs exclusive use of `spill` for its
+    /// lifetime, and overwrites the file's content.
     #[must_use]
     pub fn new(columns: &[Column], memory_bytes: usize, spill: Arc<File>) -> Self {
         Self {
@@ -189,10 +189,10 @@ impl Sorter {
         }
     }
 
-    /// Takes another record.
+    /// Adds a record.
     ///
     /// # Errors
-    /// [`Error::Io`].
+    /// Returns [`Error::Io`] if writing to the spill file fails.
     pub fn push(&mut self, record: &[u8]) -> Result<(), Error> {
         let begin = self.records.len();
         self.records.extend_from_slice(record);
@@ -234,10 +234,10 @@ impl Sorter {
         Ok(())
     }
 
-    /// Hands out all records in their order.
+    /// Passes all records to `each` in sorted order.
     ///
     /// # Errors
-    /// Those of `each`, and [`Error::Io`].
+    /// Returns the errors of `each`, and [`Error::Io`] if accessing the spill file fails.
     pub fn finish(mut self, mut each: impl FnMut(&[u8]) -> Result<(), Error>) -> Result<(), Error> {
         if self.runs.is_empty() {
             self.sort();
@@ -270,14 +270,14 @@ impl Sorter {
     }
 }
 
-/// There may be as many as there are parts.
+/// Size of the read buffer. The merge needs one for each run.
 const RUN_BUFFER_BYTES: usize = 32 << 10;
 
 fn failed(error: io::Error) -> Error {
     Error::io("sort", "an index".as_ref(), error)
 }
 
-/// A piece of the file.
+/// A byte range of the spill file.
 #[derive(Debug)]
 struct RunFile {
     file: Arc<File>,
@@ -307,7 +307,7 @@ impl Write for RunFile {
     }
 }
 
-/// The first record of a part that was not handed out. The greatest is the one that comes first.
+/// The next record of a run. The ordering is reversed, so that a max-heap yields the smallest record.
 #[derive(Debug)]
 struct MergeCursor {
     record: Vec<u8>,
@@ -316,7 +316,7 @@ struct MergeCursor {
 }
 
 impl MergeCursor {
-    /// Reads the next record. False when there is none.
+    /// Reads the next record. Returns `false` at the end of the run.
     fn advance(&mut self) -> io::Result<bool> {
         if self.rest.buffer().is_empty() && self.rest.get_ref().at == self.rest.get_ref().end {
             return Ok(false);

@@ -1,11 +1,11 @@
-//! Writes a database file from its beginning to its end, tree by tree.
+//! A bulk loader that writes a database file sequentially, one b-tree at a time.
 //!
-//! Records come in their order, so a page is full before the next one begins, and a page of the level above is written once all
-//! below it are. Numbers of pages only grow, and nothing is read back. The schema comes last: it is the one tree whose root has
-//! its place before all others, page 1.
+//! Records arrive in key order, so each page is filled before the next begins, and a parent is written after all its
+//! children. Page numbers only increase, and nothing is read back. The schema table is written last, although its root
+//! is page 1.
 //!
-//! A node that cannot take another cell is not written before it is known that a further one follows. So no page stays without a
-//! cell, which SQLite allows to none but a root.
+//! A full page is not written until another cell is known to follow. This ensures that every page has a cell; SQLite
+//! allows only a root to be empty.
 
 use std::io::{Seek, SeekFrom, Write};
 
@@ -15,10 +15,10 @@ use crate::format::{
     HEADER_BYTES, LOCK_BYTE, MAGIC, MIN_CELL_BYTES, TreeKind, is_page_size, local_bytes, page_type,
 };
 
-/// What a database's header says besides what follows from its pages.
+/// The header fields that cannot be derived from the database's pages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Settings {
-    /// Changes with the schema.
+    /// The schema cookie, which changes with every schema change.
     pub schema_cookie: u32,
     /// `PRAGMA user_version`.
     pub user_version: u32,
@@ -26,23 +26,23 @@ pub struct Settings {
     pub application_id: u32,
 }
 
-/// A database file in the making: pages without reserved bytes, texts in UTF-8, schema format 4, and no free pages.
+/// Builds a database file with UTF-8 strings, schema format 4, no reserved bytes and no free pages.
 #[derive(Debug)]
 pub struct Builder<W> {
     out: W,
     page_size: usize,
-    /// The page that is given away next.
+    /// The next page number to allocate.
     next: u32,
-    /// Pages that are written.
+    /// Number of pages written.
     written: u32,
     image: Vec<u8>,
 }
 
 impl<W: Write + Seek> Builder<W> {
-    /// Begins a file, at the beginning of `out`. Pages are written one by one: `out` should gather them.
+    /// Starts a file at the beginning of `out`. Pages are written one at a time, so `out` should be buffered.
     ///
     /// # Errors
-    /// [`Error::Refused`] when there is no such page size, [`Error::Io`].
+    /// Returns [`Error::Refused`] if the page size is invalid, and [`Error::Io`] if writing fails.
     pub fn new(out: W, page_size: u32) -> Result<Self, Error> {
         if !is_page_size(page_size) {
             return Err(Error::Refused {
@@ -56,23 +56,23 @@ impl<W: Write + Seek> Builder<W> {
             written: 0,
             image: vec![0; page_size as usize],
         };
-        // The place of the first page, which comes last.
+        // A placeholder for page 1, which is written last.
         builder.write(1)?;
         Ok(builder)
     }
 
-    /// Pages written so far.
+    /// Returns the number of pages written so far.
     #[must_use]
     pub fn pages(&self) -> u32 {
         self.written
     }
 
-    /// Begins the next tree. It has to be [finished](TreeBuilder::finish) before another is begun.
+    /// Starts the next b-tree. It must be [finished](TreeBuilder::finish) before another is started.
     pub fn tree(&mut self, kind: TreeKind) -> TreeBuilder<'_, W> {
         self.tree_with_offset(0, kind)
     }
 
-    /// Begins a tree that leaves the first bytes of every page free.
+    /// Starts a b-tree that leaves `header` bytes of every page unused.
     fn tree_with_offset(&mut self, header: usize, kind: TreeKind) -> TreeBuilder<'_, W> {
         TreeBuilder {
             builder: self,
@@ -88,16 +88,16 @@ impl<W: Write + Seek> Builder<W> {
         }
     }
 
-    /// Writes the schema, of these rows, and the header, and hands back what was written to.
+    /// Writes the schema table with these rows and the database header, and returns the writer.
     ///
     /// # Errors
-    /// [`Error::Io`].
+    /// Returns [`Error::Io`] if writing fails.
     pub fn finish<'v>(
         mut self,
         schema: impl IntoIterator<Item = [Value<'v>; 5]>,
         settings: &Settings,
     ) -> Result<W, Error> {
-        // Pages of the schema have room for the header, so that the root can be the first page.
+        // Every schema page leaves space for the database header, so that the root fits into page 1.
         let mut tree = self.tree_with_offset(HEADER_BYTES, TreeKind::Table);
         let mut record = Vec::new();
         for (row_id, row) in (1..).zip(schema) {
@@ -121,7 +121,7 @@ impl<W: Write + Seek> Builder<W> {
         Ok(self.out)
     }
 
-    /// The number of another page. Pages are written in the order in which they were given away.
+    /// Allocates a page number. Pages must be written in allocation order.
     fn page(&mut self) -> Result<u32, Error> {
         if u64::from(self.next - 1) * self.page_size as u64 == LOCK_BYTE {
             self.next += 1;
@@ -133,10 +133,10 @@ impl<W: Write + Seek> Builder<W> {
         Ok(page)
     }
 
-    /// Writes the image as this page.
+    /// Writes `image` as this page.
     fn write(&mut self, page: u32) -> Result<(), Error> {
         if self.written + 1 < page {
-            // The page around the lock byte is never used.
+            // The lock-byte page is never used.
             let skipped = vec![0; self.page_size];
             self.out.write_all(&skipped).map_err(failed)?;
         }
@@ -158,7 +158,7 @@ impl<W: Write + Seek> Builder<W> {
     }
 }
 
-/// The first bytes of the file (section 1.3).
+/// Encodes the database header (section 1.3).
 fn header(page_size: usize, pages: u32, settings: &Settings) -> Vec<u8> {
     // 65536 does not fit into two bytes.
     let page_size = u16::try_from(page_size).unwrap_or(1);
@@ -189,23 +189,23 @@ fn header(page_size: usize, pages: u32, settings: &Settings) -> Vec<u8> {
 const CHANGE_COUNTER: u32 = 1;
 const SCHEMA_FORMAT: u32 = 4;
 const UTF_8: u32 = 1;
-/// The version of SQLite that is said to have written the file.
+/// The SQLite version number that is recorded in the header.
 const SQLITE_VERSION: u32 = 3_040_000;
 
 fn failed(error: std::io::Error) -> Error {
     Error::io("write", "a new database".as_ref(), error)
 }
 
-/// Cells of a page, one after the other.
+/// The cells of one page, stored contiguously.
 #[derive(Debug, Default)]
 struct Node {
     bytes: Vec<u8>,
-    /// Where each begins, and its length.
+    /// The offset and length of each cell.
     cells: Vec<(usize, usize)>,
 }
 
 impl Node {
-    /// Appends a cell, with the child before it unless this is a leaf.
+    /// Appends a cell, preceded by its left child on an interior page.
     fn push(&mut self, child: Option<u32>, cell: &[u8]) {
         let begin = self.bytes.len();
         if let Some(child) = child {
@@ -219,7 +219,7 @@ impl Node {
         }
     }
 
-    /// Takes the last cell out, with the child before it.
+    /// Removes the last cell and returns it with its left child.
     fn pop(&mut self, is_leaf: bool) -> Option<(Option<u32>, Vec<u8>)> {
         let (begin, len) = self.cells.pop()?;
         let mut cell = self.bytes.split_off(begin);
@@ -232,14 +232,14 @@ impl Node {
         Some((child, rest))
     }
 
-    /// Bytes of a page that the cells take, with another of this length.
+    /// Returns the page space that the cells need, plus an optional further cell of the given length.
     fn bytes_with(&self, cell: Option<usize>, is_leaf: bool) -> usize {
         let (header, child) = if is_leaf { (8, 0) } else { (12, 4) };
         let further = cell.map_or(0, |cell| 2 + (cell + child).max(MIN_CELL_BYTES));
         header + 2 * self.cells.len() + self.bytes.len() + further
     }
 
-    /// Makes a page of them (section 1.6), whose own header is at `header`.
+    /// Encodes the cells as a b-tree page (section 1.6) whose page header is at offset `header`.
     fn image(&self, kind: TreeKind, last_child: Option<u32>, header: usize, image: &mut [u8]) {
         image.fill(0);
         let content = image.len().saturating_sub(self.bytes.len());
@@ -269,57 +269,58 @@ impl Node {
     }
 }
 
-/// A number in two bytes; 65536 is 0.
+/// Encodes a big-endian `u16`. 65536 becomes 0.
 fn u16_of(number: usize) -> [u8; 2] {
     let [.., high, low] = (number as u64).to_be_bytes();
     [high, low]
 }
 
-/// The page of a level that has still room.
+/// The page that is being filled at one level of the tree.
 #[derive(Debug, Default)]
 struct Level {
     node: Node,
-    /// A cell for which it has none, with the child before it.
+    /// A cell that did not fit into the page, with its left child.
     held_back: Option<(Option<u32>, Vec<u8>)>,
 }
 
-/// A tree in the making; see [`Builder::tree`].
+/// Builds one b-tree. See [`Builder::tree`].
 #[derive(Debug)]
 pub struct TreeBuilder<'b, W> {
     builder: &'b mut Builder<W>,
     kind: TreeKind,
-    /// Bytes at the beginning of every page that are left free.
+    /// Number of bytes left unused in every page.
     header: usize,
-    /// From the leaves up.
+    /// The levels, starting with the leaves.
     levels: Vec<Level>,
-    /// That of the last row in the leaf.
+    /// The row id of the last row in the current leaf.
     last_row_id: Option<i64>,
     row_id: Option<i64>,
-    /// The cell of the record that is being written.
+    /// The cell of the current record.
     cell: Vec<u8>,
-    /// How much more of the record belongs into the cell.
+    /// Remaining bytes of the current record that belong in the cell.
     local: usize,
-    /// How much more of the record is to come.
+    /// Remaining bytes of the current record.
     left: u64,
-    /// An overflow page of the record, which is being filled, and its number.
+    /// The number and content of the overflow page that is being filled.
     overflow: Option<(u32, Vec<u8>)>,
 }
 
 impl<W: Write + Seek> TreeBuilder<'_, W> {
-    /// Appends a record, with its row id if the tree is a table's. Records come in their order.
+    /// Appends a record, with its row id if the tree is a table. Records must arrive in key order.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a row id that is not greater than the last, [`Error::Io`].
+    /// Returns [`Error::Refused`] if a table's row id is missing or not greater than the previous one, or if an index
+    /// record has a row id. Returns [`Error::Io`] if writing fails.
     pub fn push(&mut self, row_id: Option<i64>, record: &[u8]) -> Result<(), Error> {
         self.begin(row_id, record.len() as u64)?;
         self.part(record)?;
         self.end()
     }
 
-    /// Begins a record of so many bytes, which come in [parts](Self::part) until its [end](Self::end).
+    /// Starts a record of `bytes` bytes. Supply them with [`part`](Self::part), then call [`end`](Self::end).
     ///
     /// # Errors
-    /// As [`push`](Self::push).
+    /// See [`push`](Self::push).
     pub fn begin(&mut self, row_id: Option<i64>, bytes: u64) -> Result<(), Error> {
         self.cell.clear();
         put_varint(bytes, &mut self.cell);
@@ -340,10 +341,10 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         Ok(())
     }
 
-    /// Brings the next bytes of a record.
+    /// Appends bytes to the current record.
     ///
     /// # Errors
-    /// [`Error::Refused`] when there are more than was said, [`Error::Io`].
+    /// Returns [`Error::Refused`] if they exceed the declared length, and [`Error::Io`] if writing fails.
     pub fn part(&mut self, bytes: &[u8]) -> Result<(), Error> {
         let left = self.left.checked_sub(bytes.len() as u64);
         self.left = left.ok_or_else(wrong_length)?;
@@ -351,7 +352,7 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         self.cell.extend_from_slice(local);
         self.local -= local.len();
         while !rest.is_empty() {
-            // An overflow page begins with the number of the next.
+            // An overflow page starts with the number of the next one.
             let (number, mut page) = match self.overflow.take() {
                 Some((number, mut page)) if page.len() == self.builder.page_size => {
                     let next = self.builder.page()?;
@@ -387,10 +388,10 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         self.builder.write(number)
     }
 
-    /// Ends a record.
+    /// Ends the current record.
     ///
     /// # Errors
-    /// [`Error::Refused`] when bytes of it are missing, [`Error::Io`].
+    /// Returns [`Error::Refused`] if the record is shorter than declared, and [`Error::Io`] if writing fails.
     pub fn end(&mut self) -> Result<(), Error> {
         if self.left > 0 {
             return Err(wrong_length());
@@ -408,7 +409,7 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         Ok(())
     }
 
-    /// Adds a row. The level above is told the last row id of each leaf.
+    /// Adds a row. The last row id of each full leaf becomes a key in the parent level.
     fn add_row(&mut self, cell: &[u8]) -> Result<(), Error> {
         if !self.fits(0, cell.len()) {
             let page = self.write_level(0, None)?;
@@ -425,8 +426,8 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         Ok(())
     }
 
-    /// Adds a cell and the child before it to a level. The cell that comes after a full page goes to the level above, between that page
-    /// and the next.
+    /// Adds a cell and its left child to a level. The cell that follows a full page becomes the separator in the parent
+    /// level.
     fn add(&mut self, level: usize, child: Option<u32>, cell: &[u8]) -> Result<(), Error> {
         if level == self.levels.len() {
             self.levels.push(Level::default());
@@ -453,20 +454,20 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
 
     fn fits(&self, level: usize, cell: usize) -> bool {
         let capacity = self.builder.page_size - self.header;
-        // A single cell may be too large for the schema's first page, but for no other.
+        // A single cell fits into every page except possibly page 1.
         self.levels.get(level).is_none_or(|it| {
             it.node.cells.is_empty() || it.node.bytes_with(Some(cell), level == 0) <= capacity
         })
     }
 
-    /// Writes the page of a level, which then begins another.
+    /// Writes the current page of a level and starts a new one.
     fn write_level(&mut self, level: usize, last_child: Option<u32>) -> Result<u32, Error> {
         let node = self.levels.get_mut(level).map(|it| &mut it.node);
         let node = node.map(std::mem::take).unwrap_or_default();
         self.builder.write_node(&node, self.kind, last_child)
     }
 
-    /// Writes all but the root, and returns that with its last child.
+    /// Writes all pages except the root, and returns the root with its rightmost child.
     fn close(&mut self) -> Result<(Node, Option<u32>), Error> {
         let mut child = None;
         let mut level = 0;
@@ -476,7 +477,7 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
                 .get_mut(level)
                 .and_then(|it| it.held_back.take());
             if let Some((before, cell)) = held_back {
-                // Two pages, each with a cell: the last one of the full page goes between them.
+                // Split into two non-empty pages. The last cell of the full page becomes the separator.
                 let node = self.levels.get_mut(level).map(|it| &mut it.node);
                 if let Some((last_child, between)) = node.and_then(|node| node.pop(level == 0)) {
                     let page = self.write_level(level, last_child)?;
@@ -495,10 +496,10 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         }
     }
 
-    /// Writes what is left of the tree, and returns the number of its root.
+    /// Writes the remaining pages and returns the root page number.
     ///
     /// # Errors
-    /// [`Error::Io`].
+    /// Returns [`Error::Io`] if writing fails.
     pub fn finish(mut self) -> Result<u32, Error> {
         let (root, last_child) = self.close()?;
         self.builder.write_node(&root, self.kind, last_child)

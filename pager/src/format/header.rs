@@ -175,42 +175,42 @@ impl<'a> RawHeader<'a> {
     }
 }
 
-/// What the first page says about the database.
+/// A validated database header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Header {
-    /// Bytes of a page.
+    /// The page size in bytes.
     pub page_size: u32,
-    /// 1 for a rollback journal, 2 for a write-ahead log: how SQLite is to write it.
+    /// The file format write version: 1 for a rollback journal, 2 for a write-ahead log.
     pub write_version: u8,
-    /// 1 or 2: how SQLite is to read it.
+    /// The file format read version: 1 or 2.
     pub read_version: u8,
-    /// Bytes at the end of every page that are not SQLite's.
+    /// The number of reserved bytes at the end of every page.
     pub reserved_bytes: u8,
-    /// Incremented by writes with a rollback journal.
+    /// The file change counter, which writes with a rollback journal increment.
     pub change_counter: u32,
-    /// Pages of the database; may be stale when [`version_valid_for`](Self::version_valid_for) is not the change
-    /// counter.
+    /// The database size in pages. It may be stale if [`version_valid_for`](Self::version_valid_for) differs from the
+    /// change counter.
     pub database_pages: u32,
-    /// First page of the free list, or 0.
+    /// The first freelist trunk page, or 0.
     pub first_freelist_trunk: u32,
-    /// Pages in the free list.
+    /// The number of freelist pages.
     pub freelist_pages: u32,
-    /// Changes with the schema.
+    /// The schema cookie, which changes with every schema change.
     pub schema_cookie: u32,
-    /// 0 (no schema yet) to 4.
+    /// The schema format number, from 0 (no schema yet) to 4.
     pub schema_format: u32,
-    /// Largest root page when the database is of an auto-vacuum kind, otherwise 0.
+    /// The largest root page of an auto-vacuum database, otherwise 0.
     pub largest_root_page: u32,
-    /// Whether vacuuming is incremental, for a database of an auto-vacuum kind.
+    /// Whether an auto-vacuum database uses incremental vacuum.
     pub incremental_vacuum: bool,
-    /// 1 for UTF-8, 2 and 3 for UTF-16 with the low or the high byte first, or 0 for a database without a schema.
+    /// The text encoding: 1 for UTF-8, 2 for UTF-16le, 3 for UTF-16be, or 0 for a database without a schema.
     pub text_encoding: u32,
-    /// The application's, `PRAGMA user_version`.
+    /// The value of `PRAGMA user_version`.
     pub user_version: u32,
-    /// The application's, `PRAGMA application_id`.
+    /// The value of `PRAGMA application_id`.
     pub application_id: u32,
-    /// The change counter when the number of pages was written.
+    /// The value of the change counter when the database size was written.
     pub version_valid_for: u32,
 }
 
@@ -226,14 +226,14 @@ impl Header {
         parse(RawHeader::new(bytes)).map_err(ParseError)
     }
 
-    /// Bytes of a page that are SQLite's.
+    /// Returns the usable size of a page: the page size minus the reserved bytes.
     #[must_use]
     pub fn usable_bytes(&self) -> u32 {
         self.page_size
             .saturating_sub(u32::from(self.reserved_bytes))
     }
 
-    /// Whether there is a pointer map, so that the file can be made shorter in place.
+    /// Returns whether the database has a pointer map, which lets SQLite shrink the file in place.
     #[must_use]
     pub fn is_auto_vacuum(&self) -> bool {
         self.largest_root_page != 0

@@ -1,21 +1,22 @@
-//! One page of a b-tree (section 1.6): its header, its cells, and that these lie in it and nowhere twice.
+//! B-tree pages (section 1.6): parses the page header and cells, and checks that the cells are in bounds and do not
+//! overlap.
 
 use std::ops::Range;
 
 use super::record::varint;
 use super::{HEADER_BYTES, ParseError, u16_at, u32_at};
 
-/// Most bytes of a payload: SQLite's limit for a row.
+/// Maximum payload size. This is SQLite's limit for a row.
 const MAX_PAYLOAD_BYTES: u64 = 0x7fff_ffff;
-/// A cell takes that much at least, so that a freed one has room for a free block.
+/// Minimum size of a cell, so that a freed cell can become a freeblock.
 pub(crate) const MIN_CELL_BYTES: usize = 4;
 
-/// What the trees are made of.
+/// The kind of a b-tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TreeKind {
-    /// Rows by row id.
+    /// A table b-tree, keyed by row id.
     Table,
-    /// Records in their own order: an index, or a table without row ids.
+    /// An index b-tree, keyed by its records: an index or a WITHOUT ROWID table.
     Index,
 }
 
@@ -37,20 +38,20 @@ pub struct TreePage {
     pub is_leaf: bool,
     /// The cells in key order.
     pub cells: Vec<Cell>,
-    /// The child after the last cell, of an interior page.
+    /// The rightmost child of an interior page.
     pub last_child: Option<u32>,
 }
 
 /// A cell of a b-tree page.
 #[derive(Debug)]
 pub struct Cell {
-    /// The child before this cell, of an interior page.
+    /// The left child, on an interior page.
     pub child: Option<u32>,
-    /// The row id, of a table.
+    /// The row id, in a table b-tree.
     pub key: Option<i64>,
-    /// The record, of all but an interior page of a table.
+    /// The record. Interior cells of a table b-tree have none.
     pub payload: Option<Payload>,
-    /// Where the cell lies in the page.
+    /// The cell's byte range in the page.
     range: Range<usize>,
 }
 
@@ -58,11 +59,11 @@ pub struct Cell {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Payload {
-    /// Bytes in all.
+    /// The total size in bytes.
     pub total: u64,
-    /// The part that lies in the page.
+    /// The byte range of the part that is stored in the page.
     pub local: Range<usize>,
-    /// The page in which the other part begins.
+    /// The first overflow page, if any.
     pub overflow: Option<u32>,
 }
 
@@ -160,7 +161,7 @@ fn parse(bytes: &[u8], header: usize) -> Result<TreePage, String> {
     })
 }
 
-/// The cell at `at`; `None` when it does not lie in the page.
+/// Parses the cell at offset `at`. Returns `None` if it extends past the page.
 fn parse_cell(bytes: &[u8], at: usize, kind: TreeKind, is_leaf: bool) -> Option<Cell> {
     let mut end = at;
     let mut child = None;
@@ -193,8 +194,8 @@ fn parse_cell(bytes: &[u8], at: usize, kind: TreeKind, is_leaf: bool) -> Option<
     })
 }
 
-/// How much of a payload of `total` bytes lies in its page, of which `usable` bytes are SQLite's. The names and the
-/// rule are those of section 1.6.
+/// Returns how many of a payload's `total` bytes are stored in a page with `usable` bytes. The formula and its variable
+/// names are from section 1.6.
 pub(crate) fn local_bytes(total: u64, usable: usize, kind: TreeKind) -> Option<usize> {
     let u = usable as u64;
     let x = match kind {
@@ -209,7 +210,7 @@ pub(crate) fn local_bytes(total: u64, usable: usize, kind: TreeKind) -> Option<u
     usize::try_from(if k <= x { k } else { m }).ok()
 }
 
-/// Adds the places of the free blocks, which form a chain in ascending order.
+/// Appends the ranges of the freeblocks, which form a chain in ascending order.
 fn free_blocks(
     bytes: &[u8],
     first: usize,
@@ -230,14 +231,14 @@ fn free_blocks(
             return Err(wrong());
         }
         ranges.push(at..end);
-        // Free blocks that touch would be one, and a smaller gap is no cell.
+        // Adjacent freeblocks would have been merged, and a smaller gap cannot hold a cell.
         least = end + MIN_CELL_BYTES;
         at = next;
     }
     Ok(())
 }
 
-/// Cells and free blocks must not overlap, and what lies between them is what the header says.
+/// Checks that cells and freeblocks do not overlap, and that the gaps add up to the header's count of fragmented bytes.
 fn check_ranges(
     mut ranges: Vec<Range<usize>>,
     content: usize,

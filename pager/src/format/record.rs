@@ -1,8 +1,8 @@
-//! Records (section 2.1): a header of types, then the values.
+//! The record format (section 2.1): a header of serial types, followed by the values.
 
 use std::ops::Range;
 
-/// A variable-length integer at `at` (section 1.6), and where it ends.
+/// Decodes the varint at offset `at` (section 1.6). Returns its value and its end offset.
 pub(crate) fn varint(bytes: &[u8], at: usize) -> Option<(u64, usize)> {
     let mut value = 0_u64;
     for (position, byte) in bytes.get(at..)?.iter().enumerate().take(9) {
@@ -18,10 +18,10 @@ pub(crate) fn varint(bytes: &[u8], at: usize) -> Option<(u64, usize)> {
     None
 }
 
-/// Most bytes of a record's header that SQLite takes: nine for each of as many columns as there can be.
+/// Maximum size of a record header that SQLite accepts, which follows from its limit on the number of columns.
 const MAX_HEADER_BYTES: u64 = 98_307;
 
-/// How many of a record's first bytes are needed for its header, when it has `total` bytes and begins with `bytes`.
+/// Returns the header size of a record that has `total` bytes and starts with `bytes`.
 pub(crate) fn header_bytes(bytes: &[u8], total: u64) -> Result<usize, &'static str> {
     let (header, _) = varint(bytes, 0).ok_or("the record is shorter than its header")?;
     if header > total {
@@ -33,8 +33,8 @@ pub(crate) fn header_bytes(bytes: &[u8], total: u64) -> Result<usize, &'static s
     usize::try_from(header).map_err(|_| "the record has more columns than any")
 }
 
-/// Walks the header of a record of `total` bytes, whose first ones are `bytes`, with the header at least, and calls
-/// `column` with number, type and place of each value. Checks that the values fill the record.
+/// Calls `column` with the index, serial type and byte range of each value, and checks that the values fill the record
+/// exactly. The record has `total` bytes, and `bytes` must contain at least its header.
 pub(crate) fn columns(
     bytes: &[u8],
     total: u64,
@@ -54,14 +54,14 @@ pub(crate) fn columns(
         column(number, serial_type, begin..end_of_value);
         (at, begin, number) = (end, end_of_value, number + 1);
     }
-    // The length of the header counts itself, so a header shorter than that is wrong as well.
+    // The header length includes its own varint, so this also rejects a header shorter than that.
     if at != types.len() || begin != total {
         return Err("the values do not fill the record");
     }
     Ok(())
 }
 
-/// Bytes of a value; `None` for the two types that are kept for internal use.
+/// Returns the size of a value, or `None` for the two reserved serial types.
 pub(crate) fn value_bytes(serial_type: u64) -> Option<u64> {
     Some(match serial_type {
         0 | 8 | 9 => 0,
@@ -73,7 +73,7 @@ pub(crate) fn value_bytes(serial_type: u64) -> Option<u64> {
     })
 }
 
-/// The integer of type `serial_type` in `bytes`; `None` for what is no integer.
+/// Decodes an integer. Returns `None` if `serial_type` is not an integer type.
 pub(crate) fn integer(serial_type: u64, bytes: &[u8]) -> Option<i64> {
     match serial_type {
         8 => Some(0),

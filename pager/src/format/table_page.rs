@@ -1,4 +1,4 @@
-//! One page of a table's tree, looked at without taking it apart.
+//! A lazy view of a table b-tree page, which decodes only the requested cells.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -7,14 +7,14 @@ use super::page::header_offset;
 use super::record::varint;
 use super::{Payload, TreeKind, page_type, u16_at, u32_at};
 
-/// What a page is, by its first byte. Whatever has another use may look like any of these.
+/// The type of a page according to its first byte. A page that is not part of a b-tree may look like any of these.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PageKind {
-    /// Rows of a table.
+    /// A table leaf page.
     Leaf,
-    /// The way to them.
+    /// A table interior page.
     Interior,
-    /// A page of an index.
+    /// An index page.
     Index,
     Other,
 }
@@ -22,7 +22,7 @@ pub(crate) enum PageKind {
 #[derive(Debug, Clone)]
 pub(crate) struct TablePage {
     bytes: Arc<[u8]>,
-    /// How many of them are SQLite's.
+    /// The usable size of the page.
     usable: usize,
     header: usize,
 }
@@ -31,11 +31,11 @@ pub(crate) struct TablePage {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Cell {
     pub(crate) row_id: i64,
-    /// Bytes of the record.
+    /// The size of the record.
     pub(crate) total: u64,
-    /// Those of them that lie in the page.
+    /// The byte range of the part that is stored in the page.
     pub(crate) local: Range<usize>,
-    /// Where the others begin.
+    /// The first overflow page, if any.
     pub(crate) overflow: Option<u32>,
 }
 
@@ -48,12 +48,12 @@ impl TablePage {
         }
     }
 
-    /// All of its bytes.
+    /// Returns the whole page.
     pub(crate) fn whole(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Those that are SQLite's.
+    /// Returns the page without its reserved bytes.
     pub(crate) fn usable(&self) -> &[u8] {
         self.bytes.get(..self.usable).unwrap_or_default()
     }
@@ -67,7 +67,7 @@ impl TablePage {
         }
     }
 
-    /// How many cells there are. An interior page has one more child.
+    /// Returns the number of cells. An interior page has one more child than cells.
     pub(crate) fn len(&self) -> usize {
         u16_at(self.usable(), self.header + 3).map_or(0, usize::from)
     }
@@ -77,7 +77,7 @@ impl TablePage {
         u16_at(self.usable(), pointers + 2 * cell).map(usize::from)
     }
 
-    /// A row of a leaf; `None` when it does not lie in the page.
+    /// Decodes a cell of a leaf. Returns `None` if it extends past the page.
     pub(crate) fn row(&self, cell: usize) -> Option<Cell> {
         let (total, at) = varint(self.usable(), self.cell_at(cell)?)?;
         let (row_id, begin) = varint(self.usable(), at)?;
@@ -90,12 +90,12 @@ impl TablePage {
         })
     }
 
-    /// The part of a row that lies in this page.
+    /// Returns the local payload of a cell.
     pub(crate) fn local(&self, cell: &Cell) -> &[u8] {
         self.bytes.get(cell.local.clone()).unwrap_or_default()
     }
 
-    /// The first row id of a leaf, or the first of an interior page, below which there are rows.
+    /// Returns the key of the first cell. A search for this key passes through the page.
     pub(crate) fn first_key(&self) -> Option<i64> {
         match self.kind() {
             PageKind::Leaf if self.len() > 0 => self.row(0).map(|row| row.row_id),
@@ -104,13 +104,13 @@ impl TablePage {
         }
     }
 
-    /// The greatest row id below the child before a cell.
+    /// Returns the key of an interior cell: the upper bound of the row ids under its left child.
     fn key(&self, cell: usize) -> Option<i64> {
         let (key, _) = varint(self.usable(), self.cell_at(cell)? + 4)?;
         Some(key.cast_signed())
     }
 
-    /// A child of an interior page.
+    /// Returns a child of an interior page.
     pub(crate) fn child(&self, number: usize) -> Option<u32> {
         if number == self.len() {
             return u32_at(self.usable(), self.header + 8);
@@ -118,12 +118,12 @@ impl TablePage {
         u32_at(self.usable(), self.cell_at(number)?)
     }
 
-    /// The children of an interior page.
+    /// Returns the children of an interior page in order.
     pub(crate) fn children(&self) -> impl DoubleEndedIterator<Item = Option<u32>> + '_ {
         (0..=self.len()).map(|number| self.child(number))
     }
 
-    /// The child below which the row with this id is, if there is one.
+    /// Returns the child whose subtree would contain `row_id`.
     pub(crate) fn child_for(&self, row_id: i64) -> Option<u32> {
         let (mut low, mut high) = (0, self.len());
         while low < high {

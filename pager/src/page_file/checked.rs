@@ -1,9 +1,9 @@
-//! A file's pages with their sums.
+//! Checksummed reads and writes of a database file.
 //!
-//! Two locks keep them together. A writer holds `writing` while it changes a page and then its sum. A reader takes
-//! no part in that: it reads the page, looks up the sum, and is done when they agree, which they nearly always do. Only
-//! when they do not may it have met a writer between the two, or a page half written; then it takes `writing` too, and
-//! what it reads under that is final.
+//! Two locks keep pages and checksums consistent. A writer holds `writing` while it changes a page and then its
+//! checksum. Reads are optimistic: a reader reads the page, looks up the checksum under its own lock, and is done if
+//! they match, as they nearly always do. A mismatch may be a race with a writer, so the reader retries while holding
+//! `writing`, and that result is final.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,33 +23,34 @@ use crate::error::Error;
 use crate::format::is_page_size;
 use crate::mark::CheckpointMark;
 
-/// Most rotten pages of one file that are remembered. Each is found again when it is read.
+/// Maximum number of corrupt pages remembered per file. Others are detected again when they are read.
 const MAX_CORRUPT_PAGES: usize = 1024;
 
 #[derive(Debug)]
 pub(super) struct Checked {
     page_size: u32,
-    /// `None` while a snapshot is installed, when no checkpoint can be under way.
+    /// `None` during snapshot installation, when no checkpoint can be running.
     mark: Option<Arc<CheckpointMark>>,
-    /// What the mark said of [installs](CheckpointMark::installs) when the file was opened.
+    /// The mark's [install count](CheckpointMark::installs) when the file was opened.
     installs: u64,
     checksums: RwLock<ChecksumFile>,
     writing: Mutex<()>,
     corrupt_pages: Mutex<BTreeMap<u32, CorruptPage>>,
 }
 
-/// A page, and what is known of it.
+/// A page with its checksum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CheckedPage {
-    /// Its bytes.
+    /// The page content.
     pub bytes: Vec<u8>,
-    /// Its sum and log index, which agree with the bytes; `None` for a page that nothing is known of.
+    /// The verified checksum and log index, or `None` if the page is unverified.
     pub sum: Option<PageChecksum>,
 }
 
 impl Checked {
-    /// Opens a database file and its sums. The flag is set if either was created; its name is not durable yet.
+    /// Opens a database file and its checksums. The flag is set if either file was created; the directory is then not
+    /// yet synced.
     pub(super) fn open(
         directory: &Directory,
         name: &str,
@@ -64,7 +65,8 @@ impl Checked {
         let checksums_name = format!("{name}{CHECKSUMS_SUFFIX}");
         let existing = directory.open(name, false)?;
         if existing.is_none() && directory.remove(&checksums_name)? {
-            // Durable before there is a database again: these sums were of another.
+            // These checksums belonged to an earlier database. Their removal must be durable before the new file
+            // exists.
             directory.sync()?;
         }
         let is_new = directory.open(&checksums_name, false)?.is_none();
@@ -88,13 +90,13 @@ impl Checked {
         self.mark.as_ref().map_or(0, |mark| mark.target())
     }
 
-    /// Whether this is still the file of its database.
+    /// Returns whether no snapshot has replaced this file.
     fn is_in_place(&self) -> bool {
         let mark = self.mark.as_ref();
         mark.is_none_or(|mark| mark.installs() == self.installs)
     }
 
-    /// Whether a checkpoint that has begun may write pages of the entry `index`.
+    /// Returns whether the mark's target covers the entry `index`.
     fn is_begun(&self, index: u64) -> bool {
         self.mark.as_ref().is_none_or(|mark| index <= mark.target())
     }
@@ -111,12 +113,12 @@ impl Checked {
         change(&mut self.checksums.write())
     }
 
-    /// Where a page begins.
+    /// Returns the file offset of a page.
     fn position(&self, page_no: u32) -> u64 {
         u64::from(page_no.saturating_sub(1)) * u64::from(self.page_size)
     }
 
-    /// Numbers of the pages in `len` bytes, at least one, from `pos` on.
+    /// Returns the pages that `len` bytes at offset `pos` touch. `len` must not be 0.
     fn pages(&self, pos: u64, len: usize) -> io::Result<RangeInclusive<u32>> {
         let page_size = u64::from(self.page_size);
         let last = pos.saturating_add(len as u64).saturating_sub(1) / page_size + 1;
@@ -130,7 +132,7 @@ impl Checked {
         Ok(first..=last)
     }
 
-    /// Reads a page, whose length `page` has, and compares it. Returns how many bytes there are, and the sum that they have.
+    /// Reads and verifies a page into the page-sized buffer `page`. Returns the number of bytes read and the checksum.
     fn read_page(
         &self,
         file: &PageFile,
@@ -146,7 +148,7 @@ impl Checked {
         self.read_exclusive(file, page_no, page)
     }
 
-    /// [`read_page`](Self::read_page) while nobody writes: what is found is final.
+    /// Like [`read_page`](Self::read_page), but excludes writers, so the result is final.
     fn read_exclusive(
         &self,
         file: &PageFile,
@@ -185,7 +187,7 @@ impl Checked {
         }
         let page_bytes = self.page_size as usize;
         let Ok(pages) = self.pages(pos, buf.len()) else {
-            return Ok(0); // no file is that long
+            return Ok(0); // The offset is beyond the end of any file.
         };
         if pos.is_multiple_of(self.page_size.into()) && buf.len().is_multiple_of(page_bytes) {
             let mut done = 0;
@@ -202,7 +204,7 @@ impl Checked {
         let mut done = 0;
         for page_no in pages {
             let (read, _) = self.read_page(file, page_no, &mut page)?;
-            // Where in this page the bytes begin: at its beginning, except in the first one.
+            // The offset in this page. It is 0 except in the first page.
             let skip = (pos + done as u64).saturating_sub(self.position(page_no));
             let skip = usize::try_from(skip).unwrap_or(page_bytes);
             let there = page.get(skip..read).unwrap_or_default();
@@ -234,7 +236,7 @@ impl Checked {
         self.write_locked(file, pos, buf, index, &self.writing.lock())
     }
 
-    /// [`write_at`](Self::write_at) of somebody who is the only writer.
+    /// Like [`write_at`](Self::write_at), for a caller that holds the `writing` lock.
     fn write_locked(
         &self,
         file: &PageFile,
@@ -262,7 +264,7 @@ impl Checked {
                 .and_then(|skip| usize::try_from(skip).ok())
                 .filter(|_| begin + u64::from(self.page_size) <= end)
                 .and_then(|skip| buf.get(skip..skip + self.page_size as usize));
-            // Of a page that could not be written, nobody knows what it is.
+            // After a failed write, the content of the page is unknown.
             let sum = match (&written, whole) {
                 (Err(_), _) => None,
                 (Ok(()), Some(page)) => Some(page_checksum(page_no, page)),
@@ -282,7 +284,7 @@ impl Checked {
         written
     }
 
-    /// The sum of a page as it is in the file, if there is all of it.
+    /// Computes the checksum of a page as it is in the file. Returns `None` if the page is incomplete.
     fn checksum_on_disk(&self, file: &PageFile, page_no: u32) -> io::Result<Option<u32>> {
         let mut page = vec![0; self.page_size as usize];
         let read = file.read_raw(self.position(page_no), &mut page)?;
@@ -296,7 +298,7 @@ impl Checked {
         self.forget_after(file, pages)
     }
 
-    /// Forgets the pages after the first `pages`, which are not in the file.
+    /// Removes the checksums after the first `pages` pages, where the file ends.
     pub(super) fn cut(&self, file: &PageFile, pages: u32) -> io::Result<()> {
         let _writing = self.writing.lock();
         self.forget_after(file, pages)
@@ -326,19 +328,19 @@ impl Checked {
         self.change(ChecksumFile::resume_unsynced);
     }
 
-    /// Writes the sums out, and returns their file if it has to be synced.
+    /// Writes the checksums, and returns their file if it needs a sync.
     pub(super) fn flush(&self) -> io::Result<Option<Arc<dyn BackendFile>>> {
         self.change(|checksums| checksums.flush().map(|()| checksums.take_unsynced()))
     }
 }
 
-/// Whether a page is what is known of it. Only `read` bytes of it are in the file.
+/// Returns whether a page matches its entry, if it has one. Only `read` bytes of the page are in the file.
 fn matches_checksum(page_no: u32, page: &[u8], read: usize, entry: Option<PageChecksum>) -> bool {
     entry.is_none_or(|known| read == page.len() && page_checksum(page_no, page) == known.sum)
 }
 
 impl PageFile {
-    /// Bytes of a page, of a checked file.
+    /// Returns the page size of a checked file.
     #[must_use]
     pub fn page_size(&self) -> Option<u32> {
         self.checked.as_ref().map(|checked| checked.page_size)
@@ -350,27 +352,28 @@ impl PageFile {
         })
     }
 
-    /// Number of whole pages, of a checked file.
+    /// Returns the number of whole pages in a checked file.
     ///
     /// # Errors
-    /// [`Error::Io`]; [`Error::Refused`] for a file that was opened without sums.
+    /// Returns [`Error::Io`] if the length cannot be read, and [`Error::Refused`] if the file is unchecked.
     pub fn pages(&self) -> Result<u32, Error> {
         let page_size = u64::from(self.checked()?.page_size);
         let len = self.len().map_err(|e| self.wrap_error("measure", e))?;
         Ok(u32::try_from(len / page_size).unwrap_or(u32::MAX))
     }
 
-    /// No page after this one is known of: a file that ends before a known page has lost it.
+    /// Returns the last page that has a checksum. A file that ends before this page has lost data.
     pub(crate) fn known_pages(&self) -> Result<u32, Error> {
         self.checked()?
             .change(ChecksumFile::known_pages)
             .map_err(|e| self.wrap_error("read the sums of", e))
     }
 
-    /// Reads a page of a checked file, with its sum and log index.
+    /// Reads a page of a checked file, with its checksum and log index.
     ///
     /// # Errors
-    /// [`Error::Rot`] when it is not what was written; [`Error::Refused`] when there is no such page; [`Error::Io`].
+    /// Returns [`Error::Rot`] if the page fails its checksum, [`Error::Refused`] if there is no such page or the file
+    /// is unchecked, and [`Error::Io`] if reading fails.
     pub fn read_page(&self, page_no: u32) -> Result<CheckedPage, Error> {
         let checked = self.checked()?;
         let none = Error::Refused {
@@ -390,17 +393,17 @@ impl PageFile {
         Ok(CheckedPage { bytes, sum })
     }
 
-    /// Sum and log index of a page; `None` when nothing is known of it. The page itself is not looked at.
+    /// Returns the recorded checksum and log index of a page, if any, without reading the page.
     ///
     /// # Errors
-    /// [`Error::Io`]; [`Error::Refused`] for a file that was opened without sums.
+    /// Returns [`Error::Io`] if the checksums cannot be read, and [`Error::Refused`] if the file is unchecked.
     pub fn page_checksum(&self, page_no: u32) -> Result<Option<PageChecksum>, Error> {
         self.checked()?
             .lookup(page_no)
             .map_err(|e| self.wrap_error("read the sums of", e))
     }
 
-    /// Pages that reads have found rotten since the file was opened, and that were not written since.
+    /// Returns the pages that reads found corrupt since the file was opened, except those that were rewritten since.
     #[must_use]
     pub fn corrupt_pages(&self) -> Vec<CorruptPage> {
         self.checked
@@ -409,11 +412,11 @@ impl PageFile {
             .unwrap_or_default()
     }
 
-    /// Notes the sum of a page that nothing is known of, as it is in the file, with the mark's target for its log index.
-    /// Says whether it did. The note is durable with the next [`sync`](PageFile::sync).
+    /// Records the checksum of an unverified page from its current content, with the mark's target as its log index.
+    /// Returns whether it recorded one. The record becomes durable with the next [`sync`](PageFile::sync).
     ///
     /// # Errors
-    /// [`Error::Io`]; [`Error::Refused`] for a file that was opened without sums.
+    /// Returns [`Error::Io`] if reading or writing fails, and [`Error::Refused`] if the file is unchecked.
     pub fn adopt(&self, page_no: u32) -> Result<bool, Error> {
         let checked = self.checked()?;
         let _writing = checked.writing.lock();
@@ -437,18 +440,19 @@ impl PageFile {
         Ok(true)
     }
 
-    /// Puts a page back that rotted, with the bytes that another node has, or the log; durable on return. `index` is the log
-    /// index by which the giver knows them.
+    /// Durably restores a corrupt page with content from another node or from the log. `index` is the log index that
+    /// the source has for that content.
     ///
-    /// Only bytes with the sum that is known of the page are taken. Later ones need not be: the entry that made them stands in
-    /// the log, or will, and the next checkpoint writes the page again. Nor could they be told by their log index, which may
-    /// be higher than what the page is of.
+    /// Only content that matches the recorded checksum is accepted. A newer version is not needed: its entry is or will
+    /// be in the log, and the next checkpoint rewrites the page. Nor could the log index identify a newer version,
+    /// because it is only an upper bound.
     ///
     /// # Errors
-    /// [`Error::OtherPage`] for any other bytes; [`Error::Refused`] for a page of which nothing is known; [`Error::Io`].
+    /// Returns [`Error::OtherPage`] if the content does not match, [`Error::Refused`] if the page has no checksum, and
+    /// [`Error::Io`] if writing fails.
     pub fn repair(&self, page_no: u32, bytes: &[u8], index: u64) -> Result<(), Error> {
         let checked = self.checked()?;
-        // Held from the comparison on: a page that a checkpoint writes meanwhile is not to be undone.
+        // Lock before the comparison, so that the repair cannot undo a concurrent checkpoint's write.
         let writing = checked.writing.lock();
         let Some(known) = self.page_checksum(page_no)? else {
             return Err(Error::Refused {
@@ -474,11 +478,11 @@ impl PageFile {
             .map_err(|e| self.wrap_error("repair", e))
     }
 
-    /// The pages that an entry after `base` may have written, as ranges in order: those whose log index is greater, and
-    /// those of which nothing is known.
+    /// Returns the sorted ranges of pages that an entry after `base` may have written: pages with a greater log index,
+    /// and pages without a checksum.
     ///
     /// # Errors
-    /// [`Error::Io`]; [`Error::Refused`] for a file that was opened without sums.
+    /// Returns [`Error::Io`] if the checksums cannot be read, and [`Error::Refused`] if the file is unchecked.
     pub fn changed_since(&self, base: u64) -> Result<Vec<RangeInclusive<u32>>, Error> {
         let mut ranges: Vec<RangeInclusive<u32>> = Vec::new();
         for page_no in 1..=self.pages()? {
@@ -496,8 +500,8 @@ impl PageFile {
         Ok(ranges)
     }
 
-    /// Sectors of the sums file, by the byte at which they begin, that were found damaged since the file was opened. What
-    /// they said of their pages is not known any more; nothing else is lost.
+    /// Returns the offsets of the checksum file's sectors that were found corrupt since the file was opened. Their
+    /// pages become unverified; no data is lost.
     #[must_use]
     pub fn damaged_checksum_sectors(&self) -> Vec<u64> {
         self.checked
@@ -506,9 +510,9 @@ impl PageFile {
             .unwrap_or_default()
     }
 
-    /// Reads what there is of consecutive pages, of `page_bytes` each, from `first` on until `run` is full, and gives them to
-    /// `visit`, each with the log index of the last entry that wrote it, or a later one; [`UNKNOWN_INDEX`] in a file that was
-    /// opened without sums. What the file does not have is zeros.
+    /// Fills `run` with consecutive pages of `page_bytes` each, starting at `first`, and passes each to `visit` with
+    /// its log index. The index is that of the last entry that wrote the page or a later one, or [`UNKNOWN_INDEX`] in
+    /// an unchecked file. Bytes beyond the end of the file read as zeros.
     pub(crate) fn read_for_snapshot(
         &self,
         first: u32,
@@ -530,7 +534,7 @@ impl PageFile {
                         page.fill(0);
                         known = checked.read_exclusive(self, page_no, page)?.1;
                     }
-                    // Asked for after the page was read, the target is above whatever wrote it.
+                    // The target is read after the page, so it is an upper bound for the page's writer.
                     known.map_or_else(|| checked.target(), |known| known.index)
                 }
             };
@@ -539,7 +543,7 @@ impl PageFile {
         Ok(())
     }
 
-    /// Writes a page with its log index, whatever the mark says.
+    /// Writes a page of a snapshot with its log index.
     pub(crate) fn install_page(&self, page_no: u32, page: &[u8], index: u64) -> Result<(), Error> {
         let checked = self.checked()?;
         checked

@@ -1,4 +1,4 @@
-//! What a page file promises, bare and checked.
+//! Tests of the guarantees of checked and unchecked page files.
 
 #![allow(
     clippy::unwrap_used,
@@ -19,7 +19,7 @@ fn open(dir: &tempfile::TempDir) -> PageFile {
     PageFile::open(&dir.path().join("a.sqlite")).unwrap()
 }
 
-/// Reads tell how much there was; a file keeps its bytes over a reopening.
+/// Reads return the number of available bytes, and the content survives reopening.
 #[test]
 fn reads_what_was_written() {
     let dir = tempfile::tempdir().unwrap();
@@ -42,7 +42,7 @@ fn reads_what_was_written() {
     );
 }
 
-/// Whichever file it is that cannot be opened for want of a descriptor, that says so, harms nothing, and can be tried again.
+/// Running out of descriptors while opening either file is reported as such, causes no damage, and can be retried.
 #[test]
 fn no_descriptor_is_no_failure() {
     for existing in [false, true] {
@@ -78,7 +78,7 @@ fn no_descriptor_is_no_failure() {
     }
 }
 
-/// A disk with a mark, and the directory in which its databases are.
+/// Returns a simulated disk, its mark and its database directory.
 fn disk() -> (FaultBackend, Arc<CheckpointMark>, Directory) {
     let disk = FaultBackend::new();
     let mark = Arc::new(CheckpointMark::open(&disk).unwrap());
@@ -101,7 +101,7 @@ fn page(byte: u8) -> Vec<u8> {
     vec![byte; 512]
 }
 
-/// Writes pages, by number and content, as entry `index`.
+/// Writes pages, given as number and fill byte, as entry `index`.
 fn commit(mark: &CheckpointMark, file: &PageFile, index: u64, pages: &[(u32, u8)], db_size: u32) {
     mark.begin(index).unwrap();
     let images: Vec<_> = pages.iter().map(|(no, byte)| (*no, page(*byte))).collect();
@@ -109,8 +109,7 @@ fn commit(mark: &CheckpointMark, file: &PageFile, index: u64, pages: &[(u32, u8)
     write_transaction_at(file, 512, images, db_size, index).unwrap();
 }
 
-/// After a failure nothing is promised any more, although the system would: reads go on, all else repeats the
-/// first error.
+/// After a failure, reads still work, and all other operations return the first error even if the disk has recovered.
 #[test]
 fn a_failure_latches() {
     for operation in [Operation::Write, Operation::SetLen, Operation::Sync] {
@@ -139,7 +138,7 @@ fn a_failure_latches() {
     }
 }
 
-/// A full disk is waited out: what was written is read, and writing goes on once there is room.
+/// On a full disk, reads still work, and writes succeed again once there is space.
 #[test]
 fn a_full_disk_does_not_latch() {
     let (disk, mark, databases) = disk();
@@ -150,7 +149,7 @@ fn a_full_disk_does_not_latch() {
     let error = file.write_at(512, &page(2)).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     assert_eq!(file.read_page(1).unwrap().bytes, page(1));
-    // Room for pages, not for their sums.
+    // Enough space for the pages, but not for their checksums.
     disk.set_capacity(Some(disk.used() + 512 * 49));
     let many: Vec<_> = (1..=50).map(|no| (no, 3)).collect();
     commit(&mark, &file, 2, &many, 50);
@@ -177,7 +176,7 @@ fn transactions_leave_pages_and_length() {
         for (n, byte) in [1, 3, 0, 0, 1, 0, 0].into_iter().enumerate() {
             assert_eq!(buf[n * 512..(n + 1) * 512], page(byte), "page {}", n + 1);
         }
-        // Page 3 was written and then cut off by the same transaction.
+        // Page 3 is written and then truncated away by the same transaction.
         let shrunk = [(3, three.as_slice()), (2, &two)];
         write_transaction(&file, 512, shrunk.into_iter(), 2).unwrap();
         assert_eq!(file.read_at(0, &mut buf).unwrap(), 2 * 512);
@@ -186,8 +185,8 @@ fn transactions_leave_pages_and_length() {
 }
 
 proptest! {
-    /// What some transactions come to is the same, written at once, as they are one after the other: bytes, length, sums
-    /// and log indexes. Also over what a crash left of a longer file.
+    /// Writing the combined result of several transactions equals writing them one by one, in content, length,
+    /// checksums and log indexes. This also holds over a longer file that a crash left.
     #[test]
     fn an_outcome_is_its_transactions(
         before in proptest::collection::vec((1..9_u32, any::<u8>()), 0..6),
@@ -222,7 +221,7 @@ proptest! {
     }
 }
 
-/// What no committed transaction of SQLite says is refused before it does harm.
+/// Arguments that no committed SQLite transaction can have are rejected before anything is written.
 #[test]
 fn impossible_transactions_are_refused() {
     let dir = tempfile::tempdir().unwrap();
@@ -241,10 +240,10 @@ fn impossible_transactions_are_refused() {
         assert_eq!(error.kind(), io::ErrorKind::InvalidInput, "{error}");
     }
     assert_eq!(file.len().unwrap(), 0);
-    file.write_at(0, &page).unwrap(); // and nothing latched
+    file.write_at(0, &page).unwrap(); // The failure was not latched.
 }
 
-/// Sums and indexes outlive a sync and a reopening, and say what wrote each page last.
+/// Checksums and log indexes survive a sync and reopening, and identify the last writer of each page.
 #[test]
 fn pages_have_a_checksum_and_an_index() {
     let (_, mark, databases) = disk();
@@ -252,7 +251,7 @@ fn pages_have_a_checksum_and_an_index() {
     commit(&mark, &file, 3, &[(1, 1), (2, 2)], 4);
     commit(&mark, &file, 5, &[(2, 7)], 4);
     mark.begin(9).unwrap();
-    file.write_at(3 * 512, &page(4)).unwrap(); // as an engine's checkpoint does
+    file.write_at(3 * 512, &page(4)).unwrap(); // As in an engine's checkpoint.
     file.sync().unwrap();
     mark.finish(9).unwrap();
     let file = open_checked(&databases, &mark);
@@ -267,16 +266,16 @@ fn pages_have_a_checksum_and_an_index() {
     assert!(
         file.read_page(5).unwrap_err().is_refused() && file.read_page(0).unwrap_err().is_refused()
     );
-    // What was never written is taken as it is, once, and known as that.
+    // A page that was never written is adopted once and marked as adopted.
     assert!(file.adopt(3).unwrap() && !file.adopt(3).unwrap() && !file.adopt(5).unwrap());
     assert!(file.page_checksum(3).unwrap().unwrap().adopted);
-    // What is cut off is forgotten, and does not come back with the length.
+    // Truncation removes checksums, and growing the file does not restore them.
     commit(&mark, &file, 10, &[(1, 8)], 1);
     file.truncate(4 * 512).unwrap();
     assert_eq!([index(1), index(2), index(4)], [Some(10), None, None]);
 }
 
-/// Writes that are not of whole pages, and reads of parts of pages, are checked as well.
+/// Partial-page writes and reads are checked too.
 #[test]
 fn odd_lengths_are_checked() {
     let (disk, mark, databases) = disk();
@@ -300,7 +299,7 @@ fn odd_lengths_are_checked() {
         let end = expected.len().min(pos as usize + len);
         assert_eq!(buf[..read], expected[pos as usize..end], "{len} from {pos}");
     }
-    file.write_at(1536, &[5; 100]).unwrap(); // no whole page: nothing can be known of it
+    file.write_at(1536, &[5; 100]).unwrap(); // A partial page has no checksum.
     assert_eq!(file.page_checksum(4).unwrap(), None);
     let mut buf = [0; 200];
     assert_eq!(file.read_at(1500, &mut buf).unwrap(), 136);
@@ -311,8 +310,8 @@ fn odd_lengths_are_checked() {
     assert_eq!(CorruptPage::of(&error).unwrap().page_no, 2);
 }
 
-/// Rot is an error, never data; every such page is remembered; the bytes of before put it right, and no others do, however
-/// new they say they are.
+/// A corrupt page is returned as an error and remembered. Only its original content repairs it, whatever log index
+/// other content claims.
 #[test]
 fn corruption_is_detected_and_repaired() {
     let (disk, mark, databases) = disk();
@@ -343,7 +342,7 @@ fn corruption_is_detected_and_repaired() {
     assert!(file.repair(7, &page(9), 4).unwrap_err().is_refused());
 }
 
-/// A file that a disk made shorter is rotten where it ends.
+/// If the disk shortens a file, the lost pages are corrupt.
 #[test]
 fn a_truncated_file_is_corrupt() {
     let (disk, mark, databases) = disk();
@@ -356,7 +355,8 @@ fn a_truncated_file_is_corrupt() {
     assert_eq!(CorruptPage::of(&error).unwrap().found, None);
 }
 
-/// Pages are not written before the mark covers them: a crash would leave them in files that are believed.
+/// Pages must not be written before the mark covers them. After a crash they would be in files that count as
+/// consistent.
 #[test]
 #[cfg(debug_assertions)]
 #[should_panic(expected = "before the mark says so")]
@@ -368,7 +368,7 @@ fn the_mark_comes_first() {
     let _ = write_transaction_at(&file, 512, [(1, &image[..])].into_iter(), 1, 3);
 }
 
-/// What is written to a file that a snapshot has replaced would be lost.
+/// A write to a file that a snapshot has replaced would be lost.
 #[test]
 #[cfg(debug_assertions)]
 #[should_panic(expected = "after a snapshot has replaced it")]
@@ -379,7 +379,7 @@ fn a_replaced_file_is_not_written_to() {
     commit(&mark, &file, 5, &[(1, 1)], 1);
 }
 
-/// While a checkpoint may have been cut short, what differs is not called rot; afterwards it is.
+/// A mismatch is not corruption while the mark is interrupted, but is afterwards.
 #[test]
 fn mismatches_are_ignored_after_an_interrupted_checkpoint() {
     let (disk, mark, databases) = disk();
@@ -390,7 +390,7 @@ fn mismatches_are_ignored_after_an_interrupted_checkpoint() {
     mark.begin(5).unwrap();
     commit(&mark, &file, 5, &[(1, 7)], 2);
     drop(file);
-    disk.crash(|_| true); // the page, but not its sum, which was in memory
+    disk.crash(|_| true); // The page survives, but its buffered checksum is lost.
     let mark = Arc::new(CheckpointMark::open(&disk).unwrap());
     let file = open_checked(&databases, &mark);
     assert!(mark.is_interrupted());
@@ -405,7 +405,7 @@ fn mismatches_are_ignored_after_an_interrupted_checkpoint() {
     assert_eq!(file.read_page(1).unwrap().sum.unwrap().index, 5);
 }
 
-/// The sums of a database that is gone are not those of the next one of its name.
+/// The checksums of a deleted database do not apply to a new one with the same name.
 #[test]
 fn orphaned_checksums_are_ignored() {
     let (disk, mark, databases) = disk();
@@ -420,7 +420,7 @@ fn orphaned_checksums_are_ignored() {
     assert_eq!(file.read_at(0, &mut [0; 512]).unwrap(), 0);
 }
 
-/// A program that writes without sums does not leave wrong ones behind; one that only reads leaves them.
+/// An unchecked write removes the checksums. An unchecked read keeps them.
 #[test]
 fn unchecked_writes_remove_the_checksums() {
     let (_, mark, databases) = disk();
@@ -443,7 +443,7 @@ fn unchecked_writes_remove_the_checksums() {
     assert_eq!(file.read_page(1).unwrap().bytes, page(2));
 }
 
-/// Sums of a newer format, or of other pages, are not overwritten.
+/// Checksums of a newer format or for another page size are not overwritten.
 #[test]
 fn incompatible_checksums_are_rejected() {
     let (disk, mark, databases) = disk();
@@ -463,7 +463,7 @@ fn incompatible_checksums_are_rejected() {
     assert!(newer.unwrap_err().is_newer_format());
 }
 
-/// Any one bit of the database or of its sums: what is read is what was written, or it is an error.
+/// With any single bit flipped in the database or its checksums, a read returns the written data or an error.
 #[test]
 fn every_flipped_bit_is_found_or_harmless() {
     let (disk, mark, databases) = disk();
@@ -494,7 +494,7 @@ fn every_flipped_bit_is_found_or_harmless() {
                 usize::from(in_database),
                 "bit {bit} of {name}"
             );
-            // Rot of the sums takes nothing away, and is seen as what it is.
+            // Corruption of the checksum file loses no data and is reported as such.
             let sector = [bit / 8 / 512 * 512];
             let damaged: &[u64] = if in_database { &[] } else { &sector };
             assert_eq!(
@@ -506,8 +506,8 @@ fn every_flipped_bit_is_found_or_harmless() {
     }
 }
 
-/// A reader beside a writer sees one of the contents that the page had, never an error: the sum and the page are not
-/// changed at one instant.
+/// A page and its checksum are not updated atomically, but a concurrent reader still sees a valid version and never an
+/// error.
 #[test]
 fn concurrent_readers_see_no_corruption() {
     let dir = tempfile::tempdir().unwrap();
@@ -560,8 +560,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// A checked file holds what a vector of bytes would, and knows of every page its sum and the index that wrote it, or
-    /// nothing; never something wrong.
+    /// A checked file behaves like a byte vector. The checksum and log index of each page are correct or absent, never
+    /// wrong.
     #[test]
     fn matches_the_model(steps in prop::collection::vec(step(), 0..60)) {
         let (_, mark, databases) = disk();

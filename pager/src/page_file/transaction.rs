@@ -1,20 +1,21 @@
-//! A committed transaction, carried into the file.
+//! Application of committed transactions to a database file.
 
 use std::io;
 
 use super::PageFile;
 use crate::format::is_page_size;
 
-/// Carries a committed transaction into the file: page images to their places, and the length that the database has
-/// after it, `db_size` in pages. It does not sync. Repeating it, or a run of transactions in order, is harmless.
+/// Writes the page images of a committed transaction and sets the file length to `db_size` pages, without syncing.
+/// Repeating a transaction, or a sequence of them in order, is harmless.
 ///
-/// Of a page that comes more than once the last image counts. Images past `db_size` are left out: a transaction that
-/// shrinks the database may have written them before. In a checked file the pages count as of the mark's target;
-/// [`write_transaction_at`] says better.
+/// If a page occurs more than once, the last image wins. Images beyond `db_size` are skipped; a transaction may write
+/// pages before it shrinks the database. In a checked file, the pages get the mark's target as their log index. Use
+/// [`write_transaction_at`] to record the exact index.
 ///
 /// # Errors
-/// [`io::ErrorKind::InvalidInput`] for a page size that SQLite or this file does not have, an image of another size,
-/// page 0, or `db_size` 0, which marks a transaction that is not committed; otherwise the file's error.
+/// Returns [`io::ErrorKind::InvalidInput`] if the page size is invalid or differs from the file's, an image has the
+/// wrong size, a page number is 0, or `db_size` is 0, which marks an uncommitted transaction. Otherwise returns the
+/// file's error.
 pub fn write_transaction<'a>(
     file: &PageFile,
     page_size: u32,
@@ -25,11 +26,11 @@ pub fn write_transaction<'a>(
     write_transaction_at(file, page_size, pages, db_size, index)
 }
 
-/// [`write_transaction`] of the log entry `index`: the one that commits the transaction. The mark's target is not below it:
-/// [`begin`](crate::CheckpointMark::begin) comes first.
+/// Like [`write_transaction`], for the transaction that the log entry `index` commits. The mark's target must already
+/// cover `index`; see [`begin`](crate::CheckpointMark::begin).
 ///
 /// # Errors
-/// Those of `write_transaction`.
+/// See [`write_transaction`].
 pub fn write_transaction_at<'a>(
     file: &PageFile,
     page_size: u32,
@@ -41,12 +42,14 @@ pub fn write_transaction_at<'a>(
     write_outcome(file, page_size, pages, db_size, db_size)
 }
 
-/// What a run of transactions comes to, written at once: the last image of each page, with the log index of the entry that
-/// committed it. In between the database had `least_size` pages at one time, and pages past that size are gone; at the end it
-/// has `db_size`. Otherwise as [`write_transaction_at`].
+/// Like [`write_transaction_at`], but writes the combined result of a sequence of transactions.
+///
+/// `pages` yields the last image of each page, with the index of the entry that committed it. `least_size` is the
+/// smallest size in pages that the database had during the sequence; older pages beyond it are discarded. `db_size` is
+/// the final size.
 ///
 /// # Errors
-/// Those of `write_transaction_at`.
+/// See [`write_transaction`].
 pub fn write_outcome<'a>(
     file: &PageFile,
     page_size: u32,
@@ -90,8 +93,8 @@ pub fn write_outcome<'a>(
         }
     }
     let len = u64::from(db_size) * u64::from(page_size);
-    // SQLite believes the size in the header and calls a shorter file damaged, although the last pages may be free
-    // ones that were never written.
+    // SQLite reports a file that is shorter than the size in its header as corrupt, even if the missing pages are free
+    // and were never written.
     if file.len()? < len {
         file.truncate(len)
     } else {
@@ -99,13 +102,13 @@ pub fn write_outcome<'a>(
     }
 }
 
-/// Removes what the file, and the sums, have after the first `pages`.
+/// Truncates the file and its checksums to `pages` pages.
 fn cut(file: &PageFile, page_size: u32, pages: u32) -> io::Result<()> {
     let len = u64::from(pages) * u64::from(page_size);
     if file.len()? > len {
         file.truncate(len)
     } else if let Some(checked) = &file.checked {
-        // A crash may have kept the length and lost what follows from it for the sums.
+        // A crash may have persisted the truncation of the file but not that of its checksums.
         checked.cut(file, pages)
     } else {
         Ok(())

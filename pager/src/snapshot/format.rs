@@ -1,6 +1,6 @@
-//! The records of the stream: how they are written, and how they are checked.
+//! Encoding and decoding of the records of a snapshot stream.
 //!
-//! Every checksum covers the record's place besides its bytes: the number of the database, and of the page. All
+//! Every checksum covers the record's content and its position: the ordinal of its database and its page number. All
 //! integers are little-endian.
 
 use crate::bytes::{self, PREFIX_BYTES, Reader};
@@ -9,36 +9,36 @@ use crate::error::Error;
 use crate::format::is_page_size;
 use crate::naming;
 
-/// First bytes of a stream.
+/// Magic number of a stream.
 const MAGIC: [u8; 8] = *b"FERRSNAP";
-/// The version of the stream that this program writes, and the newest that it reads: pages with their log indexes.
+/// The stream version that this release writes, and the newest that it reads. Its pages carry their log indexes.
 pub const STREAM_VERSION: u32 = 2;
-/// The version of a stream of bare pages, all of them. It is read, and not written.
+/// The version of full streams without page numbers or log indexes. It is read but not written.
 pub(super) const BARE_VERSION: u32 = 1;
-/// Most databases in one snapshot.
+/// Maximum number of databases in a snapshot.
 pub const MAX_DATABASES: u32 = 65_536;
 
-/// Bytes of a checksum.
+/// Size of a checksum.
 const CHECKSUM_BYTES: usize = 4;
-/// Bytes of a page's number and log index, before the page.
+/// Size of the page number and log index that precede a page.
 const PAGE_FIELDS_BYTES: usize = 12;
 
-/// What the first record says.
+/// The first record of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct StreamHeader {
     pub version: u32,
-    /// Bytes of a page, the same for all databases.
+    /// The page size of all databases.
     pub page_size: u32,
-    /// How many databases follow.
+    /// The number of databases.
     pub databases: u32,
-    /// Bytes of the whole stream with this record.
+    /// The length of the stream, including this record.
     pub total: u64,
-    /// The log index since which pages have changed; 0 for all pages.
+    /// The base index of an incremental snapshot, or 0 for a full one.
     pub base: u64,
 }
 
 impl StreamHeader {
-    /// Bytes of the record.
+    /// Returns the encoded size.
     pub(super) fn bytes(version: u32) -> usize {
         PREFIX_BYTES + 20 + if version == BARE_VERSION { 0 } else { 8 }
     }
@@ -54,7 +54,7 @@ impl StreamHeader {
         record
     }
 
-    /// Reads a head, and advances `reader` past it if it is good.
+    /// Decodes a header, and advances `reader` past it on success.
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<StreamHeader, Error> {
         let refuse = |reason| Error::Stream { offset: 0, reason };
         let cut_off = || refuse("the head is cut off");
@@ -101,7 +101,7 @@ impl StreamHeader {
         Ok(header)
     }
 
-    /// Bytes of a page's record.
+    /// Returns the size of a page record.
     pub(super) fn page_record_bytes(&self) -> u64 {
         page_record_bytes(self.version, self.page_size)
     }
@@ -112,23 +112,23 @@ impl StreamHeader {
 pub(super) struct Database {
     /// Name of the database, not of its file.
     pub name: String,
-    /// How many pages it has.
+    /// The number of pages in the database.
     pub pages: u32,
-    /// How many of them the snapshot holds.
+    /// The number of its pages in the snapshot.
     pub records: u32,
 }
 
 impl Database {
-    /// Bytes of its record.
+    /// Returns the size of the database's record.
     pub(super) fn record_bytes(&self, version: u32) -> u64 {
         let counts = if version == BARE_VERSION { 4 } else { 8 };
         (2 + self.name.len() + counts + CHECKSUM_BYTES) as u64
     }
 
-    /// Length and bytes of the name, the pages, and how many of them come: its fields, as records of the stream and
-    /// of `complete` have them.
+    /// Appends the name length, name, page count and record count. The stream and the file `complete` share this
+    /// encoding.
     pub(super) fn encode_fields(&self, record: &mut Vec<u8>) {
-        // Names that were checked have at most MAX_ESCAPED_BYTES.
+        // Validated names have at most MAX_ESCAPED_BYTES.
         let name_len = u16::try_from(self.name.len()).unwrap_or(u16::MAX);
         record.extend_from_slice(&name_len.to_le_bytes());
         record.extend_from_slice(self.name.as_bytes());
@@ -136,8 +136,8 @@ impl Database {
         record.extend_from_slice(&self.records.to_le_bytes());
     }
 
-    /// The reverse of [`encode_fields`](Self::encode_fields), for names that a database can have, and with all pages
-    /// unless `base` says that some may be left out. Bare streams have no last field: all pages come.
+    /// The inverse of [`encode_fields`](Self::encode_fields). Rejects invalid names, and missing pages if `base` is 0.
+    /// Version 1 has no record count, because it always contains all pages.
     pub(super) fn decode_fields(
         reader: &mut Reader<'_>,
         version: u32,
@@ -174,7 +174,7 @@ impl Database {
         record
     }
 
-    /// Reads the record of database number `ordinal`, counted from 0, which begins at `offset` of the stream.
+    /// Decodes the record of the database with the 0-based `ordinal`. The record is at `offset` in the stream.
     pub(super) fn decode(
         reader: &mut Reader<'_>,
         header: &StreamHeader,
@@ -198,17 +198,17 @@ impl Database {
     }
 }
 
-/// A page in a stream, or among the pages that wait to be written into a database.
+/// A page in a stream or in a staging file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PageRecord<'a> {
     pub page_no: u32,
-    /// The log index of the last entry that wrote it, or a later one; [`UNKNOWN_INDEX`] if the sender does not know.
+    /// The log index of the last entry that wrote the page, or a later one. [`UNKNOWN_INDEX`] if the sender has none.
     pub index: u64,
     pub page: &'a [u8],
 }
 
 impl<'a> PageRecord<'a> {
-    /// Appends the record of a page of database number `ordinal`.
+    /// Appends this page's record for the database `ordinal`.
     pub(super) fn encode(&self, ordinal: u32, to: &mut Vec<u8>) {
         let (page_no, index) = (self.page_no.to_le_bytes(), self.index.to_le_bytes());
         let checksum = checksum(&[&ordinal.to_le_bytes(), &page_no, &index, self.page]);
@@ -218,7 +218,7 @@ impl<'a> PageRecord<'a> {
         to.extend_from_slice(&checksum.to_le_bytes());
     }
 
-    /// Reads the record of a page, and advances `reader` past it. Bare pages do not say their number: it is `next`.
+    /// Decodes a page record and advances `reader` past it. Version 1 has no page numbers and uses `next`.
     pub(super) fn decode(
         reader: &mut Reader<'a>,
         version: u32,
@@ -251,7 +251,7 @@ impl<'a> PageRecord<'a> {
     }
 }
 
-/// Bytes of a page's record.
+/// Returns the size of a page record.
 pub(super) fn page_record_bytes(version: u32, page_size: u32) -> u64 {
     let fields = match version {
         BARE_VERSION => 0,
@@ -260,7 +260,7 @@ pub(super) fn page_record_bytes(version: u32, page_size: u32) -> u64 {
     u64::from(page_size) + (fields + CHECKSUM_BYTES) as u64
 }
 
-/// Bytes of a stream; `None` when no one can count them.
+/// Returns the length of a stream, or `None` on overflow.
 pub(super) fn total_bytes(databases: &[Database], version: u32, page_size: u32) -> Option<u64> {
     let mut total = StreamHeader::bytes(version) as u64;
     for database in databases {

@@ -1,20 +1,20 @@
-//! From files aside to the live ones: one decision, and steps that may be repeated.
+//! Crash-safe installation of a staged snapshot: one commit point, followed by idempotent steps.
 //!
-//! The file `complete` is the decision. It is written beside, synced and renamed, after every file was synced,
-//! so it is there with all of them or not at all. From then on:
+//! The file `complete` is the commit record. After all staging files are synced, it is written under a temporary name,
+//! synced and renamed, so it exists only if they all do. The remaining steps are:
 //!
 //! ```text
-//! apply   databases that the snapshot does not have are removed, and what SQLite left beside any of them;
-//!         of all pages: every file that still lies in incoming/ is renamed over the live one, checksums first;
-//!         of changed pages: they are written to the live files, with their checksums, and these synced;
-//!         both directories are synced
-//! …       the caller sets its own state from `meta`
-//! clear   `complete` is removed, then the directory
+//! apply   remove the databases that the snapshot lacks, and the files that SQLite left next to any database
+//!         full snapshot: rename each file still in incoming/ over the live one, checksums first
+//!         incremental snapshot: write the pages and their checksums to the live files, and sync these
+//!         sync both directories
+//! …       the caller restores its own state from `meta`
+//! clear   remove `complete`, then the directory
 //! ```
 //!
-//! A crash between any two of these leaves `complete`, and the next start does them all again: a file that is no longer
-//! in `incoming/` was moved already, and a page that was written is written once more. So nothing may use the databases
-//! between `apply` and `clear` but what can be repeated too.
+//! A crash between any two steps leaves `complete`, and the next start repeats all of them. A file that is no longer in
+//! `incoming/` was already moved, and pages are simply written again. Between `apply` and `clear`, the databases may
+//! therefore be used only for repeatable operations.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -29,36 +29,36 @@ use crate::error::Error;
 use crate::format::is_page_size;
 use crate::naming;
 
-/// First bytes of the file `complete`.
+/// Magic number of the file `complete`.
 const MAGIC: [u8; 8] = *b"FERRINST";
-/// Version of `complete` that this program writes, and the newest that it reads.
+/// The version of `complete` that this release writes, and the newest that it reads.
 const VERSION: u32 = 2;
-/// The version without sums and changes.
+/// The version without checksums and incremental snapshots.
 const BARE_VERSION: u32 = 1;
-/// Name of the file that decides; no database's file is called so.
+/// Name of the commit record. No database file has this name.
 const COMPLETE: &str = "complete";
-/// Where it is written before it decides.
+/// Temporary name of the commit record.
 const COMPLETE_NEW: &str = "complete.new";
-/// Most bytes of the caller's own.
+/// Maximum size of the caller's metadata.
 pub const MAX_META_BYTES: usize = 16 << 20;
-/// Most bytes of `complete`: what is longer was not written by this program.
+/// Maximum size of `complete`. A longer file is corrupt.
 const MAX_COMPLETE_BYTES: usize = 64 << 20;
 
-/// What the file `complete` holds.
+/// The content of the file `complete`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Complete {
-    /// Whether the sums of whole files lie beside them.
+    /// Whether the files of a full snapshot come with checksum files.
     pub has_checksums: bool,
     pub id: u64,
     pub page_size: u32,
-    /// The index since which pages have changed; 0 for whole files.
+    /// The base index of an incremental snapshot, or 0 for a full one.
     pub base: u64,
     pub meta: Vec<u8>,
     pub databases: Vec<Database>,
 }
 
 impl Complete {
-    /// Writes the file; on return the decision is durable.
+    /// Durably writes the file, which commits the snapshot.
     pub(super) fn save(&self, directory: &Directory) -> Result<(), Error> {
         let bytes = self.encode()?;
         let file = directory.create(COMPLETE_NEW)?;
@@ -80,7 +80,7 @@ impl Complete {
         if self.meta.len() > MAX_META_BYTES {
             return Err(too_large());
         }
-        // The sink took no more than MAX_DATABASES.
+        // The sink accepts at most MAX_DATABASES.
         let count = u32::try_from(self.databases.len()).unwrap_or(u32::MAX);
         let mut bytes = bytes::prefix(MAGIC, VERSION);
         bytes.extend_from_slice(&self.id.to_le_bytes());
@@ -135,7 +135,7 @@ impl Complete {
         }
         let mut databases = Vec::new();
         for _ in 0..count {
-            // Databases stand here as they do in a stream, in the version of the same number.
+            // Databases are encoded as in the stream version with the same number.
             let database = Database::decode_fields(&mut reader, version, base).map_err(damaged)?;
             databases.push(database);
         }
@@ -153,27 +153,28 @@ impl Complete {
     }
 }
 
-/// A snapshot that came whole and has to be installed. See [`apply`](PendingInstall::apply).
+/// A committed snapshot that must be installed. See [`apply`](PendingInstall::apply).
 #[derive(Debug)]
 pub struct PendingInstall {
     directory: Directory,
     complete: Complete,
-    /// Whether all of it was applied.
+    /// Whether `apply` has completed.
     is_applied: AtomicBool,
 }
 
-/// Looks for a complete snapshot in `dir`. To be asked on every start, before the databases are opened.
+/// Returns the committed snapshot in `dir`, if any. Call this on every start, before opening the databases.
 ///
 /// # Errors
-/// [`Error::Damaged`] when there is one that cannot be read; [`Error::NewerFormat`]; [`Error::Io`].
+/// Returns [`Error::Damaged`] if the commit record is corrupt, [`Error::NewerFormat`] if a newer release wrote it, and
+/// [`Error::Io`] if reading fails.
 pub fn pending_install(dir: &Path) -> Result<Option<PendingInstall>, Error> {
     pending_install_in(&Directory::at(dir))
 }
 
-/// [`pending_install`] in a directory that need not be real.
+/// Like [`pending_install`], for a [`Directory`].
 ///
 /// # Errors
-/// Those of `pending_install`.
+/// See [`pending_install`].
 pub fn pending_install_in(directory: &Directory) -> Result<Option<PendingInstall>, Error> {
     let path = directory.path_of(COMPLETE);
     let Some(file) = directory.open(COMPLETE, false)? else {
@@ -196,18 +197,18 @@ pub fn pending_install_in(directory: &Directory) -> Result<Option<PendingInstall
     }))
 }
 
-/// Removes what an incomplete snapshot left in `dir`, and `dir`; nothing, when it is not there.
+/// Removes `dir` and the incomplete snapshot in it. Does nothing if `dir` does not exist.
 ///
 /// # Errors
-/// [`Error::InstallPending`] when the snapshot in it is complete; [`Error::Io`].
+/// Returns [`Error::InstallPending`] if the snapshot is committed, and [`Error::Io`] if the removal fails.
 pub fn discard(dir: &Path) -> Result<(), Error> {
     discard_in(&Directory::at(dir))
 }
 
-/// [`discard`] in a directory that need not be real.
+/// Like [`discard`], for a [`Directory`].
 ///
 /// # Errors
-/// Those of `discard`.
+/// See [`discard`].
 pub fn discard_in(directory: &Directory) -> Result<(), Error> {
     if directory.open(COMPLETE, false)?.is_some() {
         return Err(Error::InstallPending {
@@ -218,33 +219,34 @@ pub fn discard_in(directory: &Directory) -> Result<(), Error> {
 }
 
 impl PendingInstall {
-    /// What the caller gave to [`finish`](super::SnapshotSink::finish).
+    /// Returns the metadata that was passed to [`finish`](super::SnapshotSink::finish).
     #[must_use]
     pub fn meta(&self) -> &[u8] {
         &self.complete.meta
     }
 
-    /// What the caller knew the snapshot as.
+    /// Returns the caller's id for the snapshot.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.complete.id
     }
 
-    /// Bytes of a page in all of its databases.
+    /// Returns the page size of all databases.
     #[must_use]
     pub fn page_size(&self) -> u32 {
         self.complete.page_size
     }
 
-    /// The log index since which pages have changed that the snapshot has; 0 when it has all pages. With changes only, the
-    /// live files may hold pages up to the mark's target already, and the log has to be redone that far, too, before
-    /// they are used.
+    /// Returns the base index of an incremental snapshot, or 0 for a full one.
+    ///
+    /// After an incremental snapshot, the live files may still contain pages up to the mark's previous target, so the
+    /// log must also be replayed that far before they are used.
     #[must_use]
     pub fn base(&self) -> u64 {
         self.complete.base
     }
 
-    /// Name and number of pages of each database.
+    /// Returns the name and page count of each database.
     pub fn databases(&self) -> impl Iterator<Item = (&str, u32)> {
         self.complete
             .databases
@@ -252,28 +254,30 @@ impl PendingInstall {
             .map(|database| (database.name.as_str(), database.pages))
     }
 
-    /// Makes the databases of the snapshot, and only these, the ones in `databases_dir`, which has to be on the same
-    /// file system. May be repeated. Nobody may read or write the databases meanwhile, and a
-    /// [`PageFile`](crate::PageFile) that was opened before is of no use any more.
+    /// Replaces all databases in `databases_dir` with those of the snapshot. The directory must be on the same file
+    /// system.
+    ///
+    /// This is idempotent. The databases must not be accessed concurrently, and a [`PageFile`](crate::PageFile) that
+    /// was opened earlier becomes invalid.
     ///
     /// # Errors
-    /// [`Error::Damaged`] when a file of the snapshot is not what was written, before anything is changed;
-    /// [`Error::Io`], after which it may be tried again.
+    /// Returns [`Error::Damaged`], before changing anything, if a staging file is corrupt. Returns [`Error::Io`] if an
+    /// operation fails; the call can then be retried.
     pub fn apply(&self, databases_dir: &Path) -> Result<(), Error> {
         self.apply_in(&Directory::at(databases_dir))
     }
 
-    /// [`apply`](PendingInstall::apply) to a directory that need not be real.
+    /// Like [`apply`](PendingInstall::apply), for a [`Directory`].
     ///
     /// # Errors
-    /// Those of `apply`.
+    /// See [`apply`](PendingInstall::apply).
     pub fn apply_in(&self, databases: &Directory) -> Result<(), Error> {
         if self.complete.base == 0 {
             self.move_files(databases)?;
         } else {
             self.write_changes(databases)?;
         }
-        // The new names before the old ones go: a crash between the two must not lose a file.
+        // Sync the new names before the removal of the old ones, so that a crash in between cannot lose a file.
         databases.sync()?;
         self.directory.sync()?;
         self.is_applied.store(true, Ordering::Release);
@@ -286,7 +290,7 @@ impl PendingInstall {
         for database in &self.complete.databases {
             let file = naming::file_name(&database.name)?;
             let checksums = format!("{file}{CHECKSUMS_SUFFIX}");
-            // The sums go first: where they are gone and the file is not, or the other way round, a crash came between.
+            // Move the checksums first. If only one of the two files has moved, a crash interrupted an earlier attempt.
             if self.complete.has_checksums {
                 if self.directory.open(&checksums, false)?.is_some() {
                     moves.push(checksums.clone());
@@ -311,7 +315,7 @@ impl PendingInstall {
             }
             wanted.insert(file);
         }
-        // All of them each time: a crash may have kept any of the removals, and lost the others.
+        // Repeat all removals, because a crash may have persisted any subset of them.
         remove_others(databases, &wanted)?;
         for file in &moves {
             self.directory.move_to(databases, file)?;
@@ -343,11 +347,11 @@ impl PendingInstall {
         Ok(())
     }
 
-    /// Forgets the decision: the snapshot is installed, and its directory is removed.
+    /// Removes the commit record and the staging directory after the snapshot was installed.
     ///
     /// # Errors
-    /// [`Error::NotApplied`] when it was not applied; [`Error::Io`], after which the next start finds the
-    /// decision again, or the rest of the directory for [`discard`].
+    /// Returns [`Error::NotApplied`] if the snapshot was not applied. Returns [`Error::Io`] if a removal fails; the
+    /// next start then finds either the commit record or leftovers to [`discard`].
     pub fn clear(&self) -> Result<(), Error> {
         if !self.is_applied.load(Ordering::Acquire) {
             let path = self.directory.path().display().to_string();
@@ -359,7 +363,7 @@ impl PendingInstall {
     }
 }
 
-/// Removes databases, and what may lie beside any database, unless it is `wanted`.
+/// Removes all database files and their sidecar files, except those in `wanted`.
 fn remove_others(databases: &Directory, wanted: &HashSet<String>) -> Result<(), Error> {
     for file in databases.names()? {
         let beside = SIDECAR_SUFFIXES

@@ -1,4 +1,4 @@
-//! The receiving side: a stream, checked and written to files aside.
+//! The snapshot receiver: verifies a stream and writes it to staging files.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -11,57 +11,57 @@ use crate::directory::Directory;
 use crate::error::Error;
 use crate::naming;
 
-/// Writes a snapshot into a directory of its own. See the [module](super).
+/// Writes a snapshot into a staging directory. See the [module documentation](super).
 ///
-/// It keeps the list of databases and one chunk in memory, and a few files open. A sink that is dropped leaves its files;
-/// [`discard`](super::discard) or the next [`begin`](SnapshotSink::begin) removes them.
+/// The sink keeps the list of databases and one chunk in memory, and a few files open. Dropping it leaves its files,
+/// which [`discard`](super::discard) or the next [`begin`](SnapshotSink::begin) removes.
 #[derive(Debug)]
 pub struct SnapshotSink {
     directory: Directory,
     id: u64,
     /// The log index up to which this node's own files are complete.
     own_base: u64,
-    /// Bytes of the stream that came and were good.
+    /// The number of bytes received and verified.
     offset: u64,
-    /// The first record, once it came.
+    /// The stream header, once received.
     header: Option<StreamHeader>,
-    /// What the head announced, as far as it came.
+    /// The database records received so far.
     databases: Vec<Database>,
     names: HashSet<String>,
-    /// The database whose pages are due; `None` until all records of databases came, and when all is there.
+    /// The database whose pages are expected. `None` before the last database record and at the end of the stream.
     current: Option<Incoming>,
     /// Complete databases that wait to be synced together.
     filled: Vec<Incoming>,
-    /// The only database that is kept, if it is not all of them.
+    /// If set, the only database that is kept.
     only: Option<String>,
-    /// The first failure of the system; from then on the only answer.
+    /// The first I/O error. All later calls return it.
     failed: Option<Error>,
 }
 
 impl SnapshotSink {
-    /// Empties `dir`, making it if it is not there (its parent must be), for the snapshot that the caller knows as
-    /// `id`. It has to be one of all pages.
+    /// Starts receiving a full snapshot, which the caller identifies by `id`. Empties or creates `dir`, whose parent
+    /// must exist.
     ///
     /// # Errors
-    /// [`Error::InstallPending`] when a complete snapshot waits there; [`Error::Io`].
+    /// Returns [`Error::InstallPending`] if `dir` contains a committed snapshot, and [`Error::Io`] if it cannot be
+    /// prepared.
     pub fn begin(dir: &Path, id: u64) -> Result<SnapshotSink, Error> {
         SnapshotSink::begin_in(&Directory::at(dir), id, 0)
     }
 
-    /// [`begin`](SnapshotSink::begin) on a node whose files hold every entry up to `own_base`, its mark's
-    /// [`done`](crate::CheckpointMark::done): the snapshot may also be one of the pages that have changed since that
-    /// index, or since an earlier one.
+    /// Like [`begin`](SnapshotSink::begin), but also accepts an incremental snapshot whose base is at most `own_base`.
+    /// This is the [`done`](crate::CheckpointMark::done) index of the node's mark.
     ///
     /// # Errors
-    /// Those of `begin`.
+    /// See [`begin`](SnapshotSink::begin).
     pub fn begin_since(dir: &Path, id: u64, own_base: u64) -> Result<SnapshotSink, Error> {
         SnapshotSink::begin_in(&Directory::at(dir), id, own_base)
     }
 
-    /// [`begin_since`](SnapshotSink::begin_since) in a directory that need not be real.
+    /// Like [`begin_since`](SnapshotSink::begin_since), for a [`Directory`].
     ///
     /// # Errors
-    /// Those of `begin_since`.
+    /// See [`begin`](SnapshotSink::begin).
     pub fn begin_in(directory: &Directory, id: u64, own_base: u64) -> Result<SnapshotSink, Error> {
         install::discard_in(directory)?;
         directory.make()?;
@@ -80,7 +80,7 @@ impl SnapshotSink {
         })
     }
 
-    /// Keeps only this database, as though the snapshot had no other. All of the stream has to come all the same.
+    /// Keeps only this database, as if the snapshot contained no other. The whole stream must still be received.
     #[must_use]
     pub fn only(self, database: &str) -> SnapshotSink {
         SnapshotSink {
@@ -93,32 +93,32 @@ impl SnapshotSink {
         self.only.as_ref().is_none_or(|only| *only == database.name)
     }
 
-    /// What the caller knows the snapshot as.
+    /// Returns the caller's id for the snapshot.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// Bytes that came and were good: where the next chunk has to begin. Always the beginning of a record.
+    /// Returns the number of verified bytes, which is the offset of the next chunk. It is always a record boundary.
     #[must_use]
     pub fn offset(&self) -> u64 {
         self.offset
     }
 
-    /// Bytes of the whole stream, once its first record came.
+    /// Returns the length of the stream, once its header was received.
     #[must_use]
     pub fn total(&self) -> Option<u64> {
         self.header.map(|header| header.total)
     }
 
-    /// Whether all of the stream came.
+    /// Returns whether the whole stream was received.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.complete_header().is_some()
     }
 
-    /// The head, once everything that it announces has come: the length alone proves nothing, because a head with
-    /// a wrong one ends where it says.
+    /// Returns the header once everything that it announces was received. The length alone is not enough, because it
+    /// may be wrong.
     fn complete_header(&self) -> Option<StreamHeader> {
         self.header.filter(|header| {
             header.total == self.offset
@@ -127,12 +127,12 @@ impl SnapshotSink {
         })
     }
 
-    /// Takes the next chunk, which begins at byte `offset` of the stream and consists of whole records.
+    /// Processes the next chunk, which starts at `offset` in the stream and consists of whole records.
     ///
     /// # Errors
-    /// [`Error::OutOfOrder`] when it is not the next one; [`Error::Stream`] or [`Error::NewerFormat`] when a record is
-    /// not good: the ones before it count, and the rest may be asked for again from [`offset`](Self::offset) on.
-    /// [`Error::Io`] when the system fails: then the same error for ever.
+    /// Returns [`Error::OutOfOrder`] if this is not the next chunk. Returns [`Error::Stream`] or [`Error::NewerFormat`]
+    /// if a record is invalid; the preceding records are kept, and the rest can be requested again from
+    /// [`offset`](Self::offset). Returns [`Error::Io`] if writing fails, and all later calls return the same error.
     pub fn write(&mut self, offset: u64, data: &[u8]) -> Result<(), Error> {
         if let Some(error) = &self.failed {
             return Err(error.clone());
@@ -158,7 +158,7 @@ impl SnapshotSink {
         Ok(())
     }
 
-    /// Takes one record, or a run of pages.
+    /// Processes one record or a run of page records.
     fn record(&mut self, reader: &mut Reader<'_>) -> Result<(), Error> {
         let offset = self.offset;
         let refuse = |reason| Err(Error::Stream { offset, reason });
@@ -201,7 +201,8 @@ impl SnapshotSink {
         Ok(())
     }
 
-    /// Puts the filled file away, and goes to the next database of which pages come. After the last one, all files are durable.
+    /// Queues the completed file for syncing and moves to the next database that has pages. After the last database,
+    /// all files are durable.
     fn open_next(&mut self, header: &StreamHeader) -> Result<(), Error> {
         let mut ordinal = 0;
         if let Some(filled) = self.current.take() {
@@ -240,13 +241,13 @@ impl SnapshotSink {
         synced.into_iter().collect()
     }
 
-    /// Decides that this snapshot will be installed: durable on return, with `meta`, which is the caller's own (which
-    /// index, term and configuration the snapshot stands for, and up to where the log has to be redone).
+    /// Durably commits the snapshot, which will then be installed. `meta` is opaque to this crate. It typically holds
+    /// the snapshot's index, term and configuration, and how far the log must be replayed.
     ///
     /// # Errors
-    /// [`Error::Incomplete`] when bytes are missing, [`Error::TooLarge`] for more than
-    /// [`MAX_META_BYTES`](super::MAX_META_BYTES) of `meta`; [`Error::Io`] when the system fails: whether the decision
-    /// stands is then seen on the next start, by [`pending_install`](super::pending_install).
+    /// Returns [`Error::Incomplete`] if bytes are missing, and [`Error::TooLarge`] if `meta` exceeds
+    /// [`MAX_META_BYTES`](super::MAX_META_BYTES). Returns [`Error::Io`] if writing fails;
+    /// [`pending_install`](super::pending_install) then shows on the next start whether the snapshot was committed.
     pub fn finish(self, meta: &[u8]) -> Result<(), Error> {
         if let Some(error) = &self.failed {
             return Err(error.clone());
@@ -257,7 +258,7 @@ impl SnapshotSink {
                 total: self.header.map(|header| header.total),
             });
         };
-        // Every file was synced when the last page came; their names were not.
+        // The files were synced after the last page arrived, but the directory was not.
         self.directory.sync()?;
         let kept = self
             .databases
@@ -276,8 +277,8 @@ impl SnapshotSink {
     }
 }
 
-/// Whether the length in the head is the one that follows from the databases; the last record that says so is at
-/// `offset`.
+/// Checks that the header's length matches the database records. `offset` is the position of the last record, for the
+/// error.
 fn check_total(databases: &[Database], header: StreamHeader, offset: u64) -> Result<(), Error> {
     if total_bytes(databases, header.version, header.page_size) == Some(header.total) {
         return Ok(());
@@ -294,8 +295,8 @@ mod tests {
     use super::*;
     use crate::snapshot::format::STREAM_VERSION;
 
-    /// A head that announces databases, and an end right after itself, is not a snapshot of none: installing that
-    /// would remove every database.
+    /// A header that announces databases but ends the stream must not count as an empty snapshot. Installing that would
+    /// remove every database.
     #[test]
     fn a_head_alone_is_not_complete() {
         let directory = tempfile::tempdir().unwrap();
@@ -309,7 +310,7 @@ mod tests {
             };
             header.total = header.encode().len() as u64;
             let mut sink = SnapshotSink::begin(directory.path(), 1).unwrap();
-            // Whether it is refused now or at the end is the sink's choice.
+            // The sink may reject it now or at the end.
             let taken = sink.write(0, &header.encode());
             assert!(taken.is_err() || !sink.is_complete());
             assert!(sink.finish(b"").is_err());

@@ -1,4 +1,4 @@
-//! The sending side: files in use, read as a stream.
+//! The snapshot sender: reads live database files as a stream.
 
 use std::collections::HashSet;
 use std::io;
@@ -14,53 +14,53 @@ use crate::format::is_page_size;
 use crate::naming;
 use crate::page_file::PageFile;
 
-/// Most bytes that one read gives, whatever was asked for.
+/// Maximum size of a chunk, regardless of the requested size.
 const MAX_CHUNK_BYTES: usize = 16 << 20;
-/// How many bytes of pages are read at once, if they follow one another: few calls, and still in a processor's nearest memory
-/// when they are looked at.
+/// Size of one read of consecutive pages: large enough to need few system calls, and small enough to stay in the CPU
+/// cache.
 const RUN_BYTES: usize = 32 << 10;
 
 /// Opens database files on demand, for a snapshot of more databases than can be open at once.
 pub trait DatabaseFiles: std::fmt::Debug + Send + Sync {
-    /// The file of a database, with its sums; `None` if the database does not exist.
+    /// Opens the checked file of a database. Returns `None` if the database does not exist.
     ///
     /// # Errors
-    /// If the file cannot be opened.
+    /// Returns an error if the file cannot be opened.
     fn open(&self, database: &str) -> Result<Option<Arc<PageFile>>, Error>;
 }
 
-/// A stream of pages of a set of databases. See the [module](super).
+/// A snapshot stream of a set of databases. See the [module documentation](super).
 ///
-/// It keeps in memory no more than which pages are sent, as ranges, and holds the files open unless it opens them [on
-/// demand](Self::on_demand). Reads may come in any order, from any thread.
+/// The source keeps only the ranges of pages to send in memory. It holds the files open unless it opens them
+/// [on demand](Self::on_demand). It can be read in any order and from any thread.
 #[derive(Debug)]
 pub struct SnapshotSource {
     header: StreamHeader,
-    /// In the order of the stream.
+    /// In stream order.
     databases: Vec<Part>,
     /// Opens the files that are not held open.
     files: Option<Arc<dyn DatabaseFiles>>,
 }
 
-/// A database that was chosen: its name, its file, its pages, and those of them that are sent, in order.
+/// A database to send: its name, file, page count and the sorted ranges of pages to send.
 type Selected = (String, Option<Arc<PageFile>>, u32, Vec<RangeInclusive<u32>>);
 
-/// One database, and where it stands in the stream.
+/// A database and its position in the stream.
 #[derive(Debug)]
 struct Part {
     database: Database,
     file: Option<Arc<PageFile>>,
-    /// The pages that are sent, each range after the number of pages before it.
+    /// The ranges of pages to send, each with the number of pages sent before it.
     ranges: Vec<(u32, RangeInclusive<u32>)>,
-    /// Where its record begins, in bytes.
+    /// The offset of the database's record.
     record_at: u64,
-    /// Where its first page's record begins, in bytes.
+    /// The offset of its first page record.
     pages_at: u64,
 }
 
 impl Part {
-    /// The pages that are sent after `before` others of this database, as far as they follow one another: the first of them,
-    /// and how many there are.
+    /// Returns the first page and the length of the run of consecutive pages that follows the first `before` sent
+    /// pages.
     fn run_after(&self, before: u32) -> Option<(u32, u32)> {
         let range = self
             .ranges
@@ -74,12 +74,12 @@ impl Part {
 }
 
 impl SnapshotSource {
-    /// Freezes the list, for a stream of all pages: name, file and number of pages of each database, in the order in which
-    /// they will be sent. The files need not have sums.
+    /// Creates a full snapshot. `databases` lists the name, file and page count of each database in stream order. The
+    /// files may be unchecked.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a page size that SQLite does not have and for two databases of one name,
-    /// [`Error::Name`] for a name that no database can have, [`Error::TooLarge`] for more than [`MAX_DATABASES`].
+    /// Returns [`Error::Refused`] for an invalid page size or a duplicate name, [`Error::Name`] for an invalid name,
+    /// and [`Error::TooLarge`] for more than [`MAX_DATABASES`].
     pub fn new(
         databases: Vec<(String, Arc<PageFile>, u32)>,
         page_size: u32,
@@ -91,13 +91,15 @@ impl SnapshotSource {
         SnapshotSource::freeze(0, page_size, parts.collect())
     }
 
-    /// Freezes the list, for a stream of the pages that entries after `base` may have written, with their log indexes;
-    /// of all pages if `base` is 0. The files were opened with sums, and hold everything up to the index that the snapshot
-    /// claims: that index was taken before.
+    /// Creates a snapshot of the pages that entries after `base` may have written, with their log indexes. If `base` is
+    /// 0, the snapshot is full.
+    ///
+    /// The files must be checked and contain everything up to the snapshot's index, so determine that index before this
+    /// call.
     ///
     /// # Errors
-    /// As [`new`](SnapshotSource::new); [`Error::Refused`] for a file that was opened without sums, or for pages of another
-    /// size; [`Error::Io`].
+    /// Returns [`Error::Refused`] if a file is unchecked or has another page size, and [`Error::Io`] if its checksums
+    /// cannot be read. See also [`new`](SnapshotSource::new).
     pub fn since(
         databases: Vec<(String, Arc<PageFile>)>,
         page_size: u32,
@@ -113,11 +115,11 @@ impl SnapshotSource {
 
     /// Like [`since`](SnapshotSource::since), but each file is open only while it is read.
     ///
-    /// The pages of a database that is deleted meanwhile read as zeros, like those of a file that was truncated. The receiver
-    /// replays the deletion from the log before it uses the files.
+    /// The pages of a database that is deleted in the meantime read as zeros, like those of a truncated file. The
+    /// receiver replays the deletion from the log before it uses the files.
     ///
     /// # Errors
-    /// Those of `since`, and those of `files`.
+    /// Returns the errors of `files`. See also [`since`](SnapshotSource::since).
     pub fn on_demand(
         databases: Vec<String>,
         files: Arc<dyn DatabaseFiles>,
@@ -212,43 +214,43 @@ impl SnapshotSource {
         })
     }
 
-    /// The log index since which pages have changed; 0 when all pages are sent.
+    /// Returns the base index of an incremental snapshot, or 0 for a full one.
     #[must_use]
     pub fn base(&self) -> u64 {
         self.header.base
     }
 
-    /// Bytes of the whole stream. Never 0.
+    /// Returns the length of the stream in bytes, which is never 0.
     #[must_use]
-    #[allow(clippy::len_without_is_empty)] // there is always a head
+    #[allow(clippy::len_without_is_empty)] // The stream always has a header.
     pub fn len(&self) -> u64 {
         self.header.total
     }
 
-    /// Reads whole records from byte `offset` of the stream on: as many as fit into `max` bytes, but one at
-    /// least, unless `offset` is the end. The flag says that the stream ends with these.
+    /// Reads as many whole records from `offset` as fit into `max` bytes, but at least one unless `offset` is the end.
+    /// The flag is set if the chunk ends the stream.
     ///
-    /// The same offset may be read again later; then a page may be another. A page past the end of a file that became
-    /// shorter reads as zeros.
+    /// Reading the same offset again may return newer page content. Pages beyond the end of a file that has shrunk read
+    /// as zeros.
     ///
     /// # Errors
-    /// [`io::ErrorKind::InvalidInput`] when no record begins at `offset`; otherwise the file's error.
+    /// Returns [`io::ErrorKind::InvalidInput`] if no record starts at `offset`, and otherwise the file's error.
     pub fn read(&self, offset: u64, max: usize) -> io::Result<(Vec<u8>, bool)> {
         let mut chunk = Vec::new();
         let done = self.read_into(offset, max, &mut chunk)?;
         Ok((chunk, done))
     }
 
-    /// [`read`](SnapshotSource::read) into a buffer of the caller's, in place of what it holds.
+    /// Like [`read`](SnapshotSource::read), but replaces the contents of `chunk`.
     ///
     /// # Errors
-    /// Those of `read`.
+    /// See [`read`](SnapshotSource::read).
     pub fn read_into(&self, offset: u64, max: usize, chunk: &mut Vec<u8>) -> io::Result<bool> {
         chunk.clear();
         let max = max.min(MAX_CHUNK_BYTES);
         let mut at = offset;
         while at < self.header.total {
-            let room = max.saturating_sub(chunk.len());
+            let capacity = max.saturating_sub(chunk.len());
             let len = chunk.len();
             if at == 0 {
                 chunk.extend_from_slice(&self.header.encode());
@@ -261,7 +263,7 @@ impl SnapshotSource {
                         format!("no record of the snapshot begins at byte {at}"),
                     )
                 })?;
-                self.read_pages(ordinal, part, before, room, chunk)?;
+                self.read_pages(ordinal, part, before, capacity, chunk)?;
             }
             if len > 0 && chunk.len() > max {
                 chunk.truncate(len);
@@ -281,7 +283,7 @@ impl SnapshotSource {
         Ok(at == self.header.total)
     }
 
-    /// The file of a database; `None` if it was deleted after the snapshot began.
+    /// Returns the file of a database, or `None` if it was deleted after the snapshot began.
     fn file_of(&self, part: &Part) -> io::Result<Option<Arc<PageFile>>> {
         let Some(files) = &self.files else {
             return Ok(part.file.clone());
@@ -296,7 +298,7 @@ impl SnapshotSource {
         })
     }
 
-    /// The database whose record begins at `at`, with its number.
+    /// Returns the ordinal and the database whose record starts at `at`.
     fn record_at(&self, at: u64) -> Option<(u32, &Part)> {
         let ordinal = self
             .databases
@@ -305,9 +307,10 @@ impl SnapshotSource {
         Some((u32::try_from(ordinal).ok()?, self.databases.get(ordinal)?))
     }
 
-    /// The page whose record begins at `at`: number and place of its database, and how many pages of it come before.
+    /// Finds the page record at `at`. Returns its database's ordinal, the database, and the number of its preceding
+    /// pages.
     fn page_at(&self, at: u64) -> Option<(u32, &Part, u32)> {
-        // Of databases without pages several begin at one place; the last one has the pages.
+        // Databases without pages share their offset with the next one. The last of them has the pages.
         let ordinal = self
             .databases
             .partition_point(|part| part.pages_at <= at)
@@ -323,19 +326,19 @@ impl SnapshotSource {
         Some((u32::try_from(ordinal).ok()?, part, before))
     }
 
-    /// Appends the records of pages, from the one after `before` others on, that fit into `room` bytes; one at least
-    /// if there is nothing yet.
+    /// Appends the page records after the first `before` that fit into `capacity` bytes. Appends at least one if `chunk`
+    /// is empty.
     fn read_pages(
         &self,
         ordinal: u32,
         part: &Part,
         before: u32,
-        room: usize,
+        capacity: usize,
         chunk: &mut Vec<u8>,
     ) -> io::Result<()> {
         let record = usize::try_from(self.header.page_record_bytes()).unwrap_or(usize::MAX);
         let must = chunk.is_empty();
-        let fit = (room / record).max(usize::from(must));
+        let fit = (capacity / record).max(usize::from(must));
         let mut left = fit.min((part.database.records - before) as usize);
         chunk.reserve(left * record);
         let page_bytes = self.header.page_size as usize;
@@ -343,7 +346,7 @@ impl SnapshotSource {
         let mut before = before;
         let file = self.file_of(part)?;
         while left > 0 {
-            // A chunk that ends early would be asked for again and again.
+            // A chunk that ends early would be requested again forever.
             let miscounted =
                 || io::Error::other("a snapshot has fewer pages of a database than it announced");
             let (first, count) = part.run_after(before).ok_or_else(miscounted)?;
@@ -370,7 +373,7 @@ impl SnapshotSource {
     }
 }
 
-/// The number of pages of a file, and those of them that entries after `base` may have written.
+/// Returns the page count of a file, and the pages that entries after `base` may have written.
 fn changed_pages(
     file: &PageFile,
     page_size: u32,

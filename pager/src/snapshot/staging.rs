@@ -1,8 +1,8 @@
-//! One database of a snapshot, on its way in: a whole file with its sums, or the pages of it that have changed.
+//! Staging files for one database of an incoming snapshot: a whole file with its checksums, or its changed pages.
 //!
-//! Changed pages cannot go into the live file yet, which has to stay what it is until all have come. They are kept as
-//! a file of records, `NAME.sqlite-pages`, and written to the live file when the snapshot is installed: once the
-//! decision is durable, that can be repeated as often as it takes.
+//! The live file must stay unchanged until the whole snapshot has arrived. Changed pages are therefore staged as
+//! records in `NAME.sqlite-pages` and written to the live file during installation. Once the snapshot is committed,
+//! that step can be repeated as often as necessary.
 
 use std::io;
 use std::path::PathBuf;
@@ -20,36 +20,36 @@ use crate::directory::Directory;
 use crate::error::Error;
 use crate::page_file::PageFile;
 
-/// First bytes of a file of changed pages.
+/// Magic number of a file of changed pages.
 const MAGIC: [u8; 8] = *b"FERRPAGE";
 const VERSION: u32 = 1;
-/// What the name of such a file ends in, after the name of the database file.
+/// The suffix that is appended to the database file's name for such a file.
 pub(super) const PAGES_SUFFIX: &str = "-pages";
-/// Records that are read at once when they are written to the live file.
+/// Size of one read of staged records.
 const RUN_BYTES: u64 = 1 << 20;
 
-/// A database that is being filled.
+/// A database that is being received.
 #[derive(Debug)]
 pub(super) struct Incoming {
     ordinal: u32,
-    /// Pages that the database has.
+    /// The number of pages in the database.
     pages: u32,
-    /// Pages of it that come, and that came.
+    /// The numbers of pages expected and received.
     records: u32,
     done_records: u32,
-    /// The page that came last.
+    /// The last page received.
     last_page_no: u32,
     file: Arc<dyn BackendFile>,
     path: PathBuf,
     writeback: Writeback,
-    /// The sums of a whole file; a file of changed pages has none.
+    /// The checksums of a whole file. A file of changed pages has none.
     checksums: Option<ChecksumFile>,
-    /// What is written at once; here to be used again.
+    /// A reusable write buffer.
     run: Vec<u8>,
 }
 
 impl Incoming {
-    /// Makes the files for database number `ordinal`, whose own file is called `name`.
+    /// Creates the staging files for the database `ordinal`, whose file name is `name`.
     pub(super) fn create(
         directory: &Directory,
         name: &str,
@@ -84,7 +84,7 @@ impl Incoming {
         })
     }
 
-    /// Takes the pages of a database that is not wanted, checks them, and keeps none.
+    /// Creates a receiver that verifies and discards the pages of an unwanted database.
     pub(super) fn discarding(directory: &Directory, ordinal: u32, database: &Database) -> Incoming {
         Incoming {
             ordinal,
@@ -104,17 +104,17 @@ impl Incoming {
         self.ordinal
     }
 
-    /// Whether all pages have come.
+    /// Returns whether all pages were received.
     pub(super) fn is_filled(&self) -> bool {
         self.done_records >= self.records
     }
 
-    /// Frees the write buffer, once all pages have come.
+    /// Frees the write buffer after all pages were received.
     pub(super) fn free_buffer(&mut self) {
         self.run = Vec::new();
     }
 
-    /// Makes what came durable.
+    /// Syncs the staging files.
     pub(super) fn finish(mut self) -> Result<(), Error> {
         let failed = |e| Error::io("sync", &self.path, e);
         self.writeback.wait().map_err(failed)?;
@@ -128,8 +128,8 @@ impl Incoming {
         Ok(())
     }
 
-    /// Takes pages as long as they are good and of this file, and writes them at once. Counts those before a bad one
-    /// into `offset`; those of a good run are the caller's to count.
+    /// Consumes the valid page records of this database from `reader` and stores them with one write. On an invalid
+    /// record, advances `offset` past the preceding valid ones. On success, the caller advances `offset`.
     pub(super) fn pages(
         &mut self,
         header: &StreamHeader,
@@ -175,7 +175,7 @@ impl Incoming {
         }
     }
 
-    /// The next page, if it is a good one and may come next.
+    /// Decodes the next page record and checks its order.
     fn page<'a>(
         &self,
         header: &StreamHeader,
@@ -195,7 +195,7 @@ impl Incoming {
         }
     }
 
-    /// Notes a page, and appends what is to be written of it.
+    /// Records a page and appends its staged form to `run`.
     fn keep(&mut self, record: PageRecord<'_>, run: &mut Vec<u8>) -> Result<(), Error> {
         match &mut self.checksums {
             Some(checksums) => {
@@ -217,7 +217,7 @@ impl Incoming {
     }
 }
 
-/// A file that forgets what is written to it.
+/// A file that discards all writes.
 #[derive(Debug)]
 struct NullFile;
 
@@ -243,13 +243,13 @@ impl BackendFile for NullFile {
     }
 }
 
-/// Where the record after `before` others begins in a file of changed pages.
+/// Returns the offset of the record with the 0-based index `before` in a file of changed pages.
 fn position(before: u32, page_size: u32) -> u64 {
     let record = page_record_bytes(STREAM_VERSION, page_size);
     PREFIX_BYTES as u64 + u64::from(before) * record
 }
 
-/// The changed pages of a database that wait to be written to its file.
+/// The staged changed pages of a database.
 #[derive(Debug)]
 pub(super) struct ChangedPages<'a> {
     file: Arc<dyn BackendFile>,
@@ -259,7 +259,7 @@ pub(super) struct ChangedPages<'a> {
 }
 
 impl ChangedPages<'_> {
-    /// Opens those of the database whose file is called `name`, and checks all of them.
+    /// Opens the staged pages for the database file `name`, and checks the file's length and prefix.
     pub(super) fn open<'a>(
         directory: &Directory,
         name: &str,
@@ -308,7 +308,7 @@ impl ChangedPages<'_> {
         Error::damaged(&self.path, reason)
     }
 
-    /// Gives each page to `visit`, in order.
+    /// Passes each page to `visit` in order.
     fn each(
         &self,
         mut visit: impl FnMut(PageRecord<'_>) -> Result<(), Error>,
@@ -344,11 +344,11 @@ impl ChangedPages<'_> {
         self.each(|_| Ok(()))
     }
 
-    /// Writes the pages to the file `name` of `databases`, which is made if there is none; durable on return, but for its
-    /// name.
+    /// Writes the pages to the file `name` in `databases`, creating it if necessary. The file is synced, but the
+    /// directory is not.
     ///
-    /// The file may be shorter than the pages suppose, when a checkpoint that this node had begun cut it at a later entry,
-    /// which will be redone. Pages that a disk lost there have their sums still, and are found by them.
+    /// The live file may be shorter than the pages assume if an unfinished local checkpoint truncated it for a later
+    /// entry, which will be replayed. Pages that the disk lost still have their checksums and are detected by them.
     pub(super) fn write_to(
         &self,
         incoming: &Directory,
@@ -365,8 +365,8 @@ impl ChangedPages<'_> {
     }
 }
 
-/// Puts a copy of the sums in their place. A file that was open before may still have sums to write,
-/// which are wrong by now: they go to a file without a name.
+/// Replaces the checksum file with a copy. A handle that was opened earlier may still flush stale checksums; these then
+/// go to the unlinked original.
 fn replace_checksums(incoming: &Directory, databases: &Directory, name: &str) -> Result<(), Error> {
     let name = format!("{name}{CHECKSUMS_SUFFIX}");
     let Some(from) = databases.open(&name, false)? else {

@@ -1,9 +1,9 @@
-//! Bytes that go to the disk while more come.
+//! Background writeback of a large file while it is being received.
 //!
-//! A file that is written whole and synced at its end waits twice: while it comes the disk has nothing to do, because the
-//! system gathers what is written, and when all is there nobody else has. So what has come is synced now and then
-//! already, by a thread of its own, and the sync at the end has little left to do. It is still what decides: a sync of a
-//! part promises nothing to anyone, but its failure has to be heard of, because the system tells it only once.
+//! If a file is synced only at its end, the disk is idle while the kernel buffers the incoming data, and everything
+//! else is idle during the final sync. A background thread therefore syncs the file periodically, which leaves little
+//! for the final sync. Only the final sync guarantees durability, but the failure of a background sync must still be
+//! reported, because the kernel reports it only once.
 
 use std::io;
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use std::thread::{Builder, JoinHandle};
 
 use ferrolite_wal::backend::BackendFile;
 
-/// Bytes that are worth a sync.
+/// Number of written bytes that triggers a background sync.
 const THRESHOLD_BYTES: u64 = 32 << 20;
 
-/// The early syncs of one file.
+/// The background syncs of one file.
 #[derive(Debug)]
 pub(super) struct Writeback {
     threshold_bytes: u64,
-    /// Bytes that were written since the last one began.
+    /// Bytes written since the last sync started.
     pending_bytes: u64,
     running: Option<JoinHandle<io::Result<()>>>,
 }
@@ -36,10 +36,10 @@ impl Writeback {
         }
     }
 
-    /// Notes that bytes were written, and begins a sync if there is enough and none under way.
+    /// Records a write, and starts a sync if the threshold is reached and none is running.
     ///
     /// # Errors
-    /// That of an earlier sync: then the file is lost.
+    /// Returns the error of an earlier sync. The file must then be discarded.
     pub(super) fn wrote(&mut self, file: &Arc<dyn BackendFile>, bytes: u64) -> io::Result<()> {
         self.pending_bytes = self.pending_bytes.saturating_add(bytes);
         if self.pending_bytes < self.threshold_bytes {
@@ -55,16 +55,16 @@ impl Writeback {
         self.wait()?;
         let file = Arc::clone(file);
         let sync = Builder::new().name("early-sync".to_owned());
-        // Where no thread can be had, the sync at the end has more to do.
+        // If no thread can be started, the final sync does the work.
         self.running = sync.spawn(move || file.sync()).ok();
         self.pending_bytes = 0;
         Ok(())
     }
 
-    /// Waits for the sync that is under way. To be called before the file is synced for good.
+    /// Waits for the running sync. Call this before the final sync.
     ///
     /// # Errors
-    /// As [`wrote`](Writeback::wrote).
+    /// See [`wrote`](Writeback::wrote).
     pub(super) fn wait(&mut self) -> io::Result<()> {
         match self.running.take().map(JoinHandle::join) {
             None => Ok(()),
@@ -81,7 +81,7 @@ mod tests {
 
     use super::*;
 
-    /// A file that counts its syncs, and fails one.
+    /// A file that counts its syncs and fails one of them.
     #[derive(Debug, Default)]
     struct Counting {
         syncs: AtomicU32,
@@ -113,7 +113,7 @@ mod tests {
         }
     }
 
-    /// What has come is synced once it is enough, and not before.
+    /// A sync starts at the threshold and not before.
     #[test]
     fn syncs_at_the_threshold() {
         let counting = Arc::new(Counting::default());
@@ -129,7 +129,7 @@ mod tests {
         }
     }
 
-    /// A failure is told by whatever is asked next, write or end: the system would call the next sync a success.
+    /// The next write or wait reports a failed sync, because the kernel would report the next sync as successful.
     #[test]
     fn a_failed_sync_is_reported() {
         for ends in [false, true] {

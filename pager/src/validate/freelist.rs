@@ -1,4 +1,4 @@
-//! The free list (section 1.5): a chain of trunk pages, each with the numbers of leaf pages that hold nothing.
+//! Validation of the freelist (section 1.5): a chain of trunk pages, each of which lists unused leaf pages.
 
 use super::page_usage::PageUsage;
 use super::pointer_map::Pointer;
@@ -10,7 +10,7 @@ pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
     let mut from = 1;
     let mut bytes = Vec::new();
     while trunk != 0 && !usage.is_full() {
-        // A chain that comes back to itself ends here, since no page has two uses.
+        // A cycle ends here, because a page can be claimed only once.
         if !usage.claim(trunk, from, "of the free list") {
             return Ok(());
         }

@@ -1,10 +1,10 @@
-//! The first hundred bytes (section 1.3).
+//! Validation of the database header (section 1.3) against the file length.
 
 use super::source::Opened;
 use crate::error::Error;
 use crate::format::{HEADER_BYTES, Header, RawHeader};
 
-/// Reads and checks the header of a database that can be replicated; also says how many pages it has.
+/// Reads and validates the header of a database that can be replicated. Also returns the page count.
 pub(crate) fn read(source: &Opened<'_>) -> Result<(Header, u32), Error> {
     let (header, pages) = read_any(source)?;
     if header.text_encoding > 1 {
@@ -13,7 +13,7 @@ pub(crate) fn read(source: &Opened<'_>) -> Result<(Header, u32), Error> {
     Ok((header, pages))
 }
 
-/// Reads and checks the header of a database with texts in any encoding.
+/// Like [`read`], but accepts any text encoding.
 pub(crate) fn read_any(source: &Opened<'_>) -> Result<(Header, u32), Error> {
     let len = source.len()?;
     if len == 0 {

@@ -1,4 +1,4 @@
-//! What is known while the pages are looked at: which ones have their use already, and what is wrong.
+//! Page accounting during validation: which pages are in use, and which problems were found.
 
 use super::pointer_map;
 use super::source::Opened;
@@ -7,22 +7,22 @@ use super::{Problem, Report};
 use crate::error::Error;
 use crate::format::{Header, lock_byte_page};
 
-/// Most problems that are reported: a database with so many is not worth a closer look.
+/// Maximum number of reported problems. Validation stops when it is reached.
 pub const MAX_PROBLEMS: usize = 100;
 
 pub(super) struct PageUsage<'a> {
     source: &'a Opened<'a>,
     pub header: Header,
-    /// Pages of the database.
+    /// The number of pages in the database.
     pub pages: u32,
-    /// One bit per page, set once the page has a use.
+    /// One bit per page, set when the page is claimed.
     used: Vec<u64>,
     problems: Vec<Problem>,
     pub trees: u32,
     pub tree_pages: u32,
     pub overflow_pages: u32,
     pub free_pages: u32,
-    /// The texts that are not UTF-8, if they are to be looked for.
+    /// The invalid strings found so far, if strings are checked.
     pub texts: Option<InvalidTexts>,
 }
 
@@ -42,7 +42,7 @@ impl<'a> PageUsage<'a> {
         }
     }
 
-    /// Bytes of a page that are SQLite's.
+    /// Returns the usable size of a page.
     pub(super) fn usable(&self) -> usize {
         self.header.usable_bytes() as usize
     }
@@ -60,12 +60,13 @@ impl<'a> PageUsage<'a> {
         }
     }
 
-    /// Whether enough is known to be wrong.
+    /// Returns whether [`MAX_PROBLEMS`] was reached.
     pub(super) fn is_full(&self) -> bool {
         self.problems.len() >= MAX_PROBLEMS
     }
 
-    /// Notes that `page` is used as `role`, as `from` says. False, and a problem of `from`, when it cannot be.
+    /// Records that the page `from` refers to `page` as `role`. If `page` is invalid or already in use, reports a
+    /// problem in `from` and returns `false`.
     pub(super) fn claim(&mut self, page: u32, from: u32, role: &str) -> bool {
         let reason = if page == 0 || page > self.pages {
             "is not in the database"
@@ -86,21 +87,21 @@ impl<'a> PageUsage<'a> {
         false
     }
 
-    /// Reads the usable bytes of `page` into `buf`. What the file does not have reads as zeros.
+    /// Reads the usable bytes of `page` into `buf`. Bytes beyond the end of the file read as zeros.
     pub(super) fn read(&self, page: u32, buf: &mut Vec<u8>) -> Result<(), Error> {
         buf.clear();
         buf.resize(self.usable(), 0);
         self.read_at(page, 0, buf)
     }
 
-    /// Reads bytes of `page` from its byte `at` on.
+    /// Reads from offset `at` in `page`.
     pub(super) fn read_at(&self, page: u32, at: u64, buf: &mut [u8]) -> Result<(), Error> {
         let position = u64::from(page.saturating_sub(1)) * u64::from(self.header.page_size);
         self.source.read_at(position + at, buf).map(drop)
     }
 
-    /// Looks for pages without any use. Only in a database that is sound otherwise: below a damaged page
-    /// nothing is found.
+    /// Reports unused pages, but only if there is no other problem: the descendants of a corrupt page would all appear
+    /// unused.
     pub(super) fn unused(&mut self) {
         if !self.problems.is_empty() {
             return;
@@ -111,7 +112,7 @@ impl<'a> PageUsage<'a> {
         }
     }
 
-    /// The pages for which no use was found.
+    /// Returns the pages that were not claimed.
     pub(super) fn unused_pages(&self) -> impl Iterator<Item = u32> {
         let lock_byte_page = self.lock_byte_page();
         (1..=self.pages).filter(move |page| {
@@ -121,12 +122,12 @@ impl<'a> PageUsage<'a> {
         })
     }
 
-    /// Whether nothing is wrong so far.
+    /// Returns whether no problem was found so far.
     pub(super) fn is_sound(&self) -> bool {
         self.problems.is_empty()
     }
 
-    /// Checks what the pointer map says of `page`, if there is one.
+    /// Checks the pointer map entry of `page`, if there is a pointer map.
     pub(super) fn expect_pointer(
         &mut self,
         page: u32,

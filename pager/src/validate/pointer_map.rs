@@ -1,22 +1,23 @@
-//! The pointer map of an auto-vacuum database (section 1.8): for every page, what it is and who points to it.
+//! Validation of the pointer map of an auto-vacuum database (section 1.8), which records the type and parent of every
+//! page.
 
 use super::page_usage::PageUsage;
 use crate::auto_vacuum::pointer_map_pages;
 use crate::error::Error;
 use crate::format::{POINTER_MAP_ENTRY_BYTES, u32_at};
 
-/// What an entry says.
+/// A pointer map entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pointer {
     /// The root of a b-tree.
     Root,
-    /// A page of the free list.
+    /// A freelist page.
     Free,
-    /// The first page of an overflow chain, of a cell in this page.
+    /// The first page of an overflow chain, with the page that contains its cell.
     FirstOverflow(u32),
-    /// A further page of an overflow chain, after this one.
+    /// A later page of an overflow chain, with its predecessor.
     Overflow(u32),
-    /// A page of a b-tree, below this one.
+    /// A non-root b-tree page, with its parent.
     Tree(u32),
 }
 
@@ -32,7 +33,7 @@ impl Pointer {
     }
 }
 
-/// Notes the pages of the map, if there is one.
+/// Claims the pages of the pointer map, if there is one.
 pub(super) fn claim(usage: &mut PageUsage<'_>) {
     if !usage.header.is_auto_vacuum() {
         if usage.header.incremental_vacuum {
@@ -46,7 +47,7 @@ pub(super) fn claim(usage: &mut PageUsage<'_>) {
     }
 }
 
-/// Checks the entry of `page`, which is in the database.
+/// Checks the entry of `page`, which must be a valid page number.
 pub(super) fn expect(usage: &mut PageUsage<'_>, page: u32, pointer: Pointer) -> Result<(), Error> {
     // Page 1 has no entry.
     let Some(after) = page
@@ -83,7 +84,7 @@ pub(super) fn expect(usage: &mut PageUsage<'_>, page: u32, pointer: Pointer) -> 
     Ok(())
 }
 
-/// Pages from one page of the map to the next.
+/// Returns the distance between two pointer map pages.
 fn stride(usage: &PageUsage<'_>) -> u64 {
     u64::from(usage.header.usable_bytes() / POINTER_MAP_ENTRY_BYTES) + 1
 }

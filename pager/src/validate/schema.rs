@@ -1,4 +1,4 @@
-//! The schema (section 2.6): the table at page 1, whose rows name the roots of all other trees.
+//! Validation of the schema table (section 2.6), which is rooted at page 1 and lists the roots of all other b-trees.
 
 use super::page_usage::PageUsage;
 use super::tree;
@@ -7,38 +7,38 @@ use crate::content::Encoding;
 use crate::error::Error;
 use crate::format::{TreeKind, record};
 
-/// Most bytes of a schema row that are looked at. The root page comes before the SQL, behind two names.
+/// Maximum number of bytes read from a schema row. The root page follows two names and precedes the SQL.
 const MAX_ROW_BYTES: usize = 1 << 20;
-/// Most bytes of all names and statements that [`entries`] collects.
+/// Maximum total size of the rows that [`entries`] collects.
 const MAX_SCHEMA_BYTES: usize = 64 << 20;
 
-/// A row of the schema: a table, an index, a view or a trigger.
+/// A row of the schema table: a table, index, view or trigger.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SchemaEntry {
     /// `table`, `index`, `view` or `trigger`.
     pub kind: String,
-    /// Its name.
+    /// The name of the object.
     pub name: String,
-    /// The table it belongs to; a table's own name.
+    /// The table to which the object belongs. For a table, its own name.
     pub table: String,
-    /// Where its tree begins; 0 for what has none, as a view or a virtual table.
+    /// The root page, or 0 for an object without a b-tree, such as a view or virtual table.
     pub root: i64,
-    /// The statement that made it; `None` for an index that a constraint has made, and for a statement beyond a MiB.
+    /// The CREATE statement. `None` for an index that a constraint created, and for a statement longer than 1 MiB.
     pub sql: Option<String>,
 }
 
-/// A root, and the schema page that names it.
+/// A root page and the schema page that refers to it.
 struct Root {
     page: u32,
     from: u32,
-    /// What the tree has to be, if the row says it: a table may be without row ids, and is an index tree then.
+    /// The required kind, if known. A table can be either kind, since a WITHOUT ROWID table is an index b-tree.
     kind: Option<TreeKind>,
-    /// The table's name, if its texts are to be looked at.
+    /// The table's name, if its strings are to be checked.
     table: Option<String>,
 }
 
-/// Walks the schema and all the trees that it names.
+/// Validates the schema table and all b-trees that it lists.
 pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
     let mut roots = Vec::new();
     let encoding = Encoding::of(&usage.header);
@@ -46,7 +46,7 @@ pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
         let whole = tree::gather(usage, row, MAX_ROW_BYTES)?;
         match read(&whole, row.payload.total) {
             Ok(entry) if entry.root == 0 => {}
-            // Each tree has a page of its own, so no sound schema needs more memory than that.
+            // Each b-tree needs a page of its own, which bounds the memory for a valid schema.
             Ok(_) if roots.len() >= usage.pages as usize => {
                 usage.problem(row.page, "the schema names more trees than there are pages");
             }
@@ -87,7 +87,7 @@ pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// The rows of the schema, in their order.
+/// Returns the rows of the schema table in row id order.
 pub(super) fn entries(usage: &mut PageUsage<'_>) -> Result<Vec<SchemaEntry>, Error> {
     let mut entries = Vec::new();
     let mut bytes = 0;
@@ -112,7 +112,7 @@ pub(super) fn entries(usage: &mut PageUsage<'_>) -> Result<Vec<SchemaEntry>, Err
         }
         Ok(())
     })?;
-    // The leaves are not walked in their order.
+    // The walk does not visit the leaves in key order.
     entries.sort_by_key(|(row_id, _)| *row_id);
     Ok(entries.into_iter().map(|(_, entry)| entry).collect())
 }
@@ -126,7 +126,7 @@ struct Entry<'a> {
     sql: Option<&'a [u8]>,
 }
 
-/// Takes a row apart, of which there may be more than these bytes.
+/// Decodes a row of `total` bytes, of which `row` may be only a prefix.
 fn read(row: &[u8], total: u64) -> Result<Entry<'_>, &'static str> {
     let mut values: [Option<(u64, &[u8])>; 5] = [None; 5];
     let mut count = 0;

@@ -1,4 +1,4 @@
-//! Where the bytes come from.
+//! Input sources for validation: paths, open files and byte slices.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ pub trait Source: sealed::Open {}
 
 impl<T: sealed::Open + ?Sized> Source for T {}
 
-/// Bytes that are open for reading.
+/// A source that is open for reading.
 #[derive(Debug)]
 pub struct Opened<'a> {
     bytes: Bytes<'a>,
@@ -46,7 +46,7 @@ impl Opened<'_> {
         result.map_err(|e| Error::io("measure", &self.path, e))
     }
 
-    /// Reads at `position` until `buf` is full or the bytes end, and returns how many were read.
+    /// Reads from `position` until `buf` is full or the source ends, and returns the number of bytes read.
     pub(crate) fn read_at(&self, position: u64, buf: &mut [u8]) -> Result<usize, Error> {
         let result = match &self.bytes {
             Bytes::File(file) => file.read_at(position, buf),
@@ -75,7 +75,7 @@ impl Opened<'_> {
     }
 }
 
-/// A file that is open already.
+/// A file that is already open.
 #[derive(Debug)]
 pub(crate) struct OpenFile {
     pub file: Arc<dyn BackendFile>,

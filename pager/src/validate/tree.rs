@@ -1,4 +1,4 @@
-//! A b-tree from its root (section 1.6), with what its cells leave to overflow pages.
+//! Validation of a b-tree (section 1.6) and its overflow chains.
 
 use std::ops::Range;
 
@@ -7,31 +7,31 @@ use super::pointer_map::Pointer;
 use crate::error::Error;
 use crate::format::{MAX_DEPTH, Payload, TreeKind, TreePage, record, u32_at};
 
-/// A sound row of a table, or record of an index.
+/// A validated table row or index record.
 pub(super) struct Row<'a> {
-    /// Its page.
+    /// The page that contains its cell.
     pub page: u32,
-    /// The row id, of a table.
+    /// The row id, in a table b-tree.
     pub key: Option<i64>,
-    /// The bytes of it that lie in the page.
+    /// The local payload.
     pub local: &'a [u8],
     pub payload: &'a Payload,
 }
 
-/// What is done with each of them.
+/// A callback for each row.
 pub(super) type OnRow<'f> = dyn FnMut(&mut PageUsage<'_>, &Row<'_>) -> Result<(), Error> + 'f;
 
-/// A page that has to be looked at, and what is known of it.
+/// A page to visit, with the constraints from its ancestors.
 struct PendingPage {
     page: u32,
     depth: u32,
-    /// All row ids in it are greater than this …
+    /// The exclusive lower bound of its row ids.
     above: Option<i64>,
-    /// … and at most this.
+    /// The inclusive upper bound of its row ids.
     at_most: Option<i64>,
 }
 
-/// Walks the tree whose root the page `from` names.
+/// Validates the b-tree with this `root`, to which the page `from` refers.
 pub(super) fn walk(
     usage: &mut PageUsage<'_>,
     root: u32,
@@ -99,7 +99,7 @@ pub(super) fn walk(
                     usage.problem(visit.page, description);
                     sound = false;
                 }
-                // Only now, so that no chain is read for two rows.
+                // Call back only after the chain was claimed, so that no chain is read for two rows.
                 if sound {
                     row(usage, &found)?;
                 }
@@ -112,7 +112,7 @@ pub(super) fn walk(
     Ok(())
 }
 
-/// Why a page cannot be where it is.
+/// Returns the reason why a page is invalid at this position in the tree, if any.
 fn misplaced(page: &TreePage, visit: &PendingPage, kind: TreeKind) -> Option<String> {
     if page.kind != kind {
         return Some(format!(
@@ -120,14 +120,14 @@ fn misplaced(page: &TreePage, visit: &PendingPage, kind: TreeKind) -> Option<Str
             page.kind
         ));
     }
-    // Only a root may be empty, and only the schema's may have nothing but a last child, for lack of room in page 1.
+    // Only a root may be empty. Only page 1, which has less space, may be an interior page without cells.
     if page.cells.is_empty() && (visit.depth > 1 || (!page.is_leaf && visit.page != 1)) {
         return Some("a page within a tree has no cells".to_owned());
     }
     (visit.depth > MAX_DEPTH).then(|| "the tree is deeper than any".to_owned())
 }
 
-/// Puts a child on the list of what is due.
+/// Claims a child and adds it to the pending pages.
 fn descend(
     usage: &mut PageUsage<'_>,
     pending: &mut Vec<PendingPage>,
@@ -148,7 +148,7 @@ fn descend(
     Ok(())
 }
 
-/// Follows the chain of overflow pages of a cell in `page`, and says whether it is sound.
+/// Follows the overflow chain of a cell in `page`, and returns whether it is valid.
 fn overflow(usage: &mut PageUsage<'_>, page: u32, payload: &Payload) -> Result<bool, Error> {
     let Some(first) = payload.overflow else {
         return Ok(true);
@@ -176,8 +176,8 @@ fn overflow(usage: &mut PageUsage<'_>, page: u32, payload: &Payload) -> Result<b
     Ok(next == 0)
 }
 
-/// Calls `column` with number, type and place of each value of a row, or says why it is no record. The header alone may go on
-/// in overflow pages, which were found sound.
+/// Calls `column` with the index, serial type and byte range of each value, or returns why the record is malformed. The
+/// record header may extend into the overflow chain, which must have been validated.
 pub(super) fn columns(
     usage: &PageUsage<'_>,
     row: &Row<'_>,
@@ -194,13 +194,13 @@ pub(super) fn columns(
     Ok(record::columns(&header, row.payload.total, column))
 }
 
-/// Pages that the part of a payload takes that is not in its cell.
+/// Returns the number of overflow pages that a payload needs.
 fn overflow_pages(usage: &PageUsage<'_>, payload: &Payload) -> u64 {
     let outside = payload.total.saturating_sub(payload.local.len() as u64);
     outside.div_ceil((usage.usable() as u64).saturating_sub(4).max(1))
 }
 
-/// The whole payload, up to `max` bytes. Its chain was found sound.
+/// Returns up to `max` bytes of a payload whose chain was validated.
 pub(super) fn gather(usage: &PageUsage<'_>, row: &Row<'_>, max: usize) -> Result<Vec<u8>, Error> {
     let mut whole = Vec::new();
     read(usage, row, |_, bytes| {
@@ -211,7 +211,8 @@ pub(super) fn gather(usage: &PageUsage<'_>, row: &Row<'_>, max: usize) -> Result
     Ok(whole)
 }
 
-/// Hands out a payload, part by part with the place where each begins, until `part` has enough. Its chain was found sound.
+/// Passes a payload to `part` in chunks with their offsets, until `part` returns `false`. The chain must have been
+/// validated.
 pub(super) fn read(
     usage: &PageUsage<'_>,
     row: &Row<'_>,

@@ -1,6 +1,6 @@
-//! Texts that are not what the header says they are, UTF-8 (section 1.3.13).
+//! UTF-8 validation of the strings in a database that declares this encoding (section 1.3.13).
 //!
-//! SQLite itself never looks: whatever bytes a program has given it as a text it stores and returns. Not every engine does.
+//! SQLite stores and returns any bytes as TEXT without checking them. Not every engine does.
 
 use std::ops::Range;
 
@@ -8,41 +8,41 @@ use super::page_usage::PageUsage;
 use super::tree::{self, Row};
 use crate::error::Error;
 
-/// Rows of which is said where such a text is.
+/// Maximum number of rows whose location is reported.
 const MAX_REPORTED: usize = 5;
 
-/// The texts of a database that are not UTF-8.
+/// The strings in a database that are not valid UTF-8.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct InvalidTexts {
-    /// How many there are.
+    /// The number of invalid strings.
     pub count: u64,
-    /// Where the first one is that was found.
+    /// The location of the first one found.
     pub first: Option<InvalidText>,
-    /// Where those are that were found first.
+    /// The locations of the first few found.
     pub named: Vec<InvalidText>,
 }
 
-/// A text that is not UTF-8, and where it is.
+/// The location of a string that is not valid UTF-8.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct InvalidText {
     /// The table's name.
     pub table: String,
-    /// The row, unless the table is one without row ids.
+    /// The row id, unless the table is WITHOUT ROWID.
     pub row_id: Option<i64>,
-    /// Its place among the values that are stored of the row, from 0.
+    /// The 0-based position among the row's stored values.
     pub column: usize,
 }
 
-/// Looks at the texts of a row.
+/// Checks the strings of a row.
 pub(super) fn check_row(
     usage: &mut PageUsage<'_>,
     table: &str,
     row: &Row<'_>,
 ) -> Result<(), Error> {
     let mut texts = Vec::new();
-    // It was found to be a record.
+    // The record was already validated.
     let _ = tree::columns(usage, row, |column, serial_type, place| {
         if serial_type >= 13 && serial_type % 2 == 1 {
             texts.push((column, place));
@@ -75,11 +75,11 @@ pub(super) fn check_row(
     Ok(())
 }
 
-/// Reads texts, one after the other, that come in parts.
+/// Validates consecutive strings in a payload that arrives in chunks.
 struct Reader<T> {
     texts: T,
     current: Option<(usize, Range<u64>)>,
-    /// The beginning of a character whose end is in the next part.
+    /// The first bytes of a character that continues in the next chunk.
     partial: Vec<u8>,
     count: u64,
     first: Option<usize>,
@@ -96,7 +96,7 @@ impl<T: Iterator<Item = (usize, Range<u64>)>> Reader<T> {
         }
     }
 
-    /// Takes the part that begins at `at`.
+    /// Processes the chunk at offset `at`.
     fn read(&mut self, at: u64, bytes: &[u8]) {
         let until = at + bytes.len() as u64;
         while let Some((column, text)) = self.current.clone() {

@@ -1,15 +1,15 @@
-//! A database built byte by byte, small enough to know what every page is.
+//! A small database that is built byte by byte, so that the role of every page is known.
 //!
-//! | page | what it is |
+//! | page | role |
 //! |---|---|
 //! | 1 | the schema: table `t` at page 2, index `i` at page 5, and a view |
-//! | 2 | the root of `t`, with the leaves 3 (row ids to 10) and 4 (row id 20, whose blob goes on) |
-//! | 5 | the index, a leaf with one record |
+//! | 2 | the root of `t`, with the leaves 3 (row ids up to 10) and 4 (row id 20, whose blob overflows) |
+//! | 5 | the index: a leaf with one record |
 //! | 6, 7 | the overflow chain |
-//! | 8, 9 | the free list: a trunk, and its leaf |
+//! | 8, 9 | the freelist: a trunk and its leaf |
 
 pub const PAGE: usize = 512;
-/// Where this page, counted from 1, begins in the file.
+/// Returns the file offset of a 1-based page.
 pub fn at(page: usize) -> usize {
     (page - 1) * PAGE
 }
@@ -24,14 +24,14 @@ pub fn varint(value: u64) -> Vec<u8> {
     bytes
 }
 
-/// A value of a record: a text, an integer of one byte, or a blob of that many bytes.
+/// A value in a record: a string, a one-byte integer, or a blob of the given length.
 pub enum Value<'a> {
     Text(&'a str),
     Number(u8),
     Blob(usize),
 }
 
-/// The record of these values, of which there are few enough for one byte of header length.
+/// Encodes a record. Its header length must fit into one byte.
 pub fn record(values: &[Value<'_>]) -> Vec<u8> {
     let (mut types, mut content) = (Vec::new(), Vec::new());
     for value in values {
@@ -56,7 +56,7 @@ pub fn record(values: &[Value<'_>]) -> Vec<u8> {
     record
 }
 
-/// Writes a b-tree page: its header at `header` of the page, the cells from its end.
+/// Writes a b-tree page with its header at offset `header` and its cells at the end.
 pub fn tree_page(page: &mut [u8], header: usize, kind: u8, cells: &[Vec<u8>], last_child: u32) {
     let mut pointer = header + 8;
     if kind < 8 {
@@ -75,12 +75,12 @@ pub fn tree_page(page: &mut [u8], header: usize, kind: u8, cells: &[Vec<u8>], la
     page[header + 5..header + 7].copy_from_slice(&(content as u16).to_be_bytes());
 }
 
-/// A cell of a table's leaf whose record lies in the page.
+/// Encodes a table leaf cell without overflow.
 pub fn row(row_id: u64, record: &[u8]) -> Vec<u8> {
     [varint(record.len() as u64), varint(row_id), record.to_vec()].concat()
 }
 
-/// A cell of a table's interior page.
+/// Encodes a table interior cell.
 pub fn separator(child: u32, row_id: u64) -> Vec<u8> {
     [child.to_be_bytes().to_vec(), varint(row_id)].concat()
 }
@@ -139,8 +139,8 @@ pub fn build() -> Vec<u8> {
         .map(|id| row(id, &record(&[Number(id as u8)])))
         .collect();
     tree_page(&mut bytes[at(3)..at(4)], 0, 13, &rows, 0);
-    // Of a payload that does not fit, 39 bytes stay, or as many more as fill up the last overflow page, if these fit:
-    // the 452 that it would be do not (section 1.6).
+    // An overflowing payload keeps enough bytes in the page to fill its last overflow page exactly, or 39 bytes if
+    // those do not fit. Here 452 bytes would not fit (section 1.6).
     let long = record(&[Blob(996)]);
     let stays = 39;
     let mut cell = row(20, &long);

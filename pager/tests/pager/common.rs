@@ -1,8 +1,8 @@
-//! What the tests of snapshots share.
+//! Shared helpers of the snapshot and verification tests.
 
 use std::path::Path;
 
-/// A directory in memory where the system has such a place: these tests go through many states, and sync in each.
+/// Returns a temporary directory, in memory if possible, because these tests sync in each of many states.
 pub fn directory() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() {

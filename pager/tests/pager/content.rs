@@ -1,4 +1,4 @@
-//! Trees of all kinds of databases are read, and written into new ones that are sound.
+//! Tests of reading b-trees from databases of all layouts, and of writing them into valid new files.
 
 use std::cmp::Ordering;
 use std::io::Cursor;
@@ -11,7 +11,7 @@ use ferrolite_pager::content::{
 use ferrolite_pager::validate;
 use proptest::prelude::*;
 
-/// Made by the sqlite3 program, see `fixtures/make`.
+/// Created by the sqlite3 program. See `fixtures/make`.
 const FIXTURES: [&[u8]; 5] = [
     include_bytes!("../fixtures/plain.sqlite"),
     include_bytes!("../fixtures/auto-vacuum.sqlite"),
@@ -33,14 +33,14 @@ fn read(file: &[u8], root: u32) -> Records {
     records
 }
 
-/// A database of these trees, each with its kind and root.
+/// Builds a database from these trees, and returns it with their root pages.
 fn write(page_size: u32, trees: &[(Kind, Records)]) -> (Vec<u8>, Vec<u32>) {
     let mut builder = Builder::new(Cursor::new(Vec::new()), page_size).unwrap();
     let mut roots = Vec::new();
     for (kind, records) in trees {
         let mut tree = builder.tree(*kind);
         for (row_id, record) in records {
-            // As it is read: in parts.
+            // Write in chunks, as a reader supplies them.
             tree.begin(*row_id, record.len() as u64).unwrap();
             record.chunks(300).for_each(|part| tree.part(part).unwrap());
             tree.end().unwrap();
@@ -93,7 +93,8 @@ fn records(kind: Kind) -> impl Strategy<Value = Records> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// Whatever is written is sound, and is read again: pages of all sizes, trees of all heights, the last pages above all.
+    /// Every written file is valid and reads back, for all page sizes and tree heights, and in particular for the last
+    /// pages of a level.
     #[test]
     fn what_is_written_is_read(
         page_size in page_sizes(),
@@ -110,7 +111,7 @@ proptest! {
         }
     }
 
-    /// Records of all sizes around those at which a page is full.
+    /// Covers the record sizes around those that exactly fill a page.
     #[test]
     fn pages_that_are_just_full(len in 1..600_usize, count in 0..120_i64) {
         for kind in [Kind::Table, Kind::Index] {
@@ -138,7 +139,7 @@ proptest! {
         prop_assert_eq!(values(&record).unwrap(), given);
     }
 
-    /// Damage ends in an error.
+    /// Corrupt input causes an error, not a panic.
     #[test]
     fn no_bytes_are_fatal(
         fixture in 0..FIXTURES.len(),
@@ -160,7 +161,7 @@ proptest! {
         }
     }
 
-    /// In parts on a disk or all in memory: the order is the same.
+    /// The order is the same with and without spilling to disk.
     #[test]
     fn records_are_sorted(
         rows in prop::collection::vec((0..4_u8, -3..3_i64, "[aAbB ]{0,3}"), 0..200),
@@ -191,7 +192,7 @@ proptest! {
     }
 }
 
-/// Every tree of what SQLite has made can be put into a file with other pages.
+/// Every b-tree that SQLite created can be copied into a file with another page size.
 #[test]
 fn trees_move_to_pages_of_another_size() {
     for fixture in FIXTURES {
@@ -217,7 +218,7 @@ fn trees_move_to_pages_of_another_size() {
     }
 }
 
-/// The same rows, in the three encodings.
+/// The same rows read equally in all three encodings.
 #[test]
 fn texts_are_read_in_every_encoding() {
     let texts = |fixture: &[u8]| {
@@ -248,7 +249,7 @@ fn texts_are_read_in_every_encoding() {
     }
 }
 
-/// Row ids that SQLite would not find, and records of another length than was said, are refused.
+/// Row ids out of order and records of the wrong length are rejected.
 #[test]
 fn what_is_no_tree_is_refused() {
     let mut builder = Builder::new(Cursor::new(Vec::new()), 512).unwrap();
@@ -263,7 +264,7 @@ fn what_is_no_tree_is_refused() {
     assert!(Builder::new(Cursor::new(Vec::new()), 1000).is_err());
 }
 
-/// Two rows are the same to a unique index if no value of its columns is NULL and all are equal.
+/// Two keys of a unique index are equal if all their columns are equal and none is NULL.
 #[test]
 fn keys_are_compared_without_what_follows() {
     let record = |values: &[Value<'_>]| {

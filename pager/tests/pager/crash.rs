@@ -1,9 +1,9 @@
-//! Crash exploration: stop at every operation on the disk, keep every choice of what was not synced, start again.
+//! Crash consistency tests: stop at every disk operation, keep subsets of the unsynced writes, and restart.
 //!
-//! Whatever the crash, a start brings the databases to what the log makes up to the mark, and that is not before anything
-//! that was promised. Every page has the sum of what it is, and a log index that is not below that of the entry that
-//! wrote it: so nothing is called rotten that a crash left, and nothing that changed is missed by a snapshot of changes.
-//! A crash while the start repairs another crash is no different.
+//! After any crash, recovery must bring the databases to the state of the log at the mark, which is no earlier than any
+//! acknowledged state. Every page must match its checksum and have a log index no lower than that of its writer. A
+//! crash is thus never reported as corruption, and an incremental snapshot misses no change. The same holds for a crash
+//! during recovery.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use ferrolite_wal::backend::FaultBackend;
 
 use crate::node::{Content, Entry, Node, PAGE, disk, meta, truth};
 
-/// Up to this many unsynced parts, every choice is tried; beyond, choices are drawn.
+/// Up to this many unsynced parts, every subset is tried. Beyond it, subsets are chosen at random.
 const EXHAUSTIVE_PARTS: usize = 4;
 const RANDOM_OUTCOMES: u64 = 12;
 
@@ -29,7 +29,7 @@ impl Rng {
     }
 }
 
-/// Transactions of two databases from the beginning and of one that comes later; they grow, shrink and overwrite.
+/// Returns transactions that grow, shrink and overwrite three databases, one of which is created later.
 fn log() -> Vec<Entry> {
     let mut rng = Rng(4);
     let mut log = Vec::new();
@@ -58,14 +58,14 @@ fn log() -> Vec<Entry> {
     log
 }
 
-/// A snapshot on its way, in chunks.
+/// A snapshot stream in chunks.
 struct Stream {
     chunks: Vec<Vec<u8>>,
     index: u64,
     newest: u64,
 }
 
-/// What a node at entry `index` sends of changes since `base`, while it writes two entries more.
+/// Returns the snapshot since `base` that a node at entry `index` sends while it writes two more entries.
 fn stream(log: &[Entry], base: u64, index: u64) -> Stream {
     let mut sender = Node::start(&disk(), log).unwrap();
     sender.checkpoint(log, index).unwrap();
@@ -90,7 +90,7 @@ fn stream(log: &[Entry], base: u64, index: u64) -> Stream {
     }
 }
 
-/// What was promised: everything up to this entry is there.
+/// The log index up to which durability was acknowledged.
 #[derive(Debug, Default, Clone, Copy)]
 struct Promised(u64);
 
@@ -116,8 +116,8 @@ fn checkpoint(
     Ok(())
 }
 
-/// Checkpoints, one of them in two steps; a snapshot of changes while a checkpoint is half done; one of all pages; the
-/// scrubber, and a repair.
+/// Runs checkpoints (one in two steps), an incremental snapshot during a checkpoint, a full snapshot, the scrubber and
+/// a repair.
 fn workload(
     disk: &FaultBackend,
     log: &[Entry],
@@ -146,7 +146,7 @@ fn workload(
     checkpoint(&mut node, log, 16, promised)
 }
 
-/// The last entry that wrote each page, of those up to `index`.
+/// Returns the last entry up to `index` that wrote each page.
 fn writers(log: &[Entry], index: u64) -> BTreeMap<(&str, u32), u64> {
     let mut writers = BTreeMap::new();
     for (index, entry) in (1..).zip(&log[..index as usize]) {
@@ -159,7 +159,7 @@ fn writers(log: &[Entry], index: u64) -> BTreeMap<(&str, u32), u64> {
     writers
 }
 
-/// Starts after a crash, and checks what is there.
+/// Restarts after a crash and checks the recovered state.
 fn restart(disk: &FaultBackend, log: &[Entry], promised: Promised) -> Result<Content, String> {
     let mut node = Node::start(disk, log).map_err(|e| format!("the start fails: {e}"))?;
     let done = node.mark.done();
@@ -195,7 +195,8 @@ fn restart(disk: &FaultBackend, log: &[Entry], promised: Promised) -> Result<Con
     Ok(content)
 }
 
-/// One crash: a start makes it good, and the next start has no more to do; and the workload's last step can be done.
+/// Checks that a restart recovers from a crash, that the result survives another crash, and that the workload's last
+/// step then succeeds.
 fn check(
     disk: &FaultBackend,
     log: &[Entry],
@@ -216,7 +217,7 @@ fn check(
         .ok_or_else(|| "it does not go on".to_owned())
 }
 
-/// What of the unsynced parts is kept, by the number of the draw: mostly lost, mostly kept, one hole, or one survivor.
+/// Chooses the unsynced parts that survive. Depending on `draw`: all but one, only one, about half, or most.
 fn random(draw: u64, seed: u64, parts: usize) -> impl FnMut(usize) -> bool {
     let mut rng = Rng(seed.wrapping_mul(1000) + draw);
     let odd = (rng.next() % parts.max(1) as u64) as usize;
@@ -228,12 +229,13 @@ fn random(draw: u64, seed: u64, parts: usize) -> impl FnMut(usize) -> bool {
     }
 }
 
-/// All crashes at the operation `stop` of the workload, and crashes in the start after one; returns how many there were.
+/// Explores the crashes at operation `stop` of the workload and during the following recovery. Returns the number of
+/// states.
 fn explore(stop: u64, log: &[Entry], streams: &[Stream; 2]) -> u64 {
     let disk = disk();
     disk.stop_after(disk.changes() + stop);
     let mut promised = Promised::default();
-    // Stopped or not, what was promised holds.
+    // The acknowledged state must hold whether or not the workload was stopped.
     let outcome = workload(&disk, log, streams, &mut promised).map_err(|e| e.to_string());
     let parts = disk.unsynced();
     let mut states = 0;
@@ -256,14 +258,14 @@ fn explore(stop: u64, log: &[Entry], streams: &[Stream; 2]) -> u64 {
             one(format!("draw {draw}"), &mut random(draw, stop, parts));
         }
     }
-    // Every third one: the starts after neighbouring stops have nearly the same to do.
+    // Only every third stop, because recoveries after adjacent stops are nearly identical.
     if stop.is_multiple_of(3) {
         states += explore_the_start(stop, &disk, log, promised);
     }
     states
 }
 
-/// A crash, and another one at every operation of the start after it.
+/// Crashes once, and again at every operation of the recovery.
 fn explore_the_start(stop: u64, crashed: &FaultBackend, log: &[Entry], promised: Promised) -> u64 {
     let first = crashed.fork();
     first.crash(random(2, stop, crashed.unsynced()));
@@ -285,7 +287,7 @@ fn explore_the_start(stop: u64, crashed: &FaultBackend, log: &[Entry], promised:
     states
 }
 
-/// At every operation of the workload, and with every choice of what reached the disk, the databases are what was promised.
+/// Acknowledged data survives a crash at any operation, whichever unsynced writes reached the disk.
 #[test]
 fn every_crash_keeps_every_promise() {
     let log = log();

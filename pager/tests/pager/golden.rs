@@ -1,8 +1,7 @@
-//! The bytes in `tests/golden/pages`, which every machine has to read, and to write again just as they are.
+//! Golden file tests: every platform must read the files in `tests/golden/pages` and write identical ones.
 //!
-//! Files of databases are carried from one machine to another, and nodes of different kinds send snapshots to each other, so
-//! no byte may depend on the order of a machine's bytes or on how wide its words are. `UPDATE_GOLDENFILES=1` writes the
-//! files anew, for when a format has changed on purpose.
+//! Database files are copied between machines, and nodes on different platforms exchange snapshots, so no byte may
+//! depend on byte order or word size. After an intentional format change, `UPDATE_GOLDENFILES=1` rewrites the files.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,8 +15,7 @@ use ferrolite_wal::backend::{Backend, MemBackend, read_exact_at};
 use crate::database;
 use crate::database::PAGE;
 
-/// What is in the folder: the database, its sums, the mark, a snapshot of all pages and one of those that changed, and the
-/// note that decides that a snapshot is installed.
+/// The golden files: the database, its checksums, the mark, a full and an incremental snapshot, and a commit record.
 const NAMES: [&str; 6] = [
     "app.sqlite",
     "app.sqlite-sums",
@@ -71,7 +69,7 @@ fn stream(file: &Arc<PageFile>, base: u64) -> Vec<u8> {
     bytes
 }
 
-/// Takes a stream in on a disk of its own, up to the decision to install it.
+/// Receives and commits a stream on a new disk.
 fn take_in(stream: &[u8], own_base: u64) -> (Arc<MemBackend>, Directory) {
     let disk = Arc::new(MemBackend::new());
     let incoming = Directory::on(disk.clone(), Path::new("incoming"));
@@ -81,7 +79,7 @@ fn take_in(stream: &[u8], own_base: u64) -> (Arc<MemBackend>, Directory) {
     (disk, incoming)
 }
 
-/// Protects: what is written here is what was written there.
+/// This platform writes the same bytes as the golden files.
 #[test]
 fn the_same_is_written() {
     let disk = written();
@@ -109,7 +107,7 @@ fn the_same_is_written() {
     }
 }
 
-/// Protects: what was written there is read here, every page compared with its sum.
+/// This platform reads the golden files, and every page matches its checksum.
 #[test]
 fn it_is_read() {
     let disk = Arc::new(MemBackend::new());

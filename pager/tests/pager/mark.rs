@@ -1,4 +1,4 @@
-//! The mark of checkpoints: what it may say after any history, and after a power cut at any point of one.
+//! Tests of the checkpoint mark after any sequence of updates, and after a power failure at any point.
 
 use ferrolite_pager::CheckpointMark;
 use ferrolite_wal::backend::{Backend, FaultBackend, FaultKind, MemBackend, Operation};
@@ -25,7 +25,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     )
 }
 
-/// The twin: the rules of the module's text, in two integers.
+/// The model: the documented rules, applied to two integers.
 fn expect(step: &Step, (done, target): (u64, u64)) -> (u64, u64) {
     match *step {
         Step::Begin(to) => (done, target.max(to)),
@@ -49,7 +49,7 @@ fn value(mark: &CheckpointMark) -> (u64, u64) {
 }
 
 proptest! {
-    /// Any history says what the twin says, in memory and after a reopening.
+    /// The mark matches the model after any sequence, in memory and after reopening.
     #[test]
     fn matches_the_model(steps in steps()) {
         let backend = MemBackend::new();
@@ -68,8 +68,8 @@ proptest! {
     }
 }
 
-/// A power cut after any number of operations, with any of the last unsynced sectors lost: the mark is the last one
-/// that was promised, or the one that was being written.
+/// After a power failure at any operation, with any unsynced sectors lost, the mark has the last acknowledged value or
+/// the one that was being written.
 #[test]
 fn survives_a_power_cut_at_any_operation() {
     let history = [
@@ -121,7 +121,7 @@ fn survives_a_power_cut_at_any_operation() {
     assert!(explored > 100, "only {explored} states were explored");
 }
 
-/// A mark that could not be written is not said, and none is written after it.
+/// A failed update does not take effect, and later updates fail too.
 #[test]
 fn a_failed_save_changes_nothing() {
     for operation in [Operation::Write, Operation::Sync] {
@@ -135,12 +135,12 @@ fn a_failed_save_changes_nothing() {
             mark.finish(3).unwrap_err().is_io(),
             "the failure was forgotten"
         );
-        mark.begin(2).unwrap(); // what stands already needs no write
+        mark.begin(2).unwrap(); // An unchanged mark needs no write.
         assert_eq!(value(&mark), (0, 3));
     }
 }
 
-/// What a crash may have left in the middle stays suspect until the entries up to the old target were written again.
+/// An interrupted mark stays interrupted until the entries up to its old target were replayed.
 #[test]
 fn interruption_ends_with_the_repetition() {
     let backend = MemBackend::new();
@@ -168,7 +168,7 @@ fn interruption_ends_with_the_repetition() {
     }
 }
 
-/// Bytes that no mark ever had are damage, not indexes.
+/// An invalid payload is reported as corruption.
 #[test]
 fn invalid_marks_are_corrupt() {
     use ferrolite_wal::{SlotFile, SlotKind};
@@ -184,7 +184,7 @@ fn invalid_marks_are_corrupt() {
         SlotFile::create(&backend, kind, payload).unwrap();
         assert!(CheckpointMark::open(&backend).unwrap_err().is_damaged());
     }
-    // A mark of a program before sums is read; one of a later program is not.
+    // A mark from before checksums is read. A mark from a newer release is rejected.
     let backend = MemBackend::new();
     crossed[8] = 12;
     SlotFile::create(&backend, kind, &crossed).unwrap();

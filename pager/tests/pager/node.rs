@@ -1,4 +1,4 @@
-//! A node without a cluster: a log as a list, and the databases that a checkpoint makes of it.
+//! A test node without a cluster: it checkpoints a log, given as a list, into database files.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,7 +12,7 @@ use ferrolite_wal::backend::{Backend, FaultBackend};
 
 pub const PAGE: usize = 512;
 
-/// A committed transaction: pages by number and content, and the size of the database after it.
+/// A committed transaction: its pages as number and fill byte, and the resulting database size.
 #[derive(Debug, Clone)]
 pub struct Entry {
     pub database: String,
@@ -20,10 +20,10 @@ pub struct Entry {
     pub size: u32,
 }
 
-/// Name and bytes of all databases that have a page.
+/// The name and content of each non-empty database.
 pub type Content = BTreeMap<String, Vec<u8>>;
 
-/// What the first `index` entries make.
+/// Returns the expected content after the first `index` entries.
 pub fn truth(log: &[Entry], index: u64) -> Content {
     let mut content = Content::new();
     for entry in &log[..index as usize] {
@@ -43,14 +43,14 @@ pub struct Node {
     files: BTreeMap<String, Arc<PageFile>>,
 }
 
-/// What a snapshot stands for, as the caller's own bytes: its index, and up to where its pages may be newer.
+/// Encodes snapshot metadata: the snapshot's index, and the newest index that its pages may have.
 pub fn meta(index: u64, newest: u64) -> Vec<u8> {
     [index.to_le_bytes(), newest.to_le_bytes()].concat()
 }
 
 impl Node {
-    /// Starts on a disk, as a node does: a snapshot that was decided on is installed, one that was not is thrown away, and
-    /// an interrupted checkpoint is repeated.
+    /// Starts like a real node: installs a committed snapshot, discards an incomplete one, and repeats an interrupted
+    /// checkpoint.
     pub fn start(disk: &FaultBackend, log: &[Entry]) -> Result<Node, Error> {
         let mark = Arc::new(CheckpointMark::open(disk)?);
         let databases = Directory::on(
@@ -69,7 +69,7 @@ impl Node {
         }
         let target = node.mark.target();
         if node.mark.done() < target {
-            // What a crash left is not called rot, before it is set right.
+            // Pages torn by a crash must not be reported as corrupt before the replay.
             for (_, file) in node.files()? {
                 for page_no in 1..=file.pages()? {
                     file.read_page(page_no)?;
@@ -80,7 +80,7 @@ impl Node {
         Ok(node)
     }
 
-    /// Installs a snapshot, if one waits.
+    /// Installs a pending snapshot, if there is one.
     pub fn install(&mut self) -> Result<bool, Error> {
         let Some(install) = pending_install_in(&self.incoming)? else {
             return Ok(false);
@@ -127,7 +127,7 @@ impl Node {
         Ok(())
     }
 
-    /// Carries all entries up to `to` into the files.
+    /// Checkpoints all entries up to `to`.
     pub fn checkpoint(&mut self, log: &[Entry], to: u64) -> Result<(), Error> {
         self.write(log, self.mark.done() + 1, to)?;
         for file in self.files.values() {
@@ -136,7 +136,7 @@ impl Node {
         self.mark.finish(to)
     }
 
-    /// All databases, opened with their sums.
+    /// Opens all databases with their checksums.
     pub fn files(&mut self) -> Result<Vec<(String, Arc<PageFile>)>, Error> {
         let names = self.names();
         names
@@ -155,12 +155,12 @@ impl Node {
         names
     }
 
-    /// Names of all that is in the directory of the databases.
+    /// Returns the names of all files in the database directory.
     pub fn listing(&self) -> Vec<String> {
         self.databases.names().unwrap()
     }
 
-    /// What the databases hold, every page of them compared with its sum; or which page is rotten.
+    /// Reads all databases, verifying every page.
     pub fn content(&mut self) -> Result<Content, Error> {
         let mut content = Content::new();
         for (name, file) in self.files()? {
@@ -177,7 +177,7 @@ impl Node {
     }
 }
 
-/// A disk that a node was never on.
+/// Returns an empty disk.
 pub fn disk() -> FaultBackend {
     let disk = FaultBackend::new();
     disk.sync().unwrap();

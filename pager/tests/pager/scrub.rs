@@ -1,4 +1,4 @@
-//! The scrubber: every page is looked at in every round, however small the steps, while databases come, go and grow.
+//! Tests of the scrubber: each round checks every page, for any step size and while databases change.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,7 +9,7 @@ use ferrolite_wal::backend::{Backend, FaultBackend, FaultKind, Operation};
 
 type Files = Vec<(String, Arc<PageFile>)>;
 
-/// The mark, as it is when entry 1 has been written.
+/// Returns a mark that covers entry 1.
 fn mark(disk: &FaultBackend) -> Arc<CheckpointMark> {
     let mark = CheckpointMark::open(disk).unwrap();
     mark.finish(1).unwrap();
@@ -33,7 +33,7 @@ fn fill(file: &PageFile, pages: u32) {
     file.sync().unwrap();
 }
 
-/// A disk with three databases of so many pages, the names not in order.
+/// Returns a disk with three databases of the given sizes, whose names are not sorted.
 fn node(pages: [u32; 3]) -> (FaultBackend, Files) {
     let disk = FaultBackend::new();
     let files = ["m", "a", "z"].into_iter().zip(pages);
@@ -48,7 +48,7 @@ fn node(pages: [u32; 3]) -> (FaultBackend, Files) {
     (disk, files)
 }
 
-/// Calls until a round has ended; rot by database and page, and the number of pages.
+/// Scrubs to the end of a round. Returns the corrupt pages and the number of pages checked.
 fn round(scrubber: &mut Scrubber, files: &Files, budget: u32) -> (BTreeSet<(String, u32)>, u32) {
     let (mut rot, mut pages) = (BTreeSet::new(), 0);
     let before = scrubber.rounds();
@@ -65,7 +65,7 @@ fn round(scrubber: &mut Scrubber, files: &Files, budget: u32) -> (BTreeSet<(Stri
     }
 }
 
-/// All rot is found in one round and again in the next, with steps of any size; a page put back is good.
+/// Every round finds all corrupt pages, for any step size, until they are repaired.
 #[test]
 fn every_page_is_looked_at_in_every_round() {
     let (disk, files) = node([3, 0, 50]);
@@ -89,7 +89,7 @@ fn every_page_is_looked_at_in_every_round() {
     assert_eq!(round(&mut scrubber, &files, 10).0.len(), 4);
 }
 
-/// Databases that appear, vanish, grow and shrink under way neither stop it nor hide the others.
+/// Databases that are created, dropped or resized during a round neither stop it nor hide other databases.
 #[test]
 fn databases_may_change_under_way() {
     let (disk, mut files) = node([5, 5, 5]);
@@ -109,7 +109,7 @@ fn databases_may_change_under_way() {
     assert!(scrubber.next(&Vec::new(), 5).unwrap().ends_round);
 }
 
-/// Pages that an older program wrote are adopted once, and watched from then on.
+/// Pages that an older release wrote are adopted once and verified from then on.
 #[test]
 fn unknown_pages_are_adopted() {
     let disk = FaultBackend::new();
@@ -131,7 +131,7 @@ fn unknown_pages_are_adopted() {
     assert!(files[0].1.page_checksum(1).unwrap().unwrap().adopted);
 }
 
-/// A page that the disk does not give back, and one behind the end of a file that lost it, are as good as rotten.
+/// Unreadable pages, and pages beyond the end of a truncated file, are reported as corrupt.
 #[test]
 fn unreadable_pages_are_corrupt() {
     let (disk, files) = node([3, 3, 3]);

@@ -1,4 +1,4 @@
-//! Snapshots of the pages that have changed since an index: what comes out is what the sender has, whatever the receiver had.
+//! Tests of incremental snapshots: the receiver ends up with the sender's state, whatever it had before.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -23,14 +23,14 @@ fn many(database: &str, pages: RangeInclusive<u32>, byte: u8, size: u32) -> Entr
     entry(database, &pages, size)
 }
 
-/// Databases that grow, shrink, stay and begin.
+/// Returns a log in which databases grow, shrink, stay unchanged and are created.
 fn log() -> Vec<Entry> {
     vec![
         many("a", 1..=50, 1, 50),
         many("b", 1..=5, 2, 5),
         many("c", 1..=30, 3, 30),
         many("d", 1..=3, 4, 3),
-        // From here on the receiver does not have them.
+        // The receiver lacks the following entries.
         entry("a", &[(7, 5), (41, 5)], 50),
         entry("b", &[(1, 6)], 2),
         entry("c", &[(1, 7), (35, 7)], 36),
@@ -46,7 +46,7 @@ fn node(log: &[Entry], to: u64) -> (FaultBackend, Node) {
     (disk, node)
 }
 
-/// The stream, in chunks of one record.
+/// Returns the stream in chunks of one record.
 fn stream(source: &SnapshotSource) -> Vec<Vec<u8>> {
     let (mut chunks, mut at) = (Vec::new(), 0);
     loop {
@@ -68,7 +68,7 @@ fn receive(node: &Node, chunks: &[Vec<u8>], index: u64, newest: u64) -> Result<(
     sink.finish(&meta(index, newest))
 }
 
-/// Sums and log indexes of all pages.
+/// Returns the checksums and log indexes of all pages.
 fn sums(node: &mut Node) -> Vec<(String, u32, u64)> {
     let mut found = Vec::new();
     for (name, file) in node.files().unwrap() {
@@ -81,13 +81,14 @@ fn sums(node: &mut Node) -> Vec<(String, u32, u64)> {
     found
 }
 
-/// Only what changed is sent; databases that came, went, grew and shrank are right; every page is known as the sender knows it.
+/// Only changed pages are sent. Created, deleted and resized databases arrive correctly, with the sender's checksums
+/// and indexes.
 #[test]
 fn changes_make_what_the_sender_has() {
     let log = log();
     let (_, mut sender) = node(&log, 9);
     let (disk, mut receiver) = node(&log, 4);
-    // One that the sender does not have any more, and what was beside it.
+    // A database that the sender no longer has, with its checksum file.
     let gone = entry("gone", &[(1, 1)], 1);
     let file = receiver.file("gone").unwrap();
     let images = [(1, &[1; PAGE][..])];
@@ -105,7 +106,7 @@ fn changes_make_what_the_sender_has() {
     assert_eq!(receiver.content().unwrap(), truth(&log, 9));
     assert_eq!((receiver.mark.done(), receiver.mark.target()), (9, 9));
     let known = |found: Vec<(String, u32, u64)>| -> Vec<_> {
-        // Pages that no entry wrote are known to the receiver only.
+        // Only the receiver has checksums for pages that no entry wrote.
         let written =
             |(name, _, index): &(String, u32, u64)| (name != "c" && name != "new") || *index < 9;
         found.into_iter().filter(written).collect()
@@ -122,7 +123,7 @@ fn changes_make_what_the_sender_has() {
     assert_eq!(receiver.content().unwrap(), truth(&log, 9));
 }
 
-/// All pages with their indexes: a node that starts with nothing can send changes to the next one.
+/// A full snapshot includes the log indexes, so its receiver can send incremental snapshots.
 #[test]
 fn indexes_travel_with_whole_snapshots() {
     let log = log();
@@ -141,7 +142,7 @@ fn indexes_travel_with_whole_snapshots() {
     assert_eq!(third.content().unwrap(), truth(&log, 9));
 }
 
-/// What somebody knew of the pages before, and writes out only after the installation, does not spoil what is known now.
+/// Stale checksums that an old handle flushes after the installation do not overwrite the new ones.
 #[test]
 fn a_file_that_was_open_before_does_no_harm() {
     let log = log();
@@ -159,7 +160,7 @@ fn a_file_that_was_open_before_does_no_harm() {
     assert_eq!(receiver.content().unwrap(), truth(&log, 9));
 }
 
-/// Changes since an index that the receiver does not have are refused, and so is a source without sums.
+/// A snapshot whose base the receiver has not reached is rejected, as is a source without matching checksums.
 #[test]
 fn the_base_has_to_fit() {
     let log = log();
@@ -178,7 +179,7 @@ fn the_base_has_to_fit() {
             .unwrap_err()
             .is_refused()
     );
-    // An older base than the receiver's own brings more than is needed, and no harm.
+    // A base older than the receiver's sends more than necessary, which is harmless.
     let source = SnapshotSource::since(sender.files().unwrap(), PAGE as u32, 2).unwrap();
     let (_, mut receiver) = node(&log, 6);
     receive(&receiver, &stream(&source), 9, 9).unwrap();
@@ -186,7 +187,7 @@ fn the_base_has_to_fit() {
     assert_eq!(receiver.content().unwrap(), truth(&log, 9));
 }
 
-/// Any one bit of the stream: refused, and taken once it comes as it was sent.
+/// Any flipped bit in the stream is rejected, and the correct chunk is accepted afterwards.
 #[test]
 fn every_flipped_bit_of_the_stream_is_found() {
     let log = log();
@@ -213,7 +214,7 @@ fn every_flipped_bit_of_the_stream_is_found() {
     }
 }
 
-/// Pages that are to wait in `incoming` are checked before the first live page is touched.
+/// Staged pages are verified before the first live page is changed.
 #[test]
 fn damaged_changes_are_not_begun_with() {
     let log = log();
@@ -231,14 +232,14 @@ fn damaged_changes_are_not_begun_with() {
         databases.flip_bit(changed, bit);
         let error = Node::start(&disk, &log).map(|_| ()).unwrap_err();
         assert!(error.is_damaged(), "bit {bit}: {error}");
-        // Without the decision, the databases are seen to be what they were.
+        // With the commit record removed, the databases show their old content.
         disk.directory("databases")
             .remove("incoming/complete")
             .unwrap();
         let mut node = Node::start(&disk, &log).unwrap();
         assert_eq!(node.content().unwrap(), truth(&log, 4));
     }
-    // Of a database that has lost its end, the changes do not make the pages: what is missing is found rotten.
+    // If the live file was truncated, the changes do not restore the missing pages, which are then reported as corrupt.
     let lost = disk.fork();
     let file = lost.directory("databases").open("c.sqlite", false).unwrap();
     file.set_len(10 * PAGE as u64).unwrap();
@@ -263,7 +264,7 @@ fn entries() -> impl Strategy<Value = Vec<Entry>> {
 
 fn check(log: &[Entry], at: [u64; 5], chunks: &[usize]) -> Result<(), TestCaseError> {
     let last = log.len() as u64;
-    // The receiver's mark; the index that the snapshot claims; up to where its pages are newer.
+    // The receiver's mark, the snapshot's index, the newest index of its pages, and its base.
     let [done, begun, index, newest, base] = at;
     let done = done % last;
     let begun = done + begun % (last - done + 1);
@@ -289,7 +290,7 @@ fn check(log: &[Entry], at: [u64; 5], chunks: &[usize]) -> Result<(), TestCaseEr
         }
     }
     sink.finish(&meta(index, sender.mark.target())).unwrap();
-    // Installed by this process or by the next one, which has lost what was not synced.
+    // Install now, or after a crash that loses unsynced writes.
     if newest.is_multiple_of(2) {
         receiver.install().unwrap();
         drop(receiver);
@@ -315,8 +316,8 @@ fn check(log: &[Entry], at: [u64; 5], chunks: &[usize]) -> Result<(), TestCaseEr
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
-    /// From any base, into a node whose own checkpoint was cut short anywhere, while the sender goes on: after the log was
-    /// redone as far as the pages may be newer, the databases are what the log makes, and every page has its sum.
+    /// For any base, any interrupted checkpoint of the receiver, and a sender that keeps writing: after replaying the
+    /// log to the newest index, the databases match the log and every page matches its checksum.
     #[test]
     fn any_changes_end_in_one_state(
         log in entries(),

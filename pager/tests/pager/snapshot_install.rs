@@ -1,4 +1,4 @@
-//! The installation: stopped at any step and begun again, it ends the same.
+//! Tests of snapshot installation: it has the same result if it is interrupted at any step and repeated.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +14,7 @@ use crate::common;
 
 const META: &[u8] = b"index 12, term 3, members 1 2 3";
 
-/// A node with databases that the snapshot replaces, leaves out and adds, and a complete snapshot.
+/// A node with a committed snapshot that replaces, omits and adds databases.
 struct Node {
     dir: tempfile::TempDir,
 }
@@ -53,7 +53,7 @@ impl Node {
         self.dir.path().join("incoming")
     }
 
-    /// Receives a snapshot of three databases, the last one empty.
+    /// Receives a snapshot of three databases, the last of which is empty.
     fn receive(&self) {
         let mut list = Vec::new();
         for (name, pages) in [("kept", 2), ("new/one", 1), ("void", 0)] {
@@ -71,7 +71,7 @@ impl Node {
         sink.finish(META).unwrap();
     }
 
-    /// What has to be there in the end.
+    /// Checks the final state.
     fn check_installed(&self) {
         let expected: BTreeMap<String, String> = [
             ("kept.sqlite", "n".repeat(1024)),
@@ -97,7 +97,7 @@ impl Node {
         assert_eq!(found, expected);
     }
 
-    /// What a start does.
+    /// Runs the recovery that a node performs at startup.
     fn start(&self) {
         match pending_install(&self.incoming()).unwrap() {
             Some(install) => {
@@ -121,7 +121,7 @@ fn files(dir: &Path) -> BTreeMap<String, String> {
     fs::read_dir(dir).unwrap().map(read).collect()
 }
 
-/// The straight way, and that the caller gets its own back.
+/// An uninterrupted installation succeeds and returns the caller's metadata.
 #[test]
 fn installs() {
     let node = Node::new();
@@ -141,7 +141,7 @@ fn installs() {
     discard(&node.incoming()).unwrap();
 }
 
-/// Every state that a crash in `apply` or `clear` can leave, ends, after a start, as if nothing had happened.
+/// Recovery from any state that a crash in `apply` or `clear` can leave gives the same result.
 #[test]
 fn any_step_may_be_the_last() {
     const SIDECAR_SUFFIXES: [&str; 6] = [
@@ -158,7 +158,7 @@ fn any_step_may_be_the_last() {
         "new%2Fone.sqlite",
         "void.sqlite",
     ];
-    // The system may keep renames and removals in any combination.
+    // The file system may persist any combination of renames and removals.
     for moved in 0..1_u32 << MOVES.len() {
         for removed in 0..1_u32 << SIDECAR_SUFFIXES.len() {
             let node = Node::new();
@@ -181,7 +181,7 @@ fn any_step_may_be_the_last() {
             node.check_installed();
         }
     }
-    // In `clear`: the decision is gone, the directory is not.
+    // A crash in `clear`, after the commit record was removed but before the directory was.
     let node = Node::new();
     pending_install(&node.incoming())
         .unwrap()
@@ -193,12 +193,12 @@ fn any_step_may_be_the_last() {
     node.check_installed();
 }
 
-/// Before the decision a crash leaves the old databases, whatever came already.
+/// A crash before the commit leaves the old databases, however much was received.
 #[test]
 fn without_the_decision_nothing_changes() {
     let node = Node::new();
     let before = files(&node.databases());
-    // As written, but not yet renamed.
+    // The commit record was written but not yet renamed.
     fs::rename(
         node.incoming().join("complete"),
         node.incoming().join("complete.new"),
@@ -206,7 +206,7 @@ fn without_the_decision_nothing_changes() {
     .unwrap();
     node.start();
     assert_eq!(files(&node.databases()), before);
-    // A sink that was begun, and dropped.
+    // A sink that was started and dropped.
     drop(SnapshotSink::begin(&node.incoming(), 78).unwrap());
     fs::write(node.incoming().join("half.sqlite"), "half").unwrap();
     node.start();
@@ -216,7 +216,7 @@ fn without_the_decision_nothing_changes() {
     node.check_installed();
 }
 
-/// A decision cannot be lost by accident: not by another snapshot, not by throwing away, not by clearing too early.
+/// A committed snapshot is not lost by starting another one, by discarding, or by clearing too early.
 #[test]
 fn a_committed_snapshot_is_kept() {
     let node = Node::new();
@@ -232,7 +232,7 @@ fn a_committed_snapshot_is_kept() {
     node.check_installed();
 }
 
-/// One bit or one byte of the decision, and it is reported, not guessed at; the databases stay as they are.
+/// Any corruption of the commit record is reported, and the databases stay unchanged.
 #[test]
 fn a_damaged_decision_is_reported() {
     let node = Node::new();
@@ -262,7 +262,7 @@ fn a_damaged_decision_is_reported() {
     node.check_installed();
 }
 
-/// Files that are not what was written are seen before anything is moved.
+/// Missing or truncated staging files are detected before anything is moved.
 #[test]
 fn missing_and_short_files_are_reported() {
     for spoil in [
@@ -279,7 +279,7 @@ fn missing_and_short_files_are_reported() {
     }
 }
 
-/// The caller's own bytes have a bound, and so has what is read back.
+/// The size of the metadata is limited, as is that of the commit record when it is read.
 #[test]
 fn meta_data_are_bounded() {
     let dir = common::directory();

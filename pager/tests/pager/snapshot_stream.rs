@@ -1,4 +1,4 @@
-//! The stream: what goes in comes out, at any offset, while files change; and nothing else is taken for it.
+//! Tests of the snapshot stream: it round-trips from any offset while files change, and invalid streams are rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -15,7 +15,7 @@ use crate::common;
 
 const PAGE: usize = 512;
 
-/// Databases with these numbers of pages; every page says which it is.
+/// Creates databases with these page counts. Each page's content identifies it.
 fn databases(dir: &Path, pages: &[u32]) -> Vec<(String, Arc<PageFile>, u32)> {
     std::fs::create_dir_all(dir).unwrap();
     let make = |(number, count): (usize, &u32)| {
@@ -42,7 +42,7 @@ fn stream(source: &SnapshotSource) -> Vec<u8> {
     bytes
 }
 
-/// Name and bytes of every database in `incoming`, of a snapshot that is complete there.
+/// Returns the name and content of every database in the committed snapshot in `incoming`.
 fn received(incoming: &Path) -> BTreeMap<String, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in std::fs::read_dir(incoming).unwrap() {
@@ -60,7 +60,7 @@ fn received(incoming: &Path) -> BTreeMap<String, Vec<u8>> {
     found
 }
 
-/// Offsets at which a record begins, and the end.
+/// Returns the offsets of all records and of the end of the stream.
 fn boundaries(source: &SnapshotSource) -> BTreeSet<u64> {
     let mut offsets = BTreeSet::from([0]);
     let mut at = 0;
@@ -77,8 +77,8 @@ fn boundaries(source: &SnapshotSource) -> BTreeSet<u64> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// While checkpoints write, and cut, the files, every page that comes is one that was there meanwhile, or zeros if
-    /// the file lost it.
+    /// While checkpoints write and truncate the files, every received page is a version that existed during the
+    /// transfer, or zeros if it was truncated away.
     #[test]
     fn pages_are_of_some_time_during_the_transfer(
         pages in prop::collection::vec(0..9_u32, 0..5),
@@ -134,7 +134,7 @@ proptest! {
         }
     }
 
-    /// Bytes of any kind at any time are refused or taken, never fatal.
+    /// Arbitrary bytes at any position never cause a panic.
     #[test]
     fn no_bytes_panic(
         prefix in 0..6000_usize,
@@ -148,13 +148,13 @@ proptest! {
         if let Err(error) = sink.write(0, &bytes) {
             prop_assert!(error.is_corrupt(), "{error}");
         }
-        // What was good counts, and the rest can come after it.
+        // The valid prefix is kept, and the transfer resumes after it.
         sink.write(sink.offset(), &stream[sink.offset() as usize..]).unwrap();
         sink.finish(b"").unwrap();
     }
 }
 
-/// Every record can be asked for alone, and bytes between records cannot.
+/// Every record can be read individually, and offsets inside a record are rejected.
 #[test]
 fn every_record_has_its_offset() {
     let dir = common::directory();
@@ -178,7 +178,7 @@ fn every_record_has_its_offset() {
                 }
             }
         }
-        // No chunk is longer than asked for, unless one record is.
+        // No chunk exceeds the requested size, unless a single record does.
         for max in [50, 600, 1100, 3000] {
             let (chunk, _) = source.read(0, max).unwrap();
             assert!(chunk.len() <= max && boundaries.contains(&(chunk.len() as u64)));
@@ -186,7 +186,7 @@ fn every_record_has_its_offset() {
     }
 }
 
-/// One bit, anywhere: nothing of the record is believed, and the right bytes are taken after it.
+/// A record with any bit flipped is rejected entirely, and the correct record is accepted afterwards.
 #[test]
 fn every_flipped_bit_is_found() {
     let dir = common::directory();
@@ -213,7 +213,7 @@ fn every_flipped_bit_is_found() {
     assert_eq!(received["db/1"], [32; PAGE]);
 }
 
-/// A stream that ends anywhere is not a snapshot; one that goes on after its end is not either.
+/// Truncated streams and streams with trailing bytes are rejected.
 #[test]
 fn cut_off_and_overlong_streams_are_refused() {
     let dir = common::directory();
@@ -239,7 +239,7 @@ fn cut_off_and_overlong_streams_are_refused() {
     sink.finish(b"").unwrap();
 }
 
-/// The head of a stream of version 1.
+/// Encodes a stream header in the layout of version 1.
 fn head(version: u32, page_size: u32, databases: u32, total: u64) -> Vec<u8> {
     let mut head = b"FERRSNAP".to_vec();
     head.extend_from_slice(&version.to_le_bytes());
@@ -251,7 +251,7 @@ fn head(version: u32, page_size: u32, databases: u32, total: u64) -> Vec<u8> {
     head
 }
 
-/// A database in it.
+/// Encodes a database record in the layout of version 1.
 fn database(ordinal: u32, name: &[u8], pages: u32) -> Vec<u8> {
     let mut covered = ordinal.to_le_bytes().to_vec();
     covered.extend_from_slice(&(name.len() as u16).to_le_bytes());
@@ -262,7 +262,7 @@ fn database(ordinal: u32, name: &[u8], pages: u32) -> Vec<u8> {
     covered.split_off(4)
 }
 
-/// What nodes sent before pages had log indexes is read: all of it counts as changed since any index.
+/// Version 1 streams, which have no log indexes, are read. Their pages count as changed since every index.
 #[test]
 fn version_1_is_read() {
     let dir = common::directory();
@@ -292,7 +292,7 @@ fn version_1_is_read() {
     assert_eq!((known.index, known.adopted), (u64::MAX, true));
 }
 
-/// Records with a good checksum that say what cannot be.
+/// Records with a valid checksum but invalid content are rejected.
 #[test]
 fn invalid_records_with_valid_checksums_are_rejected() {
     let dir = common::directory();
@@ -328,7 +328,7 @@ fn invalid_records_with_valid_checksums_are_rejected() {
     }
     let newer = write(&[head(3, 512, 0, 36)]).unwrap_err();
     assert!(newer.is_newer_format(), "{newer}");
-    // A page of one place is not taken at another.
+    // A page record is rejected at another position.
     let source = source(&dir.path().join("live"), &[2]);
     let whole = stream(&source);
     let page = PAGE + 16;
@@ -342,7 +342,7 @@ fn invalid_records_with_valid_checksums_are_rejected() {
     );
 }
 
-/// A list that could not be received is not sent.
+/// The source rejects a list of databases that a sink would reject.
 #[test]
 fn impossible_lists_are_refused() {
     let dir = common::directory();

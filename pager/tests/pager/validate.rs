@@ -1,4 +1,4 @@
-//! The validator: sound databases pass, every kind of damage is named, and no bytes are fatal.
+//! Tests of the validator: valid databases pass, every kind of corruption is reported, and no input causes a panic.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use proptest::prelude::*;
 use crate::database;
 use crate::database::{PAGE, at, build, number, record, row, separator, tree_page};
 
-/// Made by the sqlite3 program, see `fixtures/make`.
+/// Created by the sqlite3 program. See `fixtures/make`.
 const FIXTURES: [&[u8]; 2] = [
     include_bytes!("../fixtures/plain.sqlite"),
     include_bytes!("../fixtures/auto-vacuum.sqlite"),
 ];
 
-/// What SQLite itself wrote is sound, whichever way it is given.
+/// Databases that SQLite wrote are valid, through every kind of source.
 #[test]
 fn sound_databases_pass() {
     let dir = tempfile::tempdir().unwrap();
@@ -35,7 +35,7 @@ fn sound_databases_pass() {
         );
         let pages = 1 + u32::from(auto_vacuum) + 22;
         assert_eq!(report.pages, pages);
-        // The kinds of page that the fixtures are there for.
+        // The kinds of pages that the fixtures are meant to cover.
         assert_eq!((report.trees, report.tree_pages), (5, 11));
         assert_eq!((report.overflow_pages, report.free_pages), (9, 3));
     }
@@ -44,7 +44,7 @@ fn sound_databases_pass() {
     assert_eq!((report.overflow_pages, report.free_pages), (2, 2));
 }
 
-/// Files that no replica may take, each with the reason.
+/// Files that cannot be replicated are rejected with the reason.
 #[test]
 fn unusable_headers_are_refused() {
     type Spoil = fn(&mut Vec<u8>);
@@ -96,12 +96,12 @@ fn unusable_headers_are_refused() {
     );
 }
 
-/// Every rule of the format that the validator knows, broken once.
+/// Violates each rule that the validator checks, one at a time.
 #[test]
 fn damage_is_named() {
     type Spoil = fn(&mut Vec<u8>);
     let cases: &[(Spoil, &str)] = &[
-        // The schema, and what it names.
+        // The schema and its root pages.
         (|b| b[100] = 5, "page 1: "),
         (
             |b| tree_page(&mut b[..PAGE], 100, 10, &[vec![2, 2, 9]], 0),
@@ -175,7 +175,7 @@ fn damage_is_named() {
             |b| page(b, 3, 10, &[vec![2, 2, 9]], 0),
             "a page of kind Index is in a tree of kind Table",
         ),
-        // Cells and the room between them.
+        // Cells and the gaps between them.
         (|b| b[at(3) + 3] = 200, "cells cannot lie behind byte"),
         (
             |b| b[at(3) + 5..at(3) + 7].copy_from_slice(&[0, 1]),
@@ -254,7 +254,8 @@ fn damage_is_named() {
             |b| number(b, at(7), 9),
             "page 7: an overflow chain goes on behind its content",
         ),
-        // A record's header that goes on in the chain, where it says other values; and one too long for any.
+        // A record header that extends into the overflow chain and is wrong there, and one that is longer than its
+        // record.
         (
             |b| {
                 let begin = at(5) - 46;
@@ -291,7 +292,7 @@ fn damage_is_named() {
             |b| number(b, at(8) + 8, 8),
             "page 8, said to be free, has another use",
         ),
-        // All in all.
+        // The database as a whole.
         (
             |b| {
                 b.resize(10 * PAGE, 0);
@@ -365,7 +366,7 @@ fn empty(row_id: u64) -> Vec<u8> {
     row(row_id, &[1])
 }
 
-/// Puts the page 9 between the root and the leaf 3, and the page 8 beside it, but nothing over the leaf 4.
+/// Inserts page 9 between the root and leaf 3, with page 8 as a sibling of that leaf. Leaf 4 stays at its depth.
 fn deeper(bytes: &mut [u8]) {
     number(bytes, 32, 0);
     number(bytes, 36, 0);
@@ -374,22 +375,22 @@ fn deeper(bytes: &mut [u8]) {
     page(bytes, 8, 13, &[empty(12)], 0);
 }
 
-/// The header of a record with more columns than a page has bytes goes on in overflow pages, and is read there.
+/// A record header that is larger than a page is read from the overflow pages.
 #[test]
 fn wide_records_are_checked() {
     let wide = |last_type: u8| {
-        // 600 columns that are NULL, and the last one.
+        // 600 NULL columns and one more.
         let mut record = vec![0x84, 0x5b];
         record.resize(602, 0);
         record.push(last_type);
         record.push(7);
         let mut bytes = build();
-        // 96 bytes stay in the page, the 508 others fill one of the chain.
+        // 96 bytes stay in the page, and the other 508 fill one overflow page.
         let cell = [&[0x84, 0x5c, 20][..], &record[..96], &[0, 0, 0, 6]].concat();
         page(&mut bytes, 4, 13, &[cell], 0);
         bytes[at(6)..at(7)].fill(0);
         bytes[at(6) + 4..at(7)].copy_from_slice(&record[96..]);
-        // The page 7 is now free.
+        // Page 7 is now free.
         number(&mut bytes, at(8) + 4, 2);
         number(&mut bytes, at(8) + 12, 7);
         number(&mut bytes, 36, 3);
@@ -404,14 +405,14 @@ fn wide_records_are_checked() {
     );
 }
 
-/// What an auto-vacuum database says twice has to agree.
+/// The pointer map must agree with the b-trees.
 #[test]
 fn the_pointer_map_is_checked() {
     let sound = validate::file(FIXTURES[1]).unwrap();
     let problem = |place: usize, value: u32| {
         let mut bytes = FIXTURES[1].to_vec();
         number(&mut bytes, place, value);
-        // It is of no account to whoever makes another database of this one.
+        // The pointer map is irrelevant for an import.
         let (report, _) = validate::examine_texts(bytes.as_slice()).unwrap();
         assert!(report.is_sound(), "{report:?}");
         let report = validate::examine(bytes.as_slice()).unwrap();
@@ -427,12 +428,12 @@ fn the_pointer_map_is_checked() {
         largest + 1
     );
     assert!(problem(52, largest + 1).contains(&expected));
-    // The first entry is of page 3, and says that it is a root, below nothing.
+    // The first entry is for page 3 and marks it as a root without a parent.
     let expected = "page 2: the pointer map says type 1 below 9 of page 3, which is Root";
     assert_eq!(problem(at(2) + 1, 9), expected);
 }
 
-/// The page that SQLite keeps for its locks is nobody's, also in a file that has it.
+/// The lock-byte page must not be used, even in a file that is large enough to contain it.
 #[test]
 fn the_lock_page_is_never_used() {
     let dir = tempfile::tempdir().unwrap();
@@ -453,7 +454,7 @@ fn the_lock_page_is_never_used() {
     );
 }
 
-/// So many problems, and no more, are kept of a database that is nothing but problems.
+/// At most `MAX_PROBLEMS` problems are kept.
 #[test]
 fn reports_are_bounded() {
     let mut bytes = build();
@@ -491,10 +492,10 @@ fn trees_are_bounded_by_pages() {
     assert_eq!(refused.count(), 25 - 9, "{:?}", report.problems);
 }
 
-/// Any one bit: the change is found, or it is in the content, and the structure is what it was.
+/// Any flipped bit is either detected or leaves the structure unchanged.
 #[test]
 fn every_flipped_bit_is_found_or_harmless() {
-    // All bits of one, and of the other one bit in seven, which are some of every byte.
+    // All bits of the first fixture, and every seventh bit of the second, which touches every byte.
     for (fixture, step) in FIXTURES.into_iter().zip([1, 7]) {
         let sound = validate::file(fixture).unwrap();
         let shape = |report: &validate::Report| {
@@ -519,7 +520,7 @@ fn every_flipped_bit_is_found_or_harmless() {
             }
             bytes[bit / 8] ^= 1 << (bit % 8);
         }
-        // Most bytes are content, or lie idle.
+        // Most bytes are content or unused.
         assert!(
             found > bytes.len() / 2 / step,
             "only {found} of {} bits were found",
@@ -528,7 +529,7 @@ fn every_flipped_bit_is_found_or_harmless() {
     }
 }
 
-/// A copy that ends anywhere is not taken for the whole.
+/// A file that is truncated at any length is rejected.
 #[test]
 fn every_cut_is_found() {
     for fixture in FIXTURES {
@@ -540,7 +541,7 @@ fn every_cut_is_found() {
 }
 
 proptest! {
-    /// Pages put in each other's place, and bytes of any kind anywhere: a verdict, and no panic.
+    /// Misplaced pages and arbitrary bytes never cause a panic.
     #[test]
     fn no_bytes_panic(
         fixture in 0..2_usize,
@@ -565,7 +566,7 @@ proptest! {
         }
     }
 
-    /// A good header before bytes of any kind.
+    /// A valid header followed by random bytes is rejected.
     #[test]
     fn noise_is_refused(noise in prop::collection::vec(any::<u8>(), 4 * PAGE..5 * PAGE)) {
         let mut bytes = build();
@@ -577,8 +578,8 @@ proptest! {
     }
 }
 
-/// An auto-vacuum database gives its pointer map up: it is sound, and nothing but the map and the free list has changed. The
-/// free list of a large one has as many trunks as it needs.
+/// Removing the pointer map leaves a valid database in which only the map and the freelist changed. A large freelist
+/// gets as many trunks as it needs.
 #[test]
 fn a_pointer_map_goes_to_the_free_list() {
     use ferrolite_pager::auto_vacuum::{FreedPages, has_pointer_map, pointer_map_pages};
@@ -597,7 +598,7 @@ fn a_pointer_map_goes_to_the_free_list() {
     let pages = (was.len() / PAGE) as u32;
     let map = pointer_map_pages(512, 512, pages);
     assert_eq!(map, [2]);
-    // What an engine that does not keep the map has left of it does not matter.
+    // The content of a map that an engine did not maintain is irrelevant.
     let mut neglected = was.to_vec();
     neglected[at(2)..at(3)].fill(7);
     for before in [was, neglected.as_slice()] {
@@ -605,7 +606,7 @@ fn a_pointer_map_goes_to_the_free_list() {
             validate::unused_without_pointer_map(before).unwrap(),
             Some(map.clone())
         );
-        // Until it gives the map up, nodes send each other the database as it is.
+        // Until the map is removed, nodes replicate the database unchanged.
         assert_eq!(validate::file(before).is_ok(), before == was);
         assert!(validate::replica(before).unwrap().header.is_auto_vacuum());
         let after = free(before, map.clone());
@@ -624,7 +625,7 @@ fn a_pointer_map_goes_to_the_free_list() {
     assert_eq!(report.free_pages, 304);
 }
 
-/// Texts that are not UTF-8 are found and counted, also where they go on in other pages; they are no damage.
+/// Strings that are not UTF-8 are found and counted, including in overflow pages. They are not structural corruption.
 #[test]
 fn texts_of_other_encodings_are_found() {
     let texts = |bytes: &[u8]| {
@@ -637,7 +638,7 @@ fn texts_of_other_encodings_are_found() {
     }
     let mut bytes = build();
     assert_eq!(texts(&bytes).count, 0);
-    // The blob of row 20 becomes a text of the same length, whose bytes are no UTF-8.
+    // Turn the blob of row 20 into a string of the same length that is not UTF-8.
     let cell = at(5) - 46;
     assert_eq!(bytes[cell..cell + 6], [0x87, 0x67, 20, 3, 0x8f, 0x54]);
     bytes[cell + 5] = 0x55;
@@ -652,7 +653,7 @@ fn texts_of_other_encodings_are_found() {
         ),
         (1, "t", Some(20), 0)
     );
-    // Three bytes for each character, so that some have their ends in another page.
+    // Three-byte characters, so that some span a page boundary.
     let content = cell + 6;
     let text: Vec<u8> = "€".bytes().cycle().take(996).collect();
     let (in_cell, rest) = text.split_at(36);
@@ -665,7 +666,7 @@ fn texts_of_other_encodings_are_found() {
     assert_eq!(texts(&bytes).count, 1);
 }
 
-/// The schema's rows, also of a database of which nothing else is sound.
+/// The schema is readable even if the rest of the database is corrupt.
 #[test]
 fn the_schema_is_read() {
     let mut bytes = build();

@@ -1,4 +1,4 @@
-//! What is said of files that nobody has open: all of it, nothing else, and without a change.
+//! Tests of offline verification: it reports all damage, reports nothing else, and changes nothing.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,7 +18,7 @@ use crate::database;
 
 const PAGE: u32 = database::PAGE as u32;
 
-/// A data directory with a sound database of nine pages, `app`, and one without a page, `void`.
+/// Returns a data directory with a valid nine-page database, `app`, and an empty one, `void`.
 fn node() -> tempfile::TempDir {
     let dir = common::directory();
     let backend = DirBackend::open(dir.path()).unwrap();
@@ -40,7 +40,7 @@ fn node() -> tempfile::TempDir {
     dir
 }
 
-/// All files below a directory.
+/// Reads all files under a directory.
 fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(dir).unwrap() {
@@ -54,7 +54,7 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     found
 }
 
-/// Verifies, and checks that the directory stays as it is.
+/// Verifies a directory and checks that it is unchanged.
 fn look(dir: &Path) -> (VerifyReport, Vec<Damage>) {
     let before = content(dir);
     let mut damage = Vec::new();
@@ -70,7 +70,7 @@ fn flip(path: &Path, bit: usize) {
     fs::write(path, bytes).unwrap();
 }
 
-/// Of a sound directory nothing is said but what it holds.
+/// An intact directory is summarized, and no damage is reported.
 #[test]
 fn a_sound_directory() {
     let node = node();
@@ -104,13 +104,14 @@ fn a_sound_directory() {
         (void.name.as_str(), void.bytes, void.newest_index),
         ("void", 0, None)
     );
-    // A directory with nothing in it is not damaged.
+    // An empty directory is not damaged.
     let empty = common::directory();
     assert_eq!(look(empty.path()).0, VerifyReport::default());
     assert_eq!(inspect(empty.path()).unwrap().mark, None);
 }
 
-/// One bit in a page, in the sums, or in the mark: said with the place where it is, or made good by the mark's copies.
+/// A flipped bit in a page, the checksums or the mark is reported with its location, or masked by the mark's redundant
+/// copy.
 #[test]
 fn every_flipped_bit_is_named() {
     let node = node();
@@ -172,7 +173,7 @@ fn every_flipped_bit_is_named() {
     );
 }
 
-/// A file that lost its end, one that is no database, and one whose structure is wrong though its sums are right.
+/// Covers a truncated file, a file that is not a database, and structural corruption.
 #[test]
 fn files_that_are_wrong_as_a_whole() {
     let node = node();
@@ -191,7 +192,7 @@ fn files_that_are_wrong_as_a_whole() {
             .iter()
             .any(|damage| matches!(damage.kind, DamageKind::Structure(_)))
     );
-    // Without sums, as an older program left it: only the structure is seen.
+    // Without checksums, as an older release left it, only the structure is checked.
     fs::write(&file, &whole).unwrap();
     fs::remove_file(node.path().join("databases/app.sqlite-sums")).unwrap();
     let (verified, damage) = look(node.path());
@@ -208,7 +209,7 @@ fn files_that_are_wrong_as_a_whole() {
     ));
 }
 
-/// After an interrupted checkpoint what differs is counted, not called damage: the next start writes it again.
+/// After an interrupted checkpoint, mismatches are counted but are not damage, because the next start rewrites them.
 #[test]
 fn an_interrupted_checkpoint_is_no_damage() {
     let node = node();
@@ -221,7 +222,7 @@ fn an_interrupted_checkpoint_is_no_damage() {
     assert_eq!(inspect(node.path()).unwrap().mark, Some((7, 9)));
 }
 
-/// A snapshot on its way is told from one that is decided on, and a decision that cannot be read is damage.
+/// Incomplete and committed snapshots are distinguished, and an unreadable commit record is damage.
 #[test]
 fn snapshots_on_their_way() {
     let node = node();

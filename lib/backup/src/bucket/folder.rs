@@ -1,7 +1,7 @@
-//! A folder as a bucket: one file for each object, on a disk of its own or in a shared folder.
+//! A file system bucket: one file per object, on a local disk or a network share.
 //!
-//! A file is written under a name that is none of an object's, synced, and renamed; then its folder is synced. So an object is there
-//! as a whole or not at all. Files that a crash has left under such names are removed a day later.
+//! Each object is written under a temporary name, synced and renamed, and then its directory is synced. An object is
+//! therefore either complete or absent. Temporary files that a crash left are removed once they are a day old.
 
 use std::fs::{self, DirEntry, File};
 use std::io::{self, ErrorKind, Read, Write};
@@ -15,12 +15,12 @@ use bytes::Bytes;
 use super::{Bucket, BucketFuture, MAX_OBJECT_BYTES, Object, Page};
 use crate::{Error, sys};
 
-/// What names of unfinished files end with. They begin with a dot, as no object's does.
+/// The suffix of temporary files. They also start with a dot, which object names never do.
 const TEMPORARY_SUFFIX: &str = ".unfinished";
-/// When nobody writes to an unfinished file any more.
+/// The age at which a temporary file counts as abandoned.
 const MAX_TEMPORARY_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A folder as a bucket: each object is a file, which is there whole or not at all.
+/// A bucket in a file system directory. Each object is a file that is written atomically.
 #[derive(Debug)]
 pub struct Folder {
     inner: Arc<Inner>,
@@ -29,12 +29,12 @@ pub struct Folder {
 #[derive(Debug)]
 struct Inner {
     root: PathBuf,
-    /// Whether this process has looked for abandoned files.
+    /// Whether this process has removed abandoned temporary files.
     has_swept: AtomicBool,
 }
 
 impl Folder {
-    /// The bucket in this folder, which is made when the first object comes.
+    /// Creates a bucket in the directory `root`, which is created with the first object.
     #[must_use]
     pub fn new(root: PathBuf) -> Self {
         let has_swept = AtomicBool::new(false);
@@ -65,7 +65,7 @@ impl Bucket for Folder {
         self.run_blocking(move |inner| inner.get(&name))
     }
 
-    /// All objects come at once.
+    /// Returns all objects in a single page.
     fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> BucketFuture<'a, Page> {
         let (prefix, after) = (prefix.to_owned(), after.to_owned());
         self.run_blocking(move |inner| inner.list(&prefix, &after))
@@ -81,12 +81,12 @@ impl Inner {
     fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
         let path = self.path(name)?;
         let failed = |error: io::Error| match error.kind() {
-            // Somebody has deleted the last file in its folder, and with it the folder.
+            // A concurrent deletion removed the directory together with its last file.
             ErrorKind::NotFound => self.unreachable(error.to_string()),
             _ => self.failed(name, &error),
         };
         if !self.has_swept.swap(true, Ordering::Relaxed) {
-            // What cannot be removed now is of no harm.
+            // Leftover temporary files are harmless.
             drop(sweep(&self.root));
         }
         let folder = path.parent().unwrap_or(&self.root);
@@ -120,7 +120,7 @@ impl Inner {
 
     fn list(&self, prefix: &str, after: &str) -> Result<Page, Error> {
         let mut objects = Vec::new();
-        // What is in other folders has other names.
+        // Only this directory can contain names with the prefix.
         let directory = prefix.rsplit_once('/').map_or("", |(folder, _)| folder);
         let folder = if directory.is_empty() {
             self.root.clone()
@@ -140,7 +140,7 @@ impl Inner {
                     Ok(Found::Folder(path, name)) => folders.push((path, name)),
                     Ok(Found::Object(object)) => objects.push(object),
                     Ok(Found::Nothing) => {}
-                    // Deleted meanwhile.
+                    // Deleted concurrently.
                     Err(error) if is_new(&error) => {}
                     Err(error) => return Err(self.failed(&name, &error)),
                 }
@@ -162,7 +162,7 @@ impl Inner {
             }
             _ => {}
         }
-        // Folders go with their last file: one that has others is not removed.
+        // Remove the directories that became empty. `remove_dir` fails on the others.
         let folders = path.ancestors().skip(1);
         for folder in folders.take_while(|folder| *folder != self.root) {
             if fs::remove_dir(folder).is_err() {
@@ -172,7 +172,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Where an object is: never outside of the folder.
+    /// Returns the path of an object. Rejects names that could escape the root.
     fn path(&self, name: &str) -> Result<PathBuf, Error> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         let is_name =
@@ -215,8 +215,8 @@ enum Found {
     Nothing,
 }
 
-/// What an entry of the folder `parent` is. Its name has to be a text without a dot in front. Files up to `after` are
-/// skipped without a system call.
+/// Classifies an entry of the directory `parent`. Ignores names that are not UTF-8 or start with a dot. Files up to
+/// `after` are skipped without a system call.
 fn classify(entry: &DirEntry, parent: &str, after: &str) -> io::Result<Found> {
     let own = entry.file_name();
     let Some(own) = own.to_str().filter(|own| !own.starts_with('.')) else {
@@ -237,7 +237,7 @@ fn classify(entry: &DirEntry, parent: &str, after: &str) -> io::Result<Found> {
     Ok(Found::Object(Object { name, bytes }))
 }
 
-/// A new file beside `path`, which nobody else writes to: two nodes may put the same object at the same time.
+/// Creates a unique temporary file next to `path`. Two nodes may upload the same object concurrently.
 fn create_temporary(path: &Path) -> io::Result<(PathBuf, File)> {
     static NUMBER: AtomicU64 = AtomicU64::new(0);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -254,7 +254,7 @@ fn create_temporary(path: &Path) -> io::Result<(PathBuf, File)> {
     }
 }
 
-/// Makes a folder that will be there after a crash.
+/// Durably creates a directory and its missing ancestors.
 fn create_directories(folder: &Path) -> io::Result<()> {
     if folder.is_dir() {
         return Ok(());
@@ -272,7 +272,7 @@ fn create_directories(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// Removes what crashes have left.
+/// Removes abandoned temporary files.
 fn sweep(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;

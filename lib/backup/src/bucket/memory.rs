@@ -1,7 +1,7 @@
-//! A bucket in memory that can be as bad as real ones are: for tests and simulations.
+//! An in-memory bucket with fault injection, for tests and simulations.
 //!
-//! What it does is decided by its [`Faults`] and by how often it was asked, never by chance. The only clock is tokio's, which tests
-//! can stop.
+//! Its behaviour is deterministic: it depends only on its [`Faults`] and the number of requests. It uses only tokio's
+//! clock, which tests can pause.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,30 +13,30 @@ use parking_lot::Mutex;
 use super::{Bucket, BucketFuture, Object, Page};
 use crate::Error;
 
-/// Objects that are listed at once.
+/// Number of objects per listing page.
 const PAGE: usize = 100;
 const PLACE: &str = "the bucket in memory";
 
-/// What is wrong with a bucket. By default, nothing.
+/// The faults to inject. The default is none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// How long every answer takes.
+    /// The latency of every request.
     pub delay: Duration,
-    /// It cannot be reached.
+    /// Whether the bucket is unreachable.
     pub is_gone: bool,
-    /// It refuses everything, as with a wrong key.
+    /// Whether the bucket rejects every request, as with wrong credentials.
     pub is_refusing: bool,
-    /// It takes no more bytes than these in all.
+    /// The total capacity in bytes, if limited.
     pub room: Option<u64>,
-    /// Of so many objects that are put, one is put, and the answer is lost. 0: none.
+    /// Every nth upload succeeds, but its response is lost. 0 disables this.
     pub unanswered: u32,
-    /// Of so many objects that are put, one is gone although it was said to be there. 0: none.
+    /// Every nth upload is acknowledged, but the object is lost. 0 disables this.
     pub lost: u32,
-    /// Of so many objects that are put, one has a bit that is wrong. 0: none.
+    /// Every nth upload is stored with a flipped bit. 0 disables this.
     pub damaged: u32,
 }
 
-/// A bucket in memory, for tests and simulations, which fails when it is told to.
+/// An in-memory bucket with fault injection, for tests and simulations.
 #[derive(Debug, Default)]
 pub struct Memory {
     state: Mutex<State>,
@@ -46,41 +46,41 @@ pub struct Memory {
 struct State {
     objects: BTreeMap<String, Bytes>,
     faults: Faults,
-    /// How many objects were put.
+    /// The number of uploads so far.
     puts: u32,
 }
 
 impl Memory {
-    /// An empty one.
+    /// Creates an empty bucket.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// From now on this is wrong with it.
+    /// Replaces the injected faults.
     pub fn fail(&self, faults: Faults) {
         self.state.lock().faults = faults;
     }
 
-    /// What is in it, whatever is wrong with it.
+    /// Returns all objects, regardless of the injected faults.
     #[must_use]
     pub fn objects(&self) -> BTreeMap<String, Bytes> {
         self.state.lock().objects.clone()
     }
 
-    /// Takes an object away.
+    /// Removes an object and returns it.
     pub fn lose(&self, name: &str) -> Option<Bytes> {
         self.state.lock().objects.remove(name)
     }
 
-    /// Turns a bit of an object around, if it has as many.
+    /// Flips a bit of an object. Does nothing if the bit is out of range.
     pub fn damage(&self, name: &str, bit: usize) {
         if let Some(object) = self.state.lock().objects.get_mut(name) {
             *object = with_flipped_bit(object, bit);
         }
     }
 
-    /// Takes the time that an answer takes.
+    /// Runs a request with the injected latency and failures.
     async fn answer<T>(
         &self,
         act: impl FnOnce(&mut State) -> Result<T, Error>,

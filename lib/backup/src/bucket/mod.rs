@@ -1,7 +1,8 @@
-//! Where objects are put away: a place with names and bytes, and no more than that.
+//! The bucket abstraction: a minimal key-value interface to backup storage.
 //!
-//! An object is written once, as a whole, and never changed. Whoever puts one twice puts the same bytes, because a failure does not
-//! say whether the first attempt has worked. Object stores retry brief faults; an [`Error`] says whether a later attempt may succeed.
+//! Objects are immutable and written as a whole. A repeated upload must contain the same bytes, because a failed
+//! attempt may have succeeded. Object stores retry brief faults themselves, and an [`Error`] indicates whether a later
+//! attempt may succeed.
 
 mod folder;
 mod memory;
@@ -20,57 +21,57 @@ pub use store::S3;
 
 use crate::Error;
 
-/// More bytes than any object has. A bucket that offers more is not believed.
+/// Maximum size of an object. Larger objects in a bucket are rejected.
 pub const MAX_OBJECT_BYTES: usize = 80 << 20;
 
-/// What comes of a request to a bucket.
+/// The future of a request to a bucket.
 pub type BucketFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// An object, as it is listed.
+/// An object in a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Object {
-    /// Its name.
+    /// The object's name.
     pub name: String,
-    /// Its length.
+    /// The object's size in bytes.
     pub bytes: u64,
 }
 
-/// Some of the objects in a bucket.
+/// One page of a listing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Page {
-    /// In the order of their names' bytes. Only the last page may be empty.
+    /// The objects, sorted bytewise by name. Only the last page may be empty.
     pub objects: Vec<Object>,
-    /// Whether there are no more after these.
+    /// Whether this is the last page.
     pub is_last: bool,
 }
 
-/// Where the objects of a backup lie. Dropping an answer gives the request up; whether it took effect is unknown then.
+/// Storage for the objects of a backup. Dropping a future cancels its request, which may or may not have taken effect.
 pub trait Bucket: Debug + Send + Sync {
-    /// Puts an object away, in the place of one with this name. When it is done, the object is there to stay.
+    /// Stores an object, replacing any object with the same name. The object is durable on success.
     fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> BucketFuture<'a, ()>;
 
-    /// Brings a whole object.
+    /// Downloads a whole object.
     fn get<'a>(&'a self, name: &'a str) -> BucketFuture<'a, Bytes>;
 
-    /// Lists objects whose names begin with `prefix`, from the first after the name `after` on. What is put or deleted meanwhile
-    /// may be there or not.
+    /// Lists the objects whose names start with `prefix` and sort after `after`. Concurrent uploads and deletions may
+    /// or may not be visible.
     fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> BucketFuture<'a, Page>;
 
-    /// Deletes an object. That it is not there is no error.
+    /// Deletes an object. A missing object is not an error.
     fn delete<'a>(&'a self, name: &'a str) -> BucketFuture<'a, ()>;
 }
 
-/// All objects whose names begin with `prefix`.
+/// Lists all objects whose names start with `prefix`.
 ///
 /// # Errors
-/// As the bucket's.
+/// Returns the bucket's error if a request fails.
 pub async fn list_all(bucket: &dyn Bucket, prefix: &str) -> Result<Vec<Object>, Error> {
     let mut objects = Vec::new();
     each_after(bucket, prefix, "", |object| objects.push(object)).await?;
     Ok(objects)
 }
 
-/// Gives those of them to `take` that come after a name.
+/// Passes each object whose name starts with `prefix` and sorts after `after` to `take`.
 pub(crate) async fn each_after(
     bucket: &dyn Bucket,
     prefix: &str,
@@ -80,7 +81,7 @@ pub(crate) async fn each_after(
     let mut after = after.to_owned();
     loop {
         let mut page = bucket.list(prefix, &after).await?;
-        // A bucket that begins again would never end.
+        // Without this, a bucket that restarts its listing would cause an endless loop.
         page.objects.retain(|object| object.name > after);
         let Some(last) = page.objects.last() else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! What every bucket does, and what folders and memory do besides.
+//! Conformance tests for all buckets, and tests specific to the directory and in-memory buckets.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::time::Duration;
@@ -10,7 +10,7 @@ async fn names(bucket: &dyn Bucket, prefix: &str) -> Vec<String> {
     objects.into_iter().map(|object| object.name).collect()
 }
 
-/// The same for all of them.
+/// Checks the behaviour that all buckets share.
 pub(super) async fn behaves(bucket: &dyn Bucket) {
     assert_eq!(names(bucket, "").await, [""; 0]);
     let all = ["a-b/1", "a/0", "a/b/1", "a/b/2", "a/c", "b"];
@@ -20,7 +20,7 @@ pub(super) async fn behaves(bucket: &dyn Bucket) {
             .await
             .unwrap();
     }
-    // Names sort by their bytes: a dash comes before a slash.
+    // Names sort bytewise: a hyphen precedes a slash.
     assert_eq!(names(bucket, "").await, all);
     assert_eq!(names(bucket, "a/").await, all[1..5]);
     assert_eq!(names(bucket, "a/b").await, all[2..4]);
@@ -66,10 +66,10 @@ async fn folder() {
     let root = parent.path().join("not/there/yet");
     let bucket = Folder::new(root.clone());
     behaves(&bucket).await;
-    // Folders go with their last object.
+    // A directory is removed with its last object.
     assert!(!root.join("a/b").exists() && root.join("a").exists());
 
-    // What somebody else has there is no object, unless it could be one.
+    // Temporary files and empty directories are not listed.
     std::fs::write(root.join(".b.1-1.unfinished"), "half").unwrap();
     std::fs::create_dir_all(root.join("empty/folder")).unwrap();
     assert_eq!(names(&bucket, "").await, ["a-b/1", "a/0", "a/c", "b"]);
@@ -92,13 +92,13 @@ async fn folder() {
     }
     assert!(!parent.path().join("x").exists());
 
-    // A file where a folder should be.
+    // A file in place of a directory.
     let blocked = Folder::new(root.join("b"));
     let error = blocked.put("x", Bytes::new()).await.unwrap_err();
     assert!(!error.is_transient(), "{error}");
 }
 
-/// It can be as bad as real ones are, and says so as they do.
+/// Injected faults produce the same errors as real ones.
 #[tokio::test(start_paused = true)]
 async fn faults() {
     let bucket = Memory::new();
@@ -116,7 +116,7 @@ async fn faults() {
     assert!(!put("a").await.unwrap_err().is_transient());
     fail(&|faults| faults.room = Some(12));
     assert!(matches!(put("a").await, Err(Error::Full { .. })));
-    // In the place of itself it fits.
+    // Replacing an object needs no additional space.
     put("kept").await.unwrap();
 
     let begun = tokio::time::Instant::now();

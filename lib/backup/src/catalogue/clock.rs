@@ -1,11 +1,11 @@
-//! Times in a backup whose wall clock was stepped.
+//! Clock step handling: finds entries by time in a backup whose wall clock was stepped.
 //!
-//! After a step, commit times no longer ascend with the log. A time then selects the entry with the latest commit time that is not
-//! after it. A leader that notices a step uploads the preceding entry again with its time on the new clock, so that entry is found by
-//! either clock.
+//! After a step, commit times no longer ascend with the log. A time then selects the entry with the latest commit time
+//! that is not after it. A leader that detects a step uploads the preceding entry again with its time on the new clock,
+//! so that either clock finds that entry.
 //!
-//! A clock that was set back shows some times twice. Entries from before that step are ignored for a time that the old clock never reached,
-//! and for every later time if the step only undid a step forward.
+//! A clock that was set back shows some times twice. Entries from before that step are ignored for a time that the old
+//! clock never reached, and for every later time if the step only undid a step forward.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::{CLOCK_TOLERANCE, Entry, LogRange, Time};
 /// A gap between commit times counts towards an age for at most this fraction of the retention period.
 const GAP_DIVISOR: u32 = 10;
 
-/// How long a clock is assumed to have run after its last commit, if it was set back while no leader watched it.
+/// How long a clock is assumed to have run after its last commit, if it was set back while there was no leader.
 const UNOBSERVED_RUN_TIME: Duration = Duration::from_secs(60);
 
 /// A step of the wall clock. Times between `earlier` and `later` may have occurred twice, or never.
@@ -26,7 +26,7 @@ pub struct ClockStep {
     pub index: u64,
     /// The earlier of the two times around the step.
     pub earlier: Time,
-    /// The later one.
+    /// The later of the two times.
     pub later: Time,
 }
 
@@ -208,10 +208,10 @@ impl TimeSearch<'_> {
         }
     }
 
-    /// The entry that was found.
+    /// Returns the entry that was found.
     ///
     /// # Errors
-    /// If the time precedes the backup, or may fall into a gap of the log.
+    /// Returns a [`PlanError`] if the time precedes the backup or may fall into a gap in the log.
     pub fn finish(self) -> Result<Target, PlanError> {
         let archive = self.archive;
         let Some((time, index)) = self.best else {
@@ -289,7 +289,8 @@ mod tests {
                 assert_eq!(found, Ok(Target::Index(index)), "{log:?}: {time}");
             }
         };
-        // An hour ahead during entry 3, and corrected while running or across a restart. Then the wrong times come round again.
+        // An hour ahead during entry 3, and corrected while running or across a restart. The wrong times then occur
+        // again.
         let ahead = [
             (1, 5000),
             (2, 5010),
@@ -313,7 +314,7 @@ mod tests {
             &[(1, 8610), (2, 8620), (3, 5030), (4, 5040)],
             &[(5035, 3), (9999, 4)],
         );
-        // Set back by an hour, and left so.
+        // Set back by an hour and never corrected.
         let behind = [(1, 5000), (2, 5010), (2, 1410), (3, 1420), (4, 1430)];
         check(&behind, &[(5005, 1), (5015, 2), (1425, 3), (5025, 4)]);
         // Set back and corrected, twice.

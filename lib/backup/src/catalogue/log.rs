@@ -1,21 +1,21 @@
-//! The stretches of the log that there are, and how they follow each other.
+//! Log coverage: the log objects in a backup, a minimal set that covers them, and the gaps.
 
 use super::{Defect, RestorePoint};
 use crate::name::LogRange;
 
-/// All stretches of the log.
+/// All log objects of a history.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Log {
-    /// First those that are needed to have every entry that there is: both their first and their last entries rise. There may be
-    /// hundreds of thousands, so that they are here only once.
+    /// Starts with the minimal cover, in which both first and last indexes ascend, followed by the redundant objects.
+    /// There may be hundreds of thousands, so each is stored only once.
     all: Vec<Found>,
-    /// How many are needed.
+    /// The length of the minimal cover.
     needed: usize,
-    /// The places among these before which entries are missing.
+    /// The positions in the cover that follow a gap.
     holes: Vec<usize>,
 }
 
-/// A stretch, and the length of its object.
+/// A log range and the size of its object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Found {
     pub(super) range: LogRange,
@@ -52,7 +52,7 @@ impl Log {
         &self.all
     }
 
-    /// What there is of the log after an index without a hole: the first stretch has the entry after it.
+    /// Returns the gapless run of objects that starts with the entry after `index`.
     pub(super) fn after(&self, index: u64) -> &[Found] {
         let cover = self.cover();
         let begin = cover.partition_point(|found| found.range.last <= index);
@@ -65,12 +65,12 @@ impl Log {
         cover.get(begin..end).unwrap_or_default()
     }
 
-    /// The index of the last entry that there is.
+    /// Returns the index of the last entry.
     pub(super) fn last_index(&self) -> Option<u64> {
         self.cover().last().map(|found| found.range.last)
     }
 
-    /// Whether there are entries after this index.
+    /// Returns whether there are entries after `index`.
     pub(super) fn has_entries_after(&self, index: u64) -> bool {
         self.last_index().is_some_and(|last| last > index)
     }
@@ -87,7 +87,7 @@ impl Log {
         })
     }
 
-    /// Length of a stretch that is there.
+    /// Returns the size of an object, if it exists.
     pub(super) fn bytes(&self, range: &LogRange) -> Option<u64> {
         let cover = self.cover();
         let position = cover.binary_search_by_key(range, |found| found.range);
@@ -105,11 +105,11 @@ impl Log {
     }
 }
 
-/// Puts those first, in their order, that have all entries which any of `all` has, as few as can be: of those with the next entry, the
-/// one that reaches furthest. Returns how many they are. `all` is in order.
+/// Moves a minimal cover of all entries to the front of the sorted slice `all`, and returns its length. Among the
+/// objects that contain the next entry, it greedily chooses the one that reaches furthest.
 fn cover(all: &mut [Found]) -> usize {
     let mut needed = 0;
-    // Up to here there are entries in those that are needed, or none anywhere.
+    // Every entry up to this index is either covered or in no object.
     let mut last = 0;
     let mut best: Option<(usize, Found)> = None;
     for at in 0..all.len() {
@@ -117,7 +117,7 @@ fn cover(all: &mut [Found]) -> usize {
             break;
         };
         if found.range.first > last + 1 {
-            // Nothing that is still to come has the entry after `last`.
+            // No later object contains the entry after `last`.
             if let Some((position, best)) = best.take() {
                 last = best.range.last;
                 all.swap(needed, position);

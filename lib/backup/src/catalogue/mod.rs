@@ -1,18 +1,19 @@
-//! What a listing says of a backup: which moments it brings back, from which objects, what is missing, and what may go.
+//! The backup catalogue: derives restore points, restore plans, missing objects and obsolete objects from a listing.
 //!
 //! ```text
-//! snapshots    ├───whole───┤        ├─changes─┤                     ├─changes─┤
-//! log          ·····├────────┼───┼──────┼────┼──────┤  a hole  ├──────┼──────┼───┤
-//! moments           ·········[·······················]               ·········[···]
+//! snapshots       ├───full────┤        ├──incr.──┤                     ├──incr.──┤
+//! log             ·····├────────┼───┼──────┼────┼──────┤    gap   ├──────┼──────┼───┤
+//! restore points       ·········[·······················]               ·········[···]
 //! ```
 //!
-//! A snapshot is *fuzzy*: it claims an index, and has pages as new as its `newest`. So it brings back the moments from `newest` on,
-//! as far as the log goes on without a hole from its index. One of changed pages stands on another that claims its base or more, and
-//! is no newer than itself. Stretches of the log may overlap, because two nodes have put them away: within one history,
-//! committed entries are the same everywhere, so any cover will do. A [`ChainCheck`](crate::ChainCheck) verifies that when they are read.
+//! A snapshot is *fuzzy*: it has an index, but its pages may be as new as its `newest`. It can therefore restore the
+//! points from `newest` onwards, as far as the log continues from its index without a gap. An incremental snapshot
+//! needs a parent whose index is at least its base and that is no newer than itself. Log objects may overlap, because
+//! two nodes can upload the same entries. Within one history, committed entries are identical everywhere, so any cover
+//! suffices. A [`ChainCheck`](crate::ChainCheck) verifies this when the objects are read.
 //!
-//! All of this is decided from names alone, by pure functions. What was taken for granted and turns out to be damaged is
-//! [taken out](Archive::lose), and the next plan does without it.
+//! All decisions are pure functions of the object names. An object that turns out to be corrupt is
+//! [excluded](Archive::lose), and the next plan avoids it.
 
 mod clock;
 mod log;
@@ -35,7 +36,7 @@ use crate::{Error, History, Time};
 use log::Log;
 use snapshots::Snapshots;
 
-/// All that is in a bucket.
+/// The backups in a bucket.
 #[derive(Debug, Clone, Default)]
 pub struct Catalogue {
     archives: BTreeMap<(Cluster, History), Archive>,
@@ -51,68 +52,68 @@ pub struct Archive {
     snapshots: Snapshots,
 }
 
-/// A state that can be brought back: after the entry with this index.
+/// A restorable state: the state after a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RestorePoint {
     /// The index of the log entry.
     pub index: u64,
-    /// When it was committed.
+    /// The commit time of the entry.
     pub time: Time,
 }
 
-/// Moments that can all be brought back, every entry between them included.
+/// A range of restore points in which every entry can be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
-    /// The first.
+    /// The first restore point.
     pub from: RestorePoint,
-    /// The last.
+    /// The last restore point.
     pub to: RestorePoint,
 }
 
-/// Something in a backup is not as it should be. [`Archive::spans`] says what can be brought back all the same.
+/// A missing piece of a backup. [`Archive::spans`] returns what can still be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Defect {
-    /// A snapshot is said to be complete, and lacks parts.
+    /// A snapshot has an end object but lacks parts.
     Parts {
-        /// Its end.
+        /// The snapshot's end object.
         end: End,
-        /// How many are missing.
+        /// The number of missing parts.
         missing: u32,
-        /// The first of them.
+        /// The first missing part.
         first: Part,
     },
-    /// What a snapshot of changed pages stands on is missing.
+    /// The parent of an incremental snapshot is missing.
     Base(End),
-    /// Entries of the log are missing between others.
+    /// The log has a gap.
     Hole {
-        /// The last entry before them.
+        /// The last entry before the gap.
         after: RestorePoint,
-        /// The first entry that is there again.
+        /// The index of the first entry after the gap.
         next: u64,
     },
 }
 
-/// Where whoever backs up a cluster goes on.
+/// The position from which a backup resumes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frontier {
-    /// The newest snapshot. The next one of changed pages has its index as base.
+    /// The newest snapshot. Its index is the base of the next incremental snapshot.
     pub snapshot: End,
-    /// The log is there without a hole from the snapshot's index up to this one. What comes next begins after it.
+    /// The log is gapless from the snapshot's index through this index. The next upload starts after it.
     pub through: u64,
-    /// When the entry with that index was committed.
+    /// The commit time of the entry `through`.
     pub until: Time,
-    /// How many bytes of log there are after the snapshot.
+    /// The size of the log after the snapshot.
     pub log_bytes: u64,
-    /// In how many objects they are.
+    /// The number of log objects after the snapshot.
     pub log_objects: usize,
-    /// How many bytes the snapshot and those that it stands on have.
+    /// The size of the snapshot and its ancestors.
     pub snapshot_bytes: u64,
-    /// How many snapshots of changed pages there are on top of a whole one.
+    /// The number of incremental snapshots on top of the full one.
     pub changes: u32,
 }
 
 impl Catalogue {
-    /// Reads the names of objects, in whatever order.
+    /// Builds a catalogue from a listing in any order.
     #[must_use]
     pub fn new(objects: impl IntoIterator<Item = Object>) -> Self {
         let mut builder = CatalogueBuilder::default();
@@ -120,21 +121,21 @@ impl Catalogue {
         builder.finish()
     }
 
-    /// Lists the objects whose names begin with `prefix`.
+    /// Lists the objects whose names start with `prefix`.
     ///
     /// # Errors
-    /// As the bucket's.
+    /// Returns the bucket's error if a request fails.
     pub async fn read(bucket: &dyn Bucket, prefix: &str) -> Result<Self, Error> {
         let mut builder = CatalogueBuilder::default();
         each_after(bucket, prefix, "", |object| builder.add(&object)).await?;
         Ok(builder.finish())
     }
 
-    /// What a leader needs to resume: for each history of its cluster, all snapshots and the log after the newest of them. That takes a few
-    /// requests where a listing of everything takes hundreds.
+    /// Lists what a leader needs to resume: for each history of its cluster, all snapshots and the log after the newest
+    /// one. This takes a few requests where a full listing takes hundreds.
     ///
     /// # Errors
-    /// As the bucket's.
+    /// Returns the bucket's error if a request fails.
     pub async fn newest(bucket: &dyn Bucket, cluster: Cluster) -> Result<Self, Error> {
         let mut builder = CatalogueBuilder::default();
         for history in History::list(bucket, cluster).await? {
@@ -151,10 +152,10 @@ impl Catalogue {
         Ok(builder.finish())
     }
 
-    /// Lists the log objects of one history that begin at the index `first` or later.
+    /// Lists the log objects of one history that start at index `first` or later.
     ///
     /// # Errors
-    /// As the bucket's.
+    /// Returns the bucket's error if a request fails.
     pub async fn log_from(
         bucket: &dyn Bucket,
         cluster: Cluster,
@@ -168,19 +169,19 @@ impl Catalogue {
         Ok(builder.finish())
     }
 
-    /// The backup of this cluster. Of several histories, the one that was written to last.
+    /// Returns the most recently written history of a cluster.
     #[must_use]
     pub fn cluster(&self, cluster: Cluster) -> Option<&Archive> {
         self.histories(cluster).first().copied()
     }
 
-    /// One history of a cluster.
+    /// Returns one history of a cluster.
     #[must_use]
     pub fn history(&self, cluster: Cluster, history: History) -> Option<&Archive> {
         self.archives.get(&(cluster, history))
     }
 
-    /// All histories of a cluster, the one that was written to last first.
+    /// Returns all histories of a cluster, most recently written first.
     #[must_use]
     pub fn histories(&self, cluster: Cluster) -> Vec<&Archive> {
         let mut archives = self.archives();
@@ -188,7 +189,7 @@ impl Catalogue {
         archives
     }
 
-    /// All backups, the one that was written to last first. A cluster that was restored goes on as another.
+    /// Returns all backups, most recently written first. A restored cluster continues under a new id.
     #[must_use]
     pub fn archives(&self) -> Vec<&Archive> {
         let mut archives: Vec<_> = self.archives.values().collect();
@@ -198,7 +199,7 @@ impl Catalogue {
         archives
     }
 
-    /// How many objects there are that no backup knows.
+    /// Returns the number of objects that belong to no backup.
     #[must_use]
     pub fn unknown_objects(&self) -> usize {
         self.unknown_objects
@@ -208,7 +209,8 @@ impl Catalogue {
 /// The log objects with their lengths, and the snapshots.
 type Listed = (Vec<(LogRange, u64)>, Snapshots);
 
-/// What a catalogue is made of while names come: a name is several times as long as what it says, and there may be many.
+/// Builds a catalogue while a listing arrives. It keeps only parsed names, because there may be many and the strings
+/// are several times larger.
 #[derive(Debug, Clone, Default)]
 struct CatalogueBuilder {
     archives: BTreeMap<(Cluster, History), Listed>,
@@ -219,7 +221,7 @@ impl CatalogueBuilder {
     fn add(&mut self, object: &Object) {
         let (history, name) = History::split(&object.name);
         let name = match name.parse::<Name>() {
-            // A file that a crash has emptied is no object, and neither is one that is too large.
+            // Ignore files that a crash left empty, and oversized ones.
             Ok(name) if (1..=MAX_OBJECT_BYTES as u64).contains(&object.bytes) => name,
             Ok(_) => return,
             Err(_) => {
@@ -255,25 +257,25 @@ impl CatalogueBuilder {
 }
 
 impl Archive {
-    /// Whose backup it is.
+    /// Returns the cluster's id.
     #[must_use]
     pub fn cluster(&self) -> Cluster {
         self.cluster
     }
 
-    /// Which history of the cluster it is.
+    /// Returns the history's id.
     #[must_use]
     pub fn history(&self) -> History {
         self.history
     }
 
-    /// The key of one of its objects in the bucket.
+    /// Returns the bucket key of one of the archive's objects.
     #[must_use]
     pub fn key(&self, name: &Name) -> String {
         self.history.key(name)
     }
 
-    /// When the last entry was committed of which anything is known.
+    /// Returns the commit time of the last known entry.
     #[must_use]
     pub fn latest(&self) -> Time {
         let log = self.log_ranges().map(|it| (it.last, it.until));
@@ -281,12 +283,12 @@ impl Archive {
         last.map(|(_, time)| time).unwrap_or_default()
     }
 
-    /// All log objects, in no particular order.
+    /// Returns all log objects, in no particular order.
     pub fn log_ranges(&self) -> impl Iterator<Item = LogRange> {
         self.log.all().iter().map(|found| found.range)
     }
 
-    /// All objects that count: not those of snapshots without an end.
+    /// Returns all objects, except those of snapshots without an end object.
     pub fn objects(&self) -> impl Iterator<Item = Name> {
         let snapshots = self.snapshots.all();
         let ended = snapshots.filter(|snapshot| self.snapshots.has_end(snapshot));
@@ -295,7 +297,8 @@ impl Archive {
         snapshots.chain(log)
     }
 
-    /// How long an object is; nothing if it is not there, or has no length of interest.
+    /// Returns the size of an object. Returns `None` for a missing object and for an end object, whose size is not
+    /// tracked.
     #[must_use]
     pub fn bytes(&self, name: &Name) -> Option<u64> {
         match name {
@@ -305,7 +308,7 @@ impl Archive {
         }
     }
 
-    /// Which moments can be brought back, from the first to the last.
+    /// Returns the restorable ranges in ascending order.
     #[must_use]
     pub fn spans(&self) -> Vec<Span> {
         let mut spans: Vec<Span> = Vec::new();
@@ -323,7 +326,7 @@ impl Archive {
         spans
     }
 
-    /// What is not as it should be.
+    /// Returns the incomplete snapshots and the gaps in the log.
     #[must_use]
     pub fn defects(&self) -> Vec<Defect> {
         let mut defects = self.snapshots.defects();
@@ -331,14 +334,15 @@ impl Archive {
         defects
     }
 
-    /// How far the cluster is known to have come. Where objects are missing, that may lie behind all [spans](Self::spans).
+    /// Returns the last index that the cluster is known to have reached. If objects are missing, this may be after all
+    /// [spans](Self::spans).
     #[must_use]
     pub fn last_index(&self) -> Option<u64> {
         let restorable = self.usable().into_iter().map(|basis| basis.to.index);
         restorable.chain(self.log.last_index()).max()
     }
 
-    /// Where to go on; nothing if there is no complete snapshot.
+    /// Returns the position from which to resume, or `None` if there is no complete snapshot.
     #[must_use]
     pub fn frontier(&self) -> Option<Frontier> {
         let newest = self
@@ -359,7 +363,7 @@ impl Archive {
         })
     }
 
-    /// Takes an object out that has turned out to be missing or damaged: what is said from now on does without it.
+    /// Excludes an object that turned out to be missing or corrupt from all later results.
     pub fn lose(&mut self, name: &Name) {
         match name {
             Name::Log(range) => self.log.lose(range),
@@ -368,7 +372,7 @@ impl Archive {
         }
     }
 
-    /// Snapshots from which something can be brought back, and what, by the first moment.
+    /// Returns the usable snapshots with their restorable ranges, sorted by first restore point.
     fn usable(&self) -> Vec<Basis> {
         let complete = self.snapshots.complete();
         let mut usable: Vec<Basis> = complete
@@ -391,7 +395,7 @@ impl Archive {
     }
 }
 
-/// A snapshot from which moments can be brought back.
+/// A snapshot and the range of points that it can restore.
 #[derive(Debug, Clone, Copy)]
 struct Basis {
     snapshot: Snapshot,
@@ -436,7 +440,7 @@ impl fmt::Display for Defect {
 }
 
 impl Error {
-    /// The name of the object that is missing, damaged or locked, for [`Archive::lose`].
+    /// Returns the name of the missing, corrupt or undecryptable object, for [`Archive::lose`].
     #[must_use]
     pub fn lost(&self) -> Option<Name> {
         History::split(self.object()?).1.parse().ok()

@@ -1,4 +1,4 @@
-//! How a moment is brought back.
+//! Restore planning for point-in-time recovery.
 
 use std::fmt;
 
@@ -7,28 +7,28 @@ use super::{Archive, Basis, RestorePoint, Span};
 use crate::name::{End, LogRange};
 use crate::{Entry, Time};
 
-/// Which moment is wanted.
+/// The point to restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// The last that there is.
+    /// The latest restorable point.
     Last,
-    /// After the entry with this log index.
+    /// The state after the entry with this log index.
     Index(u64),
-    /// After the last entry that was committed no later than this.
+    /// The state after the last entry that was committed no later than this time.
     At(Time),
 }
 
-/// Where redo ends.
+/// The end of log replay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Until {
-    /// The entry with this index is the last that counts.
+    /// Replay up to and including the entry with this index.
     Index(u64),
-    /// Before the first entry that was committed later than this; with the last entry if there is none.
+    /// Stop before the first entry that was committed after this time, or at the end of the log.
     Time(Time),
 }
 
 impl Until {
-    /// Whether this entry of the log counts. Redo ends before the first that does not.
+    /// Returns whether `entry` is replayed. Replay stops before the first entry that is not.
     #[must_use]
     pub fn includes(&self, entry: &Entry) -> bool {
         match *self {
@@ -38,46 +38,46 @@ impl Until {
     }
 }
 
-/// What brings a moment back: snapshots are installed one after the other, then the log is redone.
+/// A restore plan: install the snapshots in order, then replay the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
-    /// A whole one, and then those of changed pages.
+    /// A full snapshot, followed by incremental ones.
     pub snapshots: Vec<End>,
-    /// The log after the last snapshot's index, without a hole. The first stretch may begin earlier, and stretches may overlap:
-    /// an entry that was there already is passed over.
+    /// The gapless log after the last snapshot's index. The first range may start earlier, and ranges may overlap; skip
+    /// the entries that were already applied.
     pub log: Vec<LogRange>,
-    /// Where redo ends.
+    /// The end of log replay.
     pub until: Until,
-    /// The snapshots have pages as new as this index. If `until` ends redo earlier, because nodes' clocks have not agreed, then take
-    /// the last snapshot's end out, and plan again.
+    /// The newest index that the snapshots' pages may have. If `until` ends the replay earlier because node clocks
+    /// disagreed, exclude the last snapshot's end object and plan again.
     pub needs: u64,
-    /// How many bytes the objects have.
+    /// The total size of the objects.
     pub bytes: u64,
 }
 
-/// Why a moment cannot be brought back, and which ones can.
+/// Why a target cannot be restored, with the nearest restore points.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlanError {
     /// There is no complete snapshot with the log that it needs.
     Nothing,
-    /// The first moment that there is came later.
+    /// The target precedes this first restore point.
     TooEarly(RestorePoint),
-    /// The last moment that there is came before the wanted index.
+    /// The target index is after this last restore point.
     TooLate(RestorePoint),
-    /// What was written after the one moment and before the other is missing.
+    /// The target falls into a gap.
     Missing {
-        /// The last moment before.
+        /// The last restore point before the gap.
         after: RestorePoint,
-        /// The first moment after, if there is one.
+        /// The first restore point after the gap, if any.
         before: Option<RestorePoint>,
     },
 }
 
 impl Archive {
-    /// How to bring a moment back.
+    /// Plans the restore of `target`.
     ///
     /// # Errors
-    /// If the objects that there are do not, or if it is not certain which moment that is.
+    /// Returns a [`PlanError`] if the available objects cannot restore the target, or if a gap makes it ambiguous.
     pub fn plan(&self, target: Target) -> Result<Plan, PlanError> {
         let usable = self.usable();
         let last = usable
@@ -136,7 +136,7 @@ impl Archive {
         };
         let all = self.log.after(best.snapshot.index);
         let later = all.iter().position(|found| found.range.until > time);
-        // Entries that are missing may have been committed before that time.
+        // Missing entries may have been committed before the target time.
         let has_hole = || {
             let next = usable.iter().map(|basis| basis.from);
             let next = next.filter(|from| from.index > best.to.index).min();
@@ -168,7 +168,7 @@ impl Archive {
         }
     }
 
-    /// Says what there is around a moment that there is not.
+    /// Builds the error for an unrestorable target from the restore points around it.
     pub(super) fn refuse(&self, is_before: impl Fn(&RestorePoint) -> bool) -> PlanError {
         let spans = self.spans();
         let after = spans.iter().rfind(|span| is_before(&span.from));

@@ -1,8 +1,8 @@
-//! What may be deleted.
+//! Retention: determines which objects can be deleted.
 //!
-//! Say that everything from some moment on is to be kept. The newest snapshot that brings back moments before it, the *anchor*, brings
-//! back all that come later as well, as far as the log goes on. So what came before the anchor may go, except for snapshots that it, or a
-//! later one, stands on.
+//! Suppose that every point after some time must stay restorable. The *anchor* is the newest snapshot that can restore
+//! a point before that time. It can also restore all later points, as far as the log continues. Everything before the
+//! anchor can therefore be deleted, except the ancestors of the anchor and of later snapshots.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +11,16 @@ use crate::Time;
 use crate::name::{Name, Snapshot};
 
 impl Archive {
-    /// What may be deleted so that every moment from `oldest` on, and the last one before it, can still be brought back if it can now.
-    /// `current` is the snapshot that is being put away, if one is.
+    /// Returns the objects that can be deleted while every currently restorable point from `oldest` onwards, and the
+    /// last one before it, stays restorable. `current` is the snapshot that is being uploaded, if any.
     ///
-    /// The names come in an order in which one may stop anywhere: whatever is left is a backup with nothing else missing.
+    /// The names are ordered so that deletion can stop anywhere without leaving the remaining backup incomplete.
     #[must_use]
     pub fn obsolete(&self, oldest: Time, current: Option<&Snapshot>) -> Vec<Name> {
         self.obsolete_before(|moment| moment.time <= oldest, current)
     }
 
-    /// As [`obsolete`](Self::obsolete), for the moments from the log index `oldest` on.
+    /// Like [`obsolete`](Self::obsolete), for the points from the log index `oldest` onwards.
     #[must_use]
     pub fn obsolete_through(&self, oldest: u64, current: Option<&Snapshot>) -> Vec<Name> {
         self.obsolete_before(|moment| moment.index <= oldest, current)
@@ -32,13 +32,13 @@ impl Archive {
         current: Option<&Snapshot>,
     ) -> Vec<Name> {
         let usable = self.usable();
-        // By their first moments; with clocks that did not agree, one that seems to be later ends the search.
+        // Sorted by first restore point. If clocks disagreed, the first one that appears unexpired ends the search.
         let early = usable.iter().take_while(|basis| is_expired(basis.from));
         let anchor = early.last().map(|basis| basis.snapshot);
         let newest = usable.iter().map(|basis| basis.snapshot).max();
         let is_kept = |snapshot: &Snapshot| {
             let is_complete = self.snapshots.is_complete(snapshot);
-            // A snapshot that another has overtaken will never be complete.
+            // An incomplete snapshot that a newer one has overtaken will never be completed.
             let oldest = if is_complete { anchor } else { newest };
             current == Some(snapshot) || oldest.is_none_or(|oldest| *snapshot >= oldest)
         };
@@ -51,7 +51,7 @@ impl Archive {
             }
         }
         let mut names = self.snapshots_except(&needed);
-        // Without an anchor nothing says that the log is not needed yet.
+        // Without an anchor, any part of the log may still be needed.
         if let (Some(_), Some(first)) = (anchor, kept.iter().map(|kept| kept.index).min()) {
             let log = self.log.all().iter().map(|found| found.range);
             names.extend(log.filter(|range| range.last <= first).map(Name::Log));
@@ -59,7 +59,8 @@ impl Archive {
         names
     }
 
-    /// Everything that there is, for who wants nothing of it any more. One may stop anywhere as well.
+    /// Returns all objects, for deleting the whole backup. Deletion can stop anywhere, as with
+    /// [`obsolete`](Self::obsolete).
     #[must_use]
     pub fn everything(&self) -> Vec<Name> {
         let mut names = self.snapshots_except(&BTreeSet::new());
@@ -68,7 +69,7 @@ impl Archive {
         names
     }
 
-    /// The objects of all snapshots but these. Whoever stands on another goes before it.
+    /// Returns the objects of all snapshots except `needed`, with children before their parents.
     fn snapshots_except(&self, needed: &BTreeSet<Snapshot>) -> Vec<Name> {
         let snapshots = self.snapshots.all().rev();
         let others = snapshots.filter(|snapshot| !needed.contains(snapshot));

@@ -1,4 +1,4 @@
-//! The snapshots that there are, which of them are complete, and what they stand on.
+//! Snapshot chains: the snapshots in a backup, their completeness and their parents.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,27 +15,27 @@ pub(super) struct Snapshots {
 
 #[derive(Debug, Clone, Default)]
 struct Objects {
-    /// Lengths of the parts, by number.
+    /// The size of each part, by part number.
     parts: BTreeMap<u32, u64>,
-    /// More than one if the first did not seem to have arrived.
+    /// There can be several if the first upload appeared to fail.
     ends: BTreeSet<End>,
 }
 
-/// A snapshot that is there with all that it stands on.
+/// A snapshot that is present with all its parts and ancestors.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Complete {
     pub(super) end: End,
-    /// The newest page is from here, those of what it stands on included.
+    /// The newest entry that any page may reflect, including the pages of ancestors.
     pub(super) newest: RestorePoint,
-    /// Length of all parts, those of what it stands on included.
+    /// The size of all parts, including those of ancestors.
     pub(super) bytes: u64,
-    /// How many snapshots of changed pages it takes, itself included.
+    /// The number of incremental snapshots in the chain, including this one.
     pub(super) changes: u32,
     pub(super) parent: Option<Snapshot>,
 }
 
 impl Objects {
-    /// The end that promises least.
+    /// Returns the most conservative end object: the one with the highest `newest`.
     fn end(&self) -> Option<End> {
         self.ends
             .iter()
@@ -43,13 +43,13 @@ impl Objects {
             .copied()
     }
 
-    /// How many parts there are of those that an end speaks of.
+    /// Returns how many of the parts that `end` announces are present.
     fn present(&self, end: &End) -> u32 {
         let present = self.parts.range(..end.parts).count();
         u32::try_from(present).unwrap_or(end.parts)
     }
 
-    /// The first part that is not there, if one is missing.
+    /// Returns the first missing part, if any.
     fn first_missing(&self, end: &End) -> Option<u32> {
         let mut numbers = self
             .parts
@@ -57,7 +57,7 @@ impl Objects {
             .copied()
             .chain([end.parts])
             .zip(0..end.parts);
-        // An end may speak of billions: only parts that are there are looked at.
+        // An end object may announce billions of parts, so iterate only over those present.
         let gap = numbers.find(|(found, expected)| found != expected);
         gap.map(|(_, missing)| missing)
     }
@@ -87,7 +87,7 @@ impl Snapshots {
         self.connect();
     }
 
-    /// Finds out which snapshots are complete. What one stands on is no newer, and comes before it.
+    /// Determines the complete snapshots. A parent is never newer than its child, so it is visited first.
     pub(super) fn connect(&mut self) {
         self.complete.clear();
         for (snapshot, objects) in &self.all {
@@ -127,7 +127,8 @@ impl Snapshots {
         }
     }
 
-    /// What a snapshot of changed pages is best put on: the one that brings back the earliest moments, and the smallest of those.
+    /// Returns the best parent for an incremental snapshot: the one that allows the earliest restore points, and among
+    /// those the smallest.
     pub(super) fn below(&self, snapshot: &Snapshot) -> Option<&Complete> {
         let lowest = Snapshot {
             index: snapshot.base,
@@ -142,12 +143,12 @@ impl Snapshots {
         candidates.min_by_key(|found| (found.newest.index, found.bytes, found.end))
     }
 
-    /// All that are complete, by index.
+    /// Returns the complete snapshots in index order.
     pub(super) fn complete(&self) -> impl Iterator<Item = &Complete> {
         self.complete.values()
     }
 
-    /// A complete one, and before it those that it stands on, beginning with a whole one.
+    /// Returns the chain of a complete snapshot, from its full ancestor to itself.
     pub(super) fn chain(&self, snapshot: &Snapshot) -> Vec<End> {
         let mut chain = Vec::new();
         let mut next = self.complete.get(snapshot);
@@ -159,7 +160,7 @@ impl Snapshots {
         chain
     }
 
-    /// Length of a complete one, and of those that it stands on.
+    /// Returns the size of a complete snapshot and its ancestors.
     pub(super) fn bytes(&self, snapshot: &Snapshot) -> u64 {
         self.complete.get(snapshot).map_or(0, |found| found.bytes)
     }
@@ -168,13 +169,13 @@ impl Snapshots {
         self.complete.contains_key(snapshot)
     }
 
-    /// Length of a part that is there.
+    /// Returns the size of a part, if it exists.
     pub(super) fn part_bytes(&self, part: &Part) -> Option<u64> {
         let parts = &self.all.get(&part.snapshot)?.parts;
         parts.get(&part.number).copied()
     }
 
-    /// What a snapshot stands on, or will when it is complete.
+    /// Returns the parent of a snapshot, or the parent that it will have when complete.
     pub(super) fn parent(&self, snapshot: &Snapshot) -> Option<Snapshot> {
         if snapshot.base == 0 {
             return None;
@@ -189,13 +190,14 @@ impl Snapshots {
         self.all.keys()
     }
 
-    /// Whether it is said to be complete.
+    /// Returns whether a snapshot has an end object.
     pub(super) fn has_end(&self, snapshot: &Snapshot) -> bool {
         let objects = self.all.get(snapshot);
         objects.is_some_and(|objects| !objects.ends.is_empty())
     }
 
-    /// The names of its objects, in the order in which they are deleted: as soon as one is gone, it is no longer said to be complete.
+    /// Returns the names of a snapshot's objects in deletion order. End objects come first, so a partly deleted
+    /// snapshot never appears complete.
     pub(super) fn names(&self, snapshot: &Snapshot) -> impl Iterator<Item = Name> {
         let objects = self.all.get(snapshot).into_iter();
         let snapshot = *snapshot;

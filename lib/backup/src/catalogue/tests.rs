@@ -1,4 +1,4 @@
-//! Histories of backups with everything that goes wrong with them, against a naive idea of what can be brought back.
+//! Tests of the catalogue on random, partly lost backups, against a naive model of what can be restored.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use crate::{Memory, list_all};
 
 const CLUSTER: Cluster = Cluster(1);
 
-/// When an entry was committed. Some are committed at the same time.
+/// Returns the commit time of an entry. Several entries share each time.
 fn time(index: u64) -> Time {
     Time::from_micros(index / 3 * 1000)
 }
@@ -49,7 +49,7 @@ fn archive(names: impl IntoIterator<Item = Name>) -> Archive {
     });
     let catalogue = Catalogue::new(objects);
     catalogue.cluster(CLUSTER).cloned().unwrap_or_else(|| {
-        // Nothing is there any more.
+        // No objects are left.
         Archive {
             cluster: CLUSTER,
             history: crate::History::ORIGINAL,
@@ -59,15 +59,14 @@ fn archive(names: impl IntoIterator<Item = Name>) -> Archive {
     })
 }
 
-/// What is in the bucket of a cluster that has written `last` entries.
+/// The objects in the bucket of a cluster that has written `last` entries.
 struct History {
     last: u64,
     names: BTreeSet<Name>,
 }
 
 impl History {
-    /// Snapshots now and then, whole ones and changes; the log in stretches, some of them twice in other pieces. Then much of it is
-    /// lost, or was never there.
+    /// Generates full and incremental snapshots and overlapping log ranges, many of which are missing.
     fn draw(random: &mut fastrand::Rng) -> Self {
         let last = random.u64(1..60);
         let mut names = BTreeSet::new();
@@ -115,7 +114,7 @@ impl History {
         self.names.iter().any(has)
     }
 
-    /// Whether any chain of snapshots that ends with this one has no page newer than `index`.
+    /// Returns whether some chain of snapshots that ends with `end` has no page newer than `index`.
     fn holds(&self, end: &End, index: u64) -> bool {
         let below = |below: &End| {
             let (above, below) = (end.snapshot, below.snapshot);
@@ -132,7 +131,7 @@ impl History {
         })
     }
 
-    /// Does what a plan says, and returns the index at which it ends.
+    /// Executes a plan and returns the index that it reaches.
     fn follow(&self, plan: &Plan) -> u64 {
         let (mut index, mut newest) = (None, 0);
         for end in &plan.snapshots {
@@ -179,7 +178,7 @@ impl History {
     }
 }
 
-/// Every moment that can be brought back at all is, exactly, and of all others it is said that they cannot.
+/// Every restorable point is restored exactly, and all others are rejected.
 #[test]
 fn plans_are_right_or_refused() {
     let (mut restored, mut refused) = (0, 0);
@@ -210,7 +209,7 @@ fn plans_are_right_or_refused() {
                 Ok(plan) => {
                     restored += 1;
                     let reached = history.follow(&plan);
-                    // Unless nobody can know that there was more.
+                    // An earlier result is acceptable only if the backup has no trace of later entries.
                     let knows_more = (reached + 1..=history.last)
                         .any(|index| history.has_entry(index) || history.can_restore(index));
                     let is_right = reached == index || (reached < index && !knows_more);
@@ -218,7 +217,7 @@ fn plans_are_right_or_refused() {
                 }
                 Err(refusal) => {
                     refused += 1;
-                    // Where the next entry is missing, it may have been committed before that time.
+                    // If the next entry is missing, it may have been committed before the target time.
                     let next = index + 1;
                     let is_certain = history.has_entry(next) || history.can_restore(next);
                     let can = history.can_restore(index) && is_certain;
@@ -230,7 +229,7 @@ fn plans_are_right_or_refused() {
     assert!(restored > 2000 && refused > 2000, "{restored} {refused}");
 }
 
-/// Whatever may be deleted, and however much of it is: what is to be kept can be brought back as before.
+/// After deleting any prefix of the obsolete objects, every retained point is still restorable.
 #[test]
 fn retention_keeps_what_is_needed() {
     let mut deleted = 0;
@@ -272,7 +271,7 @@ fn retention_keeps_what_is_needed() {
     assert!(deleted > 300, "{deleted}");
 }
 
-/// A backup as it should be: what is older than the oldest moment goes, and all else stays.
+/// In an intact backup, exactly the objects before the retention period are deleted.
 #[test]
 fn retention_over_a_month() {
     let mut names: Vec<Name> = (0..30)
@@ -281,7 +280,7 @@ fn retention_over_a_month() {
     for (index, base) in [(0, 0), (50, 0), (100, 50), (150, 100), (200, 150), (250, 0)] {
         names.extend(whole(end(index, base, index + 2, 2)));
     }
-    // Somebody has begun, and was gone.
+    // An abandoned snapshot upload.
     let abandoned = Part {
         snapshot: end(220, 200, 220, 1).snapshot,
         number: 0,
@@ -315,12 +314,12 @@ fn retention_over_a_month() {
         .filter(|name| !obsolete.contains(name))
         .collect();
     let left = self::archive(left);
-    // The snapshot of 150 stands on those of 100 and 50. The one of 50 needs no log to be brought back itself.
+    // The snapshot at 150 depends on those at 100 and 50. The one at 50 is kept without its log.
     assert_eq!(left.spans(), [span(152, 300)]);
     assert_eq!(left.plan(Target::Index(152)).unwrap().snapshots.len(), 3);
     assert!(left.obsolete(time(170), None).is_empty());
     assert_eq!(obsolete.len(), 3 + 1 + 15);
-    // The last moment is kept however old it is.
+    // The last restore point is kept regardless of its age.
     let late = Time::from_micros(u64::MAX);
     let obsolete = left.obsolete(late, None);
     assert!(
@@ -330,7 +329,7 @@ fn retention_over_a_month() {
     );
 }
 
-/// What is damaged is taken out, and the next plan does without it, if there is another way.
+/// After a corrupt object is excluded, the next plan uses an alternative if there is one.
 #[test]
 fn lost_and_planned_again() {
     let mut names = vec![range(1, 20), range(15, 30), range(21, 40)];
@@ -347,7 +346,7 @@ fn lost_and_planned_again() {
     assert_eq!(log(&archive), (0, 2));
     let trouble = archive.defects()[0].to_string();
     assert!(trouble.contains("lacks 1 of 2 parts"), "{trouble}");
-    // A name may speak of as many as it likes.
+    // An end object may announce any number of parts.
     let vast = end(25, 0, 26, u32::MAX);
     let vast = self::archive([Name::End(vast), Name::Part(part)]);
     let trouble = vast.defects()[0].to_string();
@@ -364,7 +363,7 @@ fn lost_and_planned_again() {
     assert_eq!(archive.frontier(), None);
 }
 
-/// Others' objects are counted, empty ones are none, and several clusters are kept apart.
+/// Unknown objects are counted, empty objects are ignored, and clusters are kept apart.
 #[test]
 fn what_is_in_a_bucket() {
     let object = |name: &str, bytes| Object {
@@ -396,7 +395,7 @@ fn what_is_in_a_bucket() {
     assert_eq!(own.objects().collect::<Vec<_>>(), [range(3, 4)]);
 }
 
-/// A new leader learns from a few objects what it would learn from all.
+/// A new leader gets the same frontier from a partial listing as from a full one.
 #[tokio::test]
 async fn frontier_is_found() {
     let bucket = Memory::new();

@@ -1,4 +1,4 @@
-//! What the surroundings say of a store: the variables and the file that Amazon's own tools read.
+//! Settings from the environment: the variables and the credentials file that Amazon's tools read.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use super::read_text;
 use crate::Error;
 
-/// Variables of the process, or of a test.
+/// The environment variables of the process or of a test.
 #[derive(Clone, Default)]
 pub(crate) struct Environment(BTreeMap<String, String>);
 
 impl Environment {
-    /// What is no text is no setting.
+    /// Reads the process environment, ignoring variables that are not UTF-8.
     pub(crate) fn system() -> Self {
         let variables = std::env::vars_os();
         let texts = variables.filter_map(|(name, value)| {
@@ -31,14 +31,14 @@ impl Environment {
         )
     }
 
-    /// The first of these that says something.
+    /// Returns the first of these variables that is set and not empty.
     pub(super) fn get(&self, names: &[&str]) -> Option<String> {
         let mut values = names.iter().filter_map(|name| self.0.get(*name));
         values.find(|value| !value.is_empty()).cloned()
     }
 
-    /// Puts variables into a JSON text, `$NAME` and `${NAME}`, as rqlite does; one that there is not is empty. Inside of a string, a
-    /// value stays what it is whatever is in it.
+    /// Expands `$NAME` and `${NAME}` in a JSON document, as rqlite does. An unset variable expands to nothing. Inside a
+    /// JSON string, the value is escaped.
     pub(super) fn expand(&self, text: &str) -> String {
         let mut expanded = String::with_capacity(text.len());
         let mut is_string = false;
@@ -78,7 +78,7 @@ impl Environment {
     }
 }
 
-/// The name that follows a dollar sign, and what comes after it.
+/// Splits the text after a dollar sign into the variable name and the rest.
 fn variable(text: &str) -> Option<(&str, &str)> {
     let is_letter = |c: char| c == '_' || c.is_ascii_alphanumeric();
     let (name, rest) = match text.strip_prefix('{') {
@@ -89,27 +89,27 @@ fn variable(text: &str) -> Option<(&str, &str)> {
     is_name.then_some((name, rest))
 }
 
-/// Who one is to a store.
+/// Access keys for an object store.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Keys {
     pub(crate) id: String,
     pub(crate) secret: String,
-    /// Comes with keys that hold for some hours.
+    /// The session token of temporary keys.
     pub(crate) session: Option<String>,
 }
 
-/// They are secrets.
+/// Omits the keys, which are secret.
 impl fmt::Debug for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Keys(…)")
     }
 }
 
-/// Where keys are.
+/// The source of access keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Source {
     Known(Keys),
-    /// They are read for every request, because others replace them.
+    /// A credentials file. It is read for every request, because other programs rotate the keys.
     File {
         path: PathBuf,
         profile: String,
@@ -117,7 +117,7 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    /// The keys that a configuration has, or else those of the surroundings.
+    /// Returns the configured keys, or else those from the environment.
     pub(super) fn find(
         id: Option<String>,
         secret: Option<String>,
@@ -167,7 +167,7 @@ impl Source {
         }
     }
 
-    /// The keys as they are now.
+    /// Returns the current keys.
     pub(crate) fn keys(&self) -> Result<Keys, Error> {
         let (path, profile) = match self {
             Self::Known(keys) => return Ok(keys.clone()),
@@ -180,7 +180,7 @@ impl Source {
     }
 }
 
-/// The keys of a profile: lines `name = value` below `[profile]`.
+/// Parses the keys of a profile from the `name = value` lines under `[profile]`.
 fn keys_in(text: &str, profile: &str) -> Option<Keys> {
     let mut is_inside = false;
     let mut values = BTreeMap::new();
@@ -207,7 +207,7 @@ mod tests {
 
     use super::*;
 
-    /// A value with a quotation mark in it does not end the string that it stands in.
+    /// A quotation mark in a value does not end the enclosing string.
     #[test]
     fn variables() {
         let variables = [("A", "1"), ("B_2", "x\"y\\"), ("EMPTY", "")];
@@ -223,7 +223,7 @@ mod tests {
         }
     }
 
-    /// What is in the file counts, and nothing of it shows.
+    /// Keys are read from the credentials file and the environment, and `Debug` does not reveal them.
     #[test]
     fn keys_from_everywhere() {
         let folder = tempfile::tempdir().unwrap();

@@ -105,7 +105,7 @@ fn common(sub: &mut Fields, keys: &[&'static str]) -> Result<Draft, Error> {
     Ok(draft)
 }
 
-/// rqlite's one file becomes a folder with its name.
+/// Where rqlite writes one file, this uses a directory with the same name.
 fn file(sub: &mut Fields) -> Result<Location, Error> {
     let (folder, name) = (sub.needed("dir")?, sub.text("name")?.unwrap_or_default());
     if !Path::new(&folder).is_absolute() {
@@ -114,9 +114,9 @@ fn file(sub: &mut Fields) -> Result<Location, Error> {
     Ok(Location::Folder(Path::new(&folder).join(name)))
 }
 
-/// The settings that were not looked at yet.
+/// The settings that have not been consumed yet.
 struct Fields {
-    /// What stands before their names in errors.
+    /// The prefix of their names in error messages.
     prefix: &'static str,
     rest: Map<String, Value>,
 }
@@ -136,7 +136,7 @@ impl Fields {
         Error::setting(format!("{}{name}", self.prefix), why)
     }
 
-    /// Says where a setting stands of which something is wrong.
+    /// Adds the prefix to the setting that an error names.
     fn named<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
         result.map_err(|error| match error {
             Error::Setting { field, why } => self.wrong(&field, why),
@@ -148,7 +148,7 @@ impl Fields {
         self.rest.remove(name).filter(|value| !value.is_null())
     }
 
-    /// One that is empty is none: that is what a variable leaves that is not there.
+    /// Takes a string setting. An empty string counts as absent, because an unset variable expands to one.
     fn text(&mut self, name: &str) -> Result<Option<String>, Error> {
         match self.take(name) {
             None => Ok(None),
@@ -170,7 +170,7 @@ impl Fields {
         }
     }
 
-    /// A text, or a number of nanoseconds.
+    /// Takes a duration, given as a string or a number of nanoseconds.
     fn duration(&mut self, name: &str) -> Result<Option<std::time::Duration>, Error> {
         let text = match self.take(name) {
             None => return Ok(None),

@@ -1,9 +1,10 @@
-//! The location, frequency and retention of backups, as users write them:
+//! Backup configuration: the location, frequency and retention of backups. It is given as:
 //!
 //! - a URL (`s3://`, `gs://`, `az://`, `file://`) or the path of a directory ([`url`])
 //! - a settings file in rqlite's format ([`json`])
 //!
-//! Missing settings are taken from the variables that the cloud providers' tools read. `Debug` output never shows secrets.
+//! Missing settings are taken from the variables that the cloud providers' tools read. `Debug` output never shows
+//! secrets.
 
 mod credentials;
 mod draft;
@@ -27,33 +28,34 @@ use crate::bucket::{Bucket, Folder, S3};
 use crate::http::Proxies;
 use crate::{Cluster, Codec, Error, Key};
 
-/// How old the newest thing may be that is not put away yet, if nothing else is said.
+/// The default of [`Config::delay`].
 const DELAY: Duration = Duration::from_secs(10);
-/// How much log there is from one snapshot to the next, if nothing else is said.
+/// The default of [`Config::snapshot_log_bytes`].
 const SNAPSHOT_LOG_BYTES: u64 = 64 << 20;
 
-/// Where a backup goes, how often, and how long it is kept.
+/// The location, frequency and retention of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Config {
-    /// Where objects go.
+    /// The storage location.
     pub place: Location,
-    /// At most so much of the newest writes is not there yet.
+    /// The maximum time before a committed write is uploaded (the recovery point objective).
     pub delay: Duration,
-    /// How far back every moment can be brought back. Nothing is ever deleted without it.
+    /// The retention period for point-in-time recovery. If it is `None`, nothing is ever deleted.
     pub keep: Option<Duration>,
-    /// The file with the secret that encrypts everything.
+    /// The file that contains the encryption secret.
     pub key_file: Option<PathBuf>,
     /// Whether objects are compressed.
     pub compress: bool,
-    /// A new snapshot is due when the log since the last one has so many bytes, and a quarter of what the snapshots have.
+    /// A new snapshot is due when the log since the last one reaches both this size and a quarter of the snapshots'
+    /// size.
     pub snapshot_log_bytes: u64,
 }
 
-/// Where objects are.
+/// The storage location of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Location {
-    /// Files in a folder.
+    /// A file system directory.
     Folder(PathBuf),
     /// An object store.
     Store(Store),
@@ -62,28 +64,28 @@ pub enum Location {
 /// A bucket in S3 or Google Cloud Storage, or a container in Azure Blob Storage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Store {
-    /// The store's address with its scheme; Amazon's if there is none.
+    /// The store's URL, including the scheme. The default is Amazon's.
     pub endpoint: Option<String>,
-    /// Where the bucket is, as the store calls it.
+    /// The bucket's region.
     pub region: String,
     /// The bucket's name.
     pub bucket: String,
-    /// What all names in it begin with, without a slash at its ends. It may be empty.
+    /// The prefix of all keys, without leading or trailing slashes. It may be empty.
     pub path: String,
-    /// Whether the bucket stands in the path of requests and not in the host's name. Without a word it does where the host's name
-    /// could not have it.
+    /// Whether to use path-style instead of virtual-hosted-style requests. By default, path style is used if the bucket
+    /// cannot be part of the host name.
     pub in_path: Option<bool>,
-    /// A file with the certificates to believe, in place of the system's.
+    /// A file of CA certificates that replace those of the system.
     pub trusted: Option<PathBuf>,
     pub(crate) credentials: Box<Credentials>,
     pub(crate) proxies: Box<Proxies>,
 }
 
 impl Config {
-    /// Reads what somebody has written: an address, a folder, or the name of a file with settings.
+    /// Parses a URL, the path of a directory, or the path of a settings file.
     ///
     /// # Errors
-    /// If it cannot be understood, with the name of what is wrong.
+    /// Returns [`Error::Setting`] with the name of the invalid setting.
     pub fn read(text: &str) -> Result<Self, Error> {
         Self::read_with(text, &Environment::system())
     }
@@ -106,7 +108,7 @@ impl Config {
         }
     }
 
-    /// Everything as it is if nothing is said of it.
+    /// Creates a configuration with default settings.
     #[must_use]
     pub fn new(place: Location) -> Self {
         Self {
@@ -119,10 +121,10 @@ impl Config {
         }
     }
 
-    /// The bucket. It is not asked anything yet.
+    /// Opens the bucket without sending a request.
     ///
     /// # Errors
-    /// If its address cannot be one, or there are no certificates to believe.
+    /// Returns [`Error::Setting`] if the location is invalid or no CA certificates can be loaded.
     pub fn open(&self) -> Result<Arc<dyn Bucket>, Error> {
         match &self.place {
             Location::Folder(path) => Ok(Arc::new(Folder::new(path.clone()))),
@@ -130,17 +132,17 @@ impl Config {
         }
     }
 
-    /// What makes and reads the objects of a cluster. It takes some tenths of a second if they are encrypted.
+    /// Creates the codec for a cluster's objects. With encryption, the key derivation takes a few tenths of a second.
     ///
     /// # Errors
-    /// If the secret cannot be read, or is none.
+    /// Returns [`Error::Setting`] if the secret cannot be read or is too short.
     pub fn codec(&self, cluster: Cluster) -> Result<Codec, Error> {
         let key = match &self.key_file {
             None => None,
             Some(path) => {
                 let failed = |why: String| Error::setting(path.display().to_string(), why);
                 let secret = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
-                // Editors and `echo` end what they write with a line break.
+                // Editors and `echo` append a line break.
                 let secret = secret.strip_suffix(b"\n").unwrap_or(&secret);
                 let secret = secret.strip_suffix(b"\r").unwrap_or(secret);
                 let key = Key::new(secret, cluster);
@@ -185,10 +187,10 @@ impl fmt::Display for Store {
     }
 }
 
-/// Reads a length of time: a number and a unit, once or several times, such as `30d` or `1h30m`.
+/// Parses a duration of one or more numbers with units, such as `30d` or `1h30m`.
 ///
 /// # Errors
-/// If it is none, or is 0.
+/// Returns a message if the duration is malformed or zero.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let wrong = || format!("{text:?} is no length of time: expected one like 10s, 5m, 12h or 30d");
     let read = || {
@@ -210,7 +212,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
                 _ => return None,
             };
             let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-            // Ten digits are more than anybody needs, and never too many.
+            // Ten digits suffice in practice and cannot overflow.
             if number.len() > 10 || whole.len() + fraction.len() == 0 {
                 return None;
             }

@@ -1,4 +1,4 @@
-//! What people write, and what they are told if it is wrong.
+//! Tests of configuration parsing and its error messages.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use super::*;
@@ -63,7 +63,7 @@ fn addresses() {
     }
 }
 
-/// Every complaint says which setting is wrong.
+/// Every error names the invalid setting.
 #[test]
 fn wrong_addresses() {
     for (text, said) in [
@@ -124,7 +124,7 @@ fn wrong_addresses() {
     );
 }
 
-/// As in rqlite's documentation.
+/// The settings from rqlite's documentation are accepted.
 #[test]
 fn settings_of_rqlite() {
     let config = json(
@@ -291,7 +291,7 @@ fn durations() {
     }
 }
 
-/// The line break that an editor leaves is no part of a secret.
+/// A trailing line break is not part of the secret.
 #[test]
 fn secrets() {
     let folder = tempfile::tempdir().unwrap();
@@ -303,7 +303,7 @@ fn secrets() {
     std::fs::write(&path, "short\n").unwrap();
     let complaint = config.codec(Cluster(1)).unwrap_err().to_string();
     assert!(complaint.contains("8 characters"), "{complaint}");
-    // An object that was encrypted with this passphrase once is read for ever.
+    // An object that an earlier release encrypted with this passphrase must stay readable.
     let object = include_bytes!("../../testdata/part-1-encrypted");
     let cluster = Cluster(0xfe);
     std::fs::write(&path, "correct horse\r\n").unwrap();

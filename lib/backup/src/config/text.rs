@@ -1,4 +1,4 @@
-//! Reads text files as editors save them.
+//! Text file decoding for the encodings that editors write.
 
 use std::io;
 use std::path::Path;

@@ -18,7 +18,7 @@ pub(super) fn read(text: &str, environment: &Environment) -> Result<Option<Locat
     let wrong = |why: &str| Error::setting(format!("{scheme}://"), why);
     match scheme {
         "file" => {
-            // A host in front would be another computer's.
+            // Any other host would refer to another machine.
             let path = rest.strip_prefix("localhost").unwrap_or(rest);
             if !path.starts_with('/') {
                 return Err(wrong("must be followed by an absolute path"));

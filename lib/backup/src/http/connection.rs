@@ -20,12 +20,12 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Body, Fault, INACTIVITY_TIMEOUT, Response};
 
-/// The end of an upload waits in network buffers, where its progress is invisible. The response timeout is extended by the time
-/// that up to `BUFFERED_BYTES` take at `SLOW_BYTES_PER_SECOND`.
+/// The end of an upload waits in network buffers, where its progress is invisible. The response timeout is therefore
+/// extended by the time needed to send up to `BUFFERED_BYTES` at `SLOW_BYTES_PER_SECOND`.
 const BUFFERED_BYTES: u64 = 256 << 10;
 const SLOW_BYTES_PER_SECOND: u64 = 32 << 10;
 
-/// Dropping it closes the socket, even if a write is blocked.
+/// An HTTP connection. Dropping it closes the socket, even if a write is blocked.
 #[derive(Debug)]
 pub(super) struct Connection {
     sender: SendRequest<Body>,

@@ -1,4 +1,4 @@
-//! Silent and slow servers. Each test plays the server and advances the clock itself.
+//! Tests with silent and slow servers. Each test acts as the server and advances the clock itself.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::net::SocketAddr;
@@ -65,7 +65,7 @@ async fn advance(duration: Duration) {
     }
 }
 
-/// The error of a request that must fail within `limit` of simulated time.
+/// Returns the error of a request that must fail within `limit` of simulated time.
 async fn failure(pending: Pending, limit: Duration) -> String {
     advance(limit + 3 * SECOND).await;
     assert!(pending.is_finished());
@@ -171,7 +171,7 @@ async fn long_idle_connection_is_not_reused() {
     assert_eq!(first.read(&mut [0]).await.unwrap(), 0);
 }
 
-/// A caller's own timeout, as webhooks have one, must not leave the connection in the pool.
+/// A request that the caller cancels, as webhooks do on timeout, must not leave its connection in the pool.
 #[tokio::test]
 async fn cancellation_closes_the_connection() {
     let (listener, client) = (listen(), client());
@@ -247,7 +247,7 @@ async fn oversized_response() {
     assert_eq!(error, "the response is larger than 100 bytes");
 }
 
-/// As in a container image that holds only the program.
+/// The system has no root certificates, as in a container image that holds only the program.
 #[test]
 fn a_system_without_authorities() {
     let error = trusting(Vec::new()).unwrap_err().to_string();

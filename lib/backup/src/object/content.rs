@@ -1,4 +1,4 @@
-//! What stands in objects: entries of the log, and what is said of a snapshot as a whole.
+//! Encoding of object contents: log entries and snapshot summaries.
 
 use bytes::Bytes;
 
@@ -6,31 +6,31 @@ use super::writer::Writer;
 use crate::name::LogRange;
 use crate::{Error, Link, LogObject, Origin, Time};
 
-/// An entry of the log, as it stands there, and when it was committed.
+/// A log entry with its commit time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its place in the log.
+    /// The entry's log index.
     pub index: u64,
-    /// The term in which it was made.
+    /// The term in which the entry was created.
     pub term: u64,
-    /// What its payload is; the log's own business.
+    /// The payload type, which is opaque to this crate.
     pub kind: u8,
-    /// When a node has learnt that it is committed.
+    /// When a node learned that the entry was committed.
     pub time: Time,
-    /// What is in it.
+    /// The entry's payload.
     pub payload: Bytes,
 }
 
-/// What is said of a snapshot as a whole.
+/// Metadata of a snapshot, stored in its end object.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// The term of the entry with the snapshot's index.
+    /// The term of the entry at the snapshot's index.
     pub term: u64,
-    /// How long all parts are together.
+    /// The total size of all parts in bytes.
     pub bytes: u64,
-    /// The databases in it, and their lengths in bytes.
+    /// The names of the databases and their sizes in bytes.
     pub databases: Vec<(String, u64)>,
-    /// Whatever else a node needs.
+    /// Additional data for the node, opaque to this crate.
     pub more: Bytes,
 }
 
@@ -89,7 +89,7 @@ pub(super) fn read_summary(content: &Bytes) -> Option<Summary> {
         bytes: rest.number()?,
         ..Summary::default()
     };
-    // Each is looked for before there is room for it.
+    // The count is untrusted, so don't preallocate.
     for _ in 0..rest.number()? {
         let name = String::from_utf8(rest.bytes()?.to_vec()).ok()?;
         summary.databases.push((name, rest.number()?));
@@ -99,13 +99,13 @@ pub(super) fn read_summary(content: &Bytes) -> Option<Summary> {
 }
 
 fn write_bytes(writer: &mut Writer<'_>, bytes: &[u8]) -> Result<(), Error> {
-    // What is longer does not fit anyway.
+    // Anything longer exceeds the object size limit anyway.
     let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
     writer.write(&length.to_le_bytes())?;
     writer.write(bytes)
 }
 
-/// What is still to be read.
+/// The unread bytes of an object's content.
 struct Cursor(Bytes);
 
 impl Cursor {

@@ -1,16 +1,16 @@
-//! What an object begins with.
+//! The object header.
 
 use crate::{Error, Key, Name};
 
 pub(crate) const MAGIC: &[u8; 8] = b"FERRBKUP";
-/// The first format version, which snapshots still have.
+/// The first format version, which snapshots still use.
 pub(crate) const FIRST_VERSION: u32 = 1;
-/// The version of log objects that name what they follow.
+/// The format version of log objects that record their origin.
 pub(crate) const CHAINED_VERSION: u32 = 2;
-/// Bytes before the name.
+/// Number of header bytes before the name.
 const FIXED: usize = 44;
 
-/// What is in an object.
+/// The type of an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Kind {
@@ -19,7 +19,7 @@ pub(crate) enum Kind {
     End = 3,
 }
 
-/// The header of an object, its CRC included. If it is encrypted, it has the key's mark and a salt.
+/// Encodes a header, including its CRC. The header of an encrypted object contains the key's fingerprint and a salt.
 pub(crate) fn write(
     kind: Kind,
     version: u32,
@@ -32,7 +32,7 @@ pub(crate) fn write(
     header.extend_from_slice(&crc32fast::hash(&header).to_le_bytes());
     header.push(kind as u8);
     header.push(u8::from(encryption.is_some()));
-    // Names of this crate are far shorter.
+    // This crate's names are far shorter than the limit.
     let length = u16::try_from(name.len()).unwrap_or(u16::MAX);
     header.extend_from_slice(&length.to_le_bytes());
     let (fingerprint, salt) =
@@ -44,8 +44,7 @@ pub(crate) fn write(
     header
 }
 
-/// Takes the header off an object, after it was found to be the one that this object has to have. Returns the version, the
-/// header and the rest.
+/// Checks that an object has the expected header. Returns the format version, the header and the remaining bytes.
 pub(crate) fn read<'a>(
     kind: Kind,
     name: Name,
@@ -86,7 +85,7 @@ pub(crate) fn read<'a>(
     let is_encrypted = fields.get(17) == Some(&1);
     let wrong = match key {
         None if is_encrypted => Some("encrypted, and its key is needed"),
-        // Anybody may have written it, so whoever has a key does not take it.
+        // An unencrypted object is not authenticated, so a reader with a key rejects it.
         Some(_) if !is_encrypted => Some("not encrypted: read it without a key"),
         Some(key) if fields.get(36..FIXED) != Some(&key.fingerprint()[..]) => {
             Some("encrypted with another key")

@@ -1,4 +1,4 @@
-//! The secret that encrypts a backup, and the keys that are made of it.
+//! Encryption keys and their derivation from a secret.
 
 use std::fmt;
 
@@ -8,14 +8,15 @@ use chacha20poly1305::{ChaCha20Poly1305, KeyInit};
 use crate::mac::mac;
 use crate::{Cluster, Error};
 
-/// The key of a cluster's backup.
+/// The encryption key of a cluster's backup.
 ///
-/// It is made of a secret of any kind, a long random one or a passphrase, in a way that takes time and 64 MiB of memory, so that a
-/// passphrase is not soon found by trying. The number of the cluster goes into it: the same passphrase gives each another key.
+/// It is derived from a random secret or a passphrase. The derivation is deliberately slow and needs 64 MiB of memory,
+/// to resist brute-force attacks. The cluster id is the salt, so the same passphrase gives each cluster a different
+/// key.
 #[derive(Clone)]
 pub struct Key(pub(super) [u8; 32]);
 
-/// It is a secret.
+/// Omits the key material.
 impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Key(…)")
@@ -23,10 +24,10 @@ impl fmt::Debug for Key {
 }
 
 impl Key {
-    /// The key that a secret gives for the backups of a cluster. It takes some tenths of a second.
+    /// Derives the key for a cluster's backups from a secret. This takes a few hundred milliseconds.
     ///
     /// # Errors
-    /// If the secret is too short to be one.
+    /// Returns [`Error::Setting`] if the secret is too short.
     pub fn new(secret: &[u8], cluster: Cluster) -> Result<Self, Error> {
         const MIN_SECRET_BYTES: usize = 8;
         if secret.len() < MIN_SECRET_BYTES {
@@ -43,13 +44,13 @@ impl Key {
         Ok(Self(key))
     }
 
-    /// Tells keys apart without telling anything about them.
+    /// Returns a fingerprint that identifies the key without revealing it.
     pub(crate) fn fingerprint(&self) -> [u8; 8] {
         let fingerprint = mac(&self.0, &[b"mark"]);
         fingerprint.first_chunk().copied().unwrap_or_default()
     }
 
-    /// The cipher of the object with this header, which nothing else is encrypted with.
+    /// Returns the cipher for the object with this header. Each object has its own key.
     pub(crate) fn cipher(&self, header: &[u8]) -> ChaCha20Poly1305 {
         ChaCha20Poly1305::new(&mac(&self.0, &[b"object", header]).into())
     }

@@ -1,19 +1,19 @@
-//! The bytes of objects: entries of the log, parts of snapshots, and what makes a snapshot complete.
+//! The object codec, for log objects, snapshot parts and end objects.
 //!
 //! ```text
-//! header   magic, version │ what it is │ salt, fingerprint of the key │ its own name │ CRC
-//! block    lengths, flags │ the bytes, or an LZ4 block of them, encrypted or not │ CRC, or the cipher's tag
+//! header   magic, version │ type │ salt, key fingerprint │ name │ CRC
+//! block    lengths, flags │ data, optionally LZ4-compressed and encrypted │ CRC or authentication tag
 //! …
-//! block    the last one says that it is
+//! block    flagged as the last
 //! ```
 //!
-//! An object carries its own name, and every block its number, so that nothing is taken for something else: an object under another's
-//! name, a block of another object, or an object whose end is missing. With a key that holds against somebody who may change the
-//! bucket: each object has a key of its own, made of the secret and the whole header, and the cipher's tag covers all of a block. What
-//! the names say, log indexes, times and lengths, is not hidden.
+//! Each object contains its own name, and each block's checksum covers the block number. This detects renamed objects,
+//! blocks from other objects and truncation. With encryption, it also holds against an attacker with write access to
+//! the bucket: each object's key is derived from the secret and the whole header, and the authentication tag covers the
+//! whole block. Log indexes, times and sizes are not hidden.
 //!
-//! A reader has one block in memory besides what it has read, and takes nothing for granted that it was not shown. The bytes are
-//! in `docs/formats-backup.md`.
+//! A reader holds one block in memory in addition to the decoded content, and validates all input.
+//! `docs/formats-backup.md` specifies the format.
 
 mod content;
 mod header;
@@ -35,19 +35,19 @@ use header::{CHAINED_VERSION, FIRST_VERSION, Kind};
 use reader::read;
 use writer::Writer;
 
-/// More than anybody puts into one object, in bytes before it is compressed. Some megabytes are a good size.
+/// Maximum uncompressed size of an object's content. A few megabytes is a good size.
 pub const MAX_CONTENT_BYTES: usize = 64 << 20;
 
-/// An object that is ready to be put away.
+/// An object that is ready for upload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodedObject {
-    /// Its name in the bucket.
+    /// The object's name in the bucket.
     pub name: String,
-    /// What is in it.
+    /// The encoded bytes.
     pub bytes: Bytes,
 }
 
-/// Makes objects and reads them: compressed, checked, and encrypted where there is a key.
+/// Encodes and decodes objects, with compression, checksums and optional encryption.
 #[derive(Debug, Clone, Default)]
 pub struct Codec {
     key: Option<Key>,
@@ -55,7 +55,7 @@ pub struct Codec {
 }
 
 impl Codec {
-    /// Without a key it makes objects that everybody can read, and reads only such.
+    /// Creates a codec. Without a key, it writes and reads only unencrypted objects.
     #[must_use]
     pub fn new(key: Option<Key>) -> Self {
         Self {
@@ -64,25 +64,26 @@ impl Codec {
         }
     }
 
-    /// Leaves objects as large as they are. It reads them in any case.
+    /// Disables compression when encoding. Compressed objects can still be read.
     #[must_use]
     pub fn without_compression(mut self) -> Self {
         self.is_plain = true;
         self
     }
 
-    /// Entries of a cluster's log, in order and without a gap, in format 1, which does not name what they follow.
+    /// Encodes consecutive log entries in format 1, which does not record their origin.
     ///
     /// # Errors
-    /// If they are not, or are none, more than [`MAX_ENTRIES`], or too large for one object.
+    /// Returns [`Error::Unfit`] if `entries` is empty, is not consecutive, has more than [`MAX_ENTRIES`] entries, or is
+    /// too large for one object.
     pub fn log(&self, cluster: Cluster, entries: &[Entry]) -> Result<EncodedObject, Error> {
         self.write_log(cluster, None, entries)
     }
 
-    /// The same in format 2, which names what the entries follow.
+    /// Encodes consecutive log entries in format 2, which records their origin.
     ///
     /// # Errors
-    /// As [`log`](Self::log), or if the first entry does not follow `origin`.
+    /// Fails like [`log`](Self::log), and also if the first entry does not follow `origin`.
     pub fn chained_log(
         &self,
         cluster: Cluster,
@@ -127,28 +128,29 @@ impl Codec {
         writer.finish()
     }
 
-    /// The entries in an object of the log.
+    /// Decodes the entries of a log object.
     ///
     /// # Errors
-    /// If it is damaged, or is encrypted with another key.
+    /// Returns [`Error::Damaged`] if the object is corrupt, and [`Error::Locked`] if the codec's key does not match it.
+    /// Also fails if its format is too new.
     pub fn read_log(&self, name: &LogRange, bytes: &[u8]) -> Result<Vec<Entry>, Error> {
         Ok(self.read_log_object(name, bytes)?.entries)
     }
 
-    /// The entries in an object of the log, and what they follow.
+    /// Decodes the entries of a log object and their origin.
     ///
     /// # Errors
-    /// As [`read_log`](Self::read_log).
+    /// Fails like [`read_log`](Self::read_log).
     pub fn read_log_object(&self, name: &LogRange, bytes: &[u8]) -> Result<LogObject, Error> {
         let (version, content) = read(self, Kind::Log, Name::Log(*name), bytes)?;
         let object = content::read_log(name, version >= CHAINED_VERSION, &content);
         object.ok_or_else(|| damaged(Name::Log(*name)))
     }
 
-    /// A part of a snapshot: as much of its bytes as the caller likes.
+    /// Encodes one part of a snapshot. The caller chooses the size of the parts.
     ///
     /// # Errors
-    /// If that is too much for one object.
+    /// Returns [`Error::Unfit`] if `bytes` is too large for one object.
     pub fn part(
         &self,
         snapshot: &Snapshot,
@@ -166,37 +168,37 @@ impl Codec {
         writer.finish()
     }
 
-    /// The bytes of a part of a snapshot.
+    /// Decodes one part of a snapshot.
     ///
     /// # Errors
-    /// As [`read_log`](Self::read_log).
+    /// Fails like [`read_log`](Self::read_log).
     pub fn read_part(&self, name: &Part, bytes: &[u8]) -> Result<Bytes, Error> {
         Ok(read(self, Kind::Part, Name::Part(*name), bytes)?.1)
     }
 
-    /// The object that makes a snapshot complete. It is put away when all parts are.
+    /// Encodes the end object, which completes a snapshot. Upload it after all parts.
     ///
     /// # Errors
-    /// If a database has an impossible name, or the summary is too large.
+    /// Returns [`Error::Unfit`] if the summary is too large.
     pub fn end(&self, end: &End, summary: &Summary) -> Result<EncodedObject, Error> {
         let mut writer = Writer::begin(self, Kind::End, FIRST_VERSION, Name::End(*end))?;
         content::write_summary(&mut writer, summary)?;
         writer.finish()
     }
 
-    /// What is said of a snapshot as a whole.
+    /// Decodes the summary in an end object.
     ///
     /// # Errors
-    /// As [`read_log`](Self::read_log).
+    /// Fails like [`read_log`](Self::read_log).
     pub fn read_end(&self, name: &End, bytes: &[u8]) -> Result<Summary, Error> {
         let (_, content) = read(self, Kind::End, Name::End(*name), bytes)?;
         content::read_summary(&content).ok_or_else(|| damaged(Name::End(*name)))
     }
 
-    /// Checks an object of whatever kind from its first byte to its last.
+    /// Verifies a whole object of any type.
     ///
     /// # Errors
-    /// As [`read_log`](Self::read_log).
+    /// Fails like [`read_log`](Self::read_log).
     pub fn verify(&self, name: &Name, bytes: &[u8]) -> Result<(), Error> {
         match name {
             Name::Log(name) => self.read_log(name, bytes).map(drop),
@@ -206,7 +208,7 @@ impl Codec {
     }
 }
 
-/// Its checksums are right, and yet it is not what its name says.
+/// Returns the error for an object whose checksums are valid but whose content does not match its name.
 fn damaged(name: Name) -> Error {
     Error::Damaged {
         name: name.to_string(),

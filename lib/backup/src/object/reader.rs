@@ -1,4 +1,4 @@
-//! Reads an object, block by block.
+//! Object decoding, block by block.
 
 use bytes::Bytes;
 use chacha20poly1305::AeadInPlace;
@@ -8,7 +8,7 @@ use super::writer::{HEAD_BYTES, IS_COMPRESSED, IS_LAST, MAX_BLOCK_BYTES, Seal};
 use super::{Codec, MAX_CONTENT_BYTES};
 use crate::{Error, Name};
 
-/// The format version, and what was written into an object. Nothing of it is returned unless all of it is there and right.
+/// Returns an object's format version and content. Fails unless the whole object is valid.
 pub(super) fn read(
     codec: &Codec,
     kind: Kind,
@@ -42,13 +42,13 @@ pub(super) fn read(
 
 struct Block<'a> {
     flags: u8,
-    /// How many bytes were written.
+    /// The uncompressed length.
     length: usize,
     stored: std::borrow::Cow<'a, [u8]>,
 }
 
 impl<'a> Block<'a> {
-    /// Takes the next block off the rest of an object, if it is the one that was written there.
+    /// Splits the next block off `rest`. Returns `None` if the block is truncated or fails verification.
     fn next(seal: &Seal, number: u64, rest: &mut &'a [u8]) -> Option<Self> {
         let object: &'a [u8] = rest;
         let (head, after) = object.split_first_chunk::<HEAD_BYTES>()?;

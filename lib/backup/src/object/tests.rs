@@ -1,4 +1,4 @@
-//! What is read is what was written, or it is said that it is not.
+//! Tests of the object codec: round trips and corruption detection.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use super::*;
@@ -47,7 +47,7 @@ fn part_name(piece: &EncodedObject) -> Part {
     })
 }
 
-/// Lengths around the ends of blocks, with bytes that can be compressed and bytes that cannot.
+/// Covers lengths around block boundaries, with compressible and incompressible data.
 #[test]
 fn round_trip() {
     let block = 256 << 10;
@@ -73,7 +73,7 @@ fn round_trip() {
 #[test]
 fn entries_and_summaries() {
     let codec = locked(1);
-    // The clock has gone back between them.
+    // The clock was set back between the entries.
     let mut entries = vec![entry(9, b"one"), entry(10, b""), entry(11, &[5; 100_000])];
     entries[0].time = Time::from_micros(99_000);
     let piece = codec.log(CLUSTER, &entries).unwrap();
@@ -107,7 +107,7 @@ fn entries_and_summaries() {
     assert_eq!(codec.read_end(&end, &piece.bytes).unwrap(), summary);
 }
 
-/// Whatever bit turns around, and wherever an object ends too early, it is said.
+/// Every bit flip and every truncation is detected.
 #[test]
 fn damage() {
     for codec in [Codec::default(), locked(1)] {
@@ -128,7 +128,7 @@ fn damage() {
     }
 }
 
-/// Nothing is taken for something else: not an object under another's name, and no block of one in another.
+/// Renamed objects and misplaced blocks are detected.
 #[test]
 fn mixed_up() {
     let content = vec![1; 600 << 10];
@@ -138,13 +138,13 @@ fn mixed_up() {
         let other = codec.part(&snapshot(2), 0, &content).unwrap();
         let name = part_name(&one);
         codec.read_part(&name, &other.bytes).unwrap_err();
-        // The first block of the other, which has the same bytes in it.
+        // Substitute the other object's first block, which has the same content.
         let header = 44 + one.name.len() + 4;
         let block = 9 + (256 << 10) + if codec.key.is_some() { 16 } else { 4 };
         let mut mixed = one.bytes.to_vec();
         mixed[header..header + block].copy_from_slice(&other.bytes[header..header + block]);
         codec.read_part(&name, &mixed).unwrap_err();
-        // Its own blocks in another order, and one of them left out.
+        // Reorder the blocks, then omit one.
         let mut mixed = one.bytes.to_vec();
         mixed[header..header + 2 * block].rotate_left(block);
         codec.read_part(&name, &mixed).unwrap_err();
@@ -170,7 +170,7 @@ fn keys() {
         assert!(error.to_string().contains(why), "{error}");
         assert_eq!(error.lost(), Some(Name::Log(name)));
     }
-    // Two objects with the same content have nothing in common that would tell.
+    // Equal content must not produce equal ciphertext.
     let again = locked(1).log(CLUSTER, &[entry(1, b"hush hush")]).unwrap();
     assert_ne!(again.bytes, secret.bytes);
 }
@@ -187,7 +187,7 @@ fn newer_versions() {
     assert!(error.to_string().contains("has format 3"), "{error}");
 }
 
-/// What was written once is read for ever.
+/// Log objects of format 1 stay readable.
 #[test]
 fn written_by_the_first_version() {
     let object = include_bytes!("../../testdata/log-1");

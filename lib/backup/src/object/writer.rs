@@ -1,4 +1,4 @@
-//! Writes an object, block by block.
+//! Object encoding, block by block.
 
 use bytes::Bytes;
 use chacha20poly1305::{AeadInPlace, ChaCha20Poly1305};
@@ -7,19 +7,19 @@ use super::header::{self, Kind};
 use super::{Codec, EncodedObject, MAX_CONTENT_BYTES, unfit};
 use crate::{Error, Name};
 
-/// Bytes of a block before it is compressed. A reader takes up to [`MAX_BLOCK_BYTES`].
+/// Uncompressed size of a block. Readers accept up to [`MAX_BLOCK_BYTES`].
 const BLOCK_BYTES: usize = 256 << 10;
-/// More than any block has.
+/// Maximum block size that readers accept.
 pub(super) const MAX_BLOCK_BYTES: usize = 1 << 20;
-/// Bytes in front of a block.
+/// Size of a block header.
 pub(super) const HEAD_BYTES: usize = 9;
-/// Flags of a block.
+/// Block flags.
 pub(super) const IS_COMPRESSED: u8 = 1;
 pub(super) const IS_LAST: u8 = 2;
 
-/// What stands behind a block: proof that it is the one that was written there.
+/// How blocks are verified: by a CRC or an authentication tag that follows each block.
 pub(super) enum Seal {
-    /// The CRC of the header, with which each block's begins.
+    /// The header's CRC, which seeds each block's CRC.
     Sum(u32),
     Cipher(Box<ChaCha20Poly1305>),
 }
@@ -29,23 +29,23 @@ pub(super) struct Writer<'a> {
     name: Name,
     seal: Seal,
     object: Vec<u8>,
-    /// What is not in a block yet.
+    /// Content buffered for the next block.
     block: Vec<u8>,
     number: u64,
-    /// How much was written.
+    /// Total content bytes written.
     length: usize,
 }
 
 impl Seal {
     pub(super) fn of(codec: &Codec, header: &[u8]) -> Self {
         match &codec.key {
-            // The header's own: one over all of it would be the same for every header.
+            // Use the stored CRC. A CRC over the header including its CRC would be the same for every header.
             None => Self::Sum(header.last_chunk().copied().map_or(0, u32::from_le_bytes)),
             Some(key) => Self::Cipher(Box::new(key.cipher(header))),
         }
     }
 
-    /// What proves a block that is not encrypted.
+    /// Returns the checksum of an unencrypted block.
     pub(super) fn sum(seed: u32, number: u64, head: &[u8], stored: &[u8]) -> [u8; 4] {
         let mut sum = crc32fast::Hasher::new();
         for bytes in [&seed.to_le_bytes(), &number.to_le_bytes()[..], head, stored] {
@@ -54,7 +54,7 @@ impl Seal {
         sum.finalize().to_le_bytes()
     }
 
-    /// No two blocks of an object have the same.
+    /// Returns a block's nonce, which is unique within its object.
     pub(super) fn nonce(number: u64) -> [u8; 12] {
         let mut nonce = [0; 12];
         for (byte, new) in nonce.iter_mut().zip(number.to_le_bytes()) {
@@ -98,7 +98,7 @@ impl<'a> Writer<'a> {
             return Err(unfit(self.name, "it is too large for one object"));
         }
         while !bytes.is_empty() {
-            // A full block waits for the next byte: it may be the last.
+            // Keep a full block until more data arrives, because it may be the last block.
             if self.block.len() == BLOCK_BYTES {
                 self.end_block(0)?;
             }

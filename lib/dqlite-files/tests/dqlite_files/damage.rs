@@ -1,4 +1,4 @@
-//! Logs of every kind, whole and damaged: what comes out is a state that the cluster has had, or an error.
+//! Property tests with intact and corrupt logs. Reading must yield a state that the cluster once had, or an error.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,7 +15,7 @@ use proptest::test_runner::RngSeed;
 
 type State = BTreeMap<&'static str, Vec<u8>>;
 
-/// What a transaction does to one of two databases.
+/// A transaction's effect on one of two databases.
 #[derive(Debug, Clone)]
 enum Change {
     Resize { pages: u32, content: u8 },
@@ -26,9 +26,9 @@ enum Change {
 #[derive(Debug, Clone)]
 struct Log {
     changes: Vec<(bool, Change)>,
-    /// Entries after which a batch ends, and with it perhaps a segment.
+    /// For each entry, whether it ends a batch, and possibly a segment.
     cuts: Vec<bool>,
-    /// How many entries are in a snapshot, and whether its databases have a log beside them.
+    /// The number of entries in the snapshot, and whether its databases have a WAL.
     snapshot: Option<(prop::sample::Index, bool)>,
 }
 
@@ -51,7 +51,7 @@ fn log() -> impl Strategy<Value = Log> {
         })
 }
 
-/// Changes a state, and gives the entry that says so.
+/// Applies a change to `state` and returns the corresponding entry.
 fn apply(state: &mut State, is_first: bool, change: &Change) -> Entry {
     let name = if is_first { "first" } else { "second" };
     let old = state.get(name).cloned().unwrap_or_default();
@@ -91,7 +91,7 @@ fn apply(state: &mut State, is_first: bool, change: &Change) -> Entry {
     Entry::command(1, &Frames::new(name, pages).command())
 }
 
-/// Writes the log's files, and returns the state after every entry, the first of which is before all.
+/// Writes the log's files. Returns the initial state, followed by the state after each entry.
 fn write(log: &Log, directory: &Path) -> Vec<State> {
     let mut state = State::new();
     let mut states = vec![state.clone(), state.clone()];
@@ -125,7 +125,7 @@ fn write(log: &Log, directory: &Path) -> Vec<State> {
         };
         fs::write(directory.join(name), bytes).unwrap();
     }
-    // Before a snapshot is written, all segments so far are closed.
+    // dqlite closes all segments before it writes a snapshot.
     if let Some((entries, has_wal)) = log.snapshot.as_ref().filter(|_| last_closed > 0) {
         let index = 1 + entries.index(last_closed);
         let databases = states[index].iter().map(|(name, main)| {
@@ -152,7 +152,7 @@ fn write(log: &Log, directory: &Path) -> Vec<State> {
     states
 }
 
-/// The last entry's index, and the databases.
+/// Returns the index of the last entry, and the databases.
 fn read(path: &Path) -> Result<(usize, BTreeMap<String, Vec<u8>>), Error> {
     let directory = Directory::open(path)?.unwrap();
     let into = tempfile::tempdir().unwrap();
@@ -185,7 +185,7 @@ fn config() -> ProptestConfig {
 proptest! {
     #![proptest_config(config())]
 
-    /// Protects: every transaction, however the log is cut up.
+    /// No transaction is lost, however the log is split into batches and segments.
     #[test]
     fn a_whole_log_gives_its_last_state(log in log()) {
         let place = tempfile::tempdir().unwrap();
@@ -195,7 +195,7 @@ proptest! {
         prop_assert!(is(&found, &states[last]));
     }
 
-    /// Protects: data of which nobody knows that it is wrong.
+    /// Corruption never yields wrong data silently.
     #[test]
     fn a_damaged_one_gives_a_state_that_was(
         log in log(),

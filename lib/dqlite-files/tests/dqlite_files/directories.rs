@@ -1,4 +1,4 @@
-//! Directories as dqlite leaves them, and as a crash or a bad disk does.
+//! Tests with directories left by a clean shutdown, a crash or a faulty disk.
 
 use std::fs;
 use std::path::Path;
@@ -21,12 +21,12 @@ fn page(byte: u8) -> Vec<u8> {
     vec![byte; PAGE_BYTES]
 }
 
-/// An entry with a transaction.
+/// Returns an entry with one transaction.
 fn entry(database: &str, pages: Vec<(u64, Vec<u8>)>) -> Entry {
     Entry::command(1, &Frames::new(database, pages).command())
 }
 
-/// A transaction that makes a database two pages long.
+/// Returns a transaction that sets a database to two pages.
 fn two_pages(database: &str, byte: u8) -> Entry {
     entry(database, vec![(1, page_one(2, &[byte])), (2, page(byte))])
 }
@@ -35,7 +35,7 @@ fn open(path: &Path) -> Directory {
     Directory::open(path).unwrap().unwrap()
 }
 
-/// The databases of a directory, with what is in them.
+/// Returns the names and contents of a directory's databases.
 fn databases(directory: &Directory) -> Result<Vec<(String, Vec<u8>)>, Error> {
     let into = tempfile::tempdir().unwrap();
     let written = directory.write_databases(into.path())?;
@@ -59,7 +59,7 @@ fn damaged<T: std::fmt::Debug>(result: Result<T, Error>) -> String {
     }
 }
 
-/// Protects: the members, the vote and the databases of a node that was killed.
+/// The members, vote and databases of a killed node are recovered.
 #[test]
 fn a_killed_node() {
     let place = tempfile::tempdir().unwrap();
@@ -103,7 +103,7 @@ fn a_killed_node() {
     assert_eq!(databases(&directory).unwrap(), expected);
 }
 
-/// Protects: databases that shrink, go, and come again.
+/// Databases can shrink, be deleted and be recreated.
 #[test]
 fn sizes_are_those_of_page_one() {
     let place = tempfile::tempdir().unwrap();
@@ -117,7 +117,7 @@ fn sizes_are_those_of_page_one() {
         two_pages("back", 1),
         entry("back", vec![(1, vec![0; PAGE_BYTES])]),
         entry("back", vec![(1, page_one(1, b"new"))]),
-        // Page 1 is often the same as before.
+        // Transactions often leave page 1 unchanged.
         entry("a", vec![(2, page(6))]),
     ]]);
     fs::write(place.path().join("open-1"), log).unwrap();
@@ -128,7 +128,7 @@ fn sizes_are_those_of_page_one() {
     assert_eq!(databases(&open(place.path())).unwrap(), expected);
 }
 
-/// Protects: a log in which a transaction is several commands, and may be given up.
+/// A transaction can span several commands, and can be aborted.
 #[test]
 fn transactions_in_parts() {
     let place = tempfile::tempdir().unwrap();
@@ -158,7 +158,7 @@ fn transactions_in_parts() {
     );
 }
 
-/// Protects: snapshots of all versions, and the entries that count beside them.
+/// Snapshots of all versions are read, together with the entries after them.
 #[test]
 fn snapshots() {
     let main = [page_one(3, b"main"), page(2), page(3)].concat();
@@ -188,7 +188,7 @@ fn snapshots() {
             ("only wal".to_owned(), page_one(1, b"w")),
         ];
 
-        // What ends before the snapshot is not looked at.
+        // Segments that end before the snapshot are not read.
         write("1-3", b"nonsense");
         let directory = open(place.path());
         assert_eq!(
@@ -198,7 +198,7 @@ fn snapshots() {
         assert_eq!(directory.members(), [member(8, Role::Voter)]);
         assert_eq!(databases(&directory).unwrap(), expected);
 
-        // The first two of these entries are in the snapshot already.
+        // The snapshot already covers the first two of these entries.
         let late = entry("a", vec![(2, page(9))]);
         write(
             "9-11",
@@ -218,7 +218,7 @@ fn snapshots() {
     }
 }
 
-/// Protects: the checksum of a compressed snapshot, which comes last.
+/// A compressed snapshot without its trailing checksum is rejected.
 #[test]
 fn a_compressed_snapshot_has_an_end() {
     let place = tempfile::tempdir().unwrap();
@@ -239,7 +239,7 @@ fn a_compressed_snapshot_has_an_end() {
     }
 }
 
-/// Protects: what a message says about a damaged file.
+/// Errors name the file, the offset and what was expected.
 #[test]
 fn errors_say_where() {
     let place = tempfile::tempdir().unwrap();
@@ -266,7 +266,7 @@ fn errors_say_where() {
     write(&[&[2], &sound[1..]].concat());
     assert_eq!(error(), "1-3 0: format 1, not 2");
 
-    // The next ones are seen when databases are written, and leave nothing behind.
+    // The following errors are detected while writing the databases, and leave no files.
     let into = tempfile::tempdir().unwrap();
     let write_databases = |entry: Entry| {
         write(&segment(&[first.clone(), vec![entry]]));
@@ -290,7 +290,7 @@ fn errors_say_where() {
     assert_eq!(fs::read_dir(into.path()).unwrap().count(), 0);
 }
 
-/// Protects: a log that is promised to be whole, from the end of one of its files on.
+/// A torn write is tolerated only at the end of the log, not before another segment's entries.
 #[test]
 fn an_open_segment_is_cut_off_only_at_the_end_of_the_log() {
     let place = tempfile::tempdir().unwrap();
@@ -317,7 +317,7 @@ fn an_open_segment_is_cut_off_only_at_the_end_of_the_log() {
     assert!(error.starts_with("open-1 "), "{error}");
 }
 
-/// Protects: entries that would be taken for others where a snapshot is lost.
+/// If the snapshot is lost, later entries must not be mistaken for the start of the log.
 #[test]
 fn a_log_begins_with_the_members() {
     let place = tempfile::tempdir().unwrap();
@@ -333,7 +333,7 @@ fn a_log_begins_with_the_members() {
     );
 }
 
-/// Protects: a directory that a node of a newer version is using, and one that nobody may start on meanwhile.
+/// A directory that a recent dqlite version has locked is rejected, and an open directory is locked against dqlite.
 #[test]
 fn a_running_node_is_noticed() {
     let place = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Changes as bytes: the types that postcard encodes, in the order of their fields.
+//! The binary encoding of changes. postcard encodes the fields of these types in declaration order.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ struct StoredChanges<'a> {
     index: u64,
     is_last: bool,
     time: u64,
-    /// The tables of all rows.
+    /// The tables that the rows refer to.
     #[serde(borrow)]
     tables: Vec<StoredTable<'a>>,
     changes: Vec<StoredChange<'a>>,
-    // The user's name may follow, which clients from before that do not take.
+    // The user name may follow. Older clients do not accept it.
 }
 
 #[derive(Serialize, Deserialize)]
@@ -142,7 +142,7 @@ pub(super) fn encode(changes: &Changes) -> Result<Bytes, WireError> {
     for (number, change) in &changes.changes {
         let operation = match change {
             Change::Row(row) => {
-                // Rows of a table come together, so the last one is looked at first.
+                // Rows of a table are usually adjacent, so search from the end.
                 let is_it = |known: &&Arc<ChangedTable>| {
                     Arc::ptr_eq(known, &row.table) || **known == row.table
                 };
@@ -250,7 +250,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// The bytes of `docs/client-protocol.md`: nodes of another release, and journals that they have written, have the same.
+    /// The encoding matches `docs/client-protocol.md`. Other releases and their journals depend on it.
     #[test]
     fn the_layout_stays() {
         let table = Arc::new(ChangedTable {
@@ -295,7 +295,7 @@ mod tests {
         for end in 0..bytes.len() {
             assert_eq!(Changes::decode(&bytes[..end]), Err(WireError::Changes));
         }
-        // Who it was comes last.
+        // The user name comes last.
         changes.user = Some("adé".into());
         let named = changes.encode().unwrap();
         let expected = [&expected[..], &[4, b'a', b'd', 0xc3, 0xa9]].concat();

@@ -1,7 +1,7 @@
-//! Positions that identify their cluster and history.
+//! Feed positions that identify their cluster and history.
 //!
-//! A log index alone is ambiguous: a restored cluster, a cloned machine and a disk that was put back all reuse indexes for other
-//! transactions. A reader that resumed there would miss changes.
+//! A log index alone is ambiguous: a restored cluster, a cloned machine and a rolled-back disk all reuse indexes for
+//! other transactions. A reader that resumed there would miss changes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -21,7 +21,7 @@ pub struct History {
 }
 
 impl History {
-    /// A history as one word of the protocol, in which 0 means none.
+    /// Encodes a history as one protocol word. 0 encodes `None`.
     pub(crate) fn to_word(history: Option<Self>) -> u64 {
         history.map_or(0, |it| {
             u64::from(it.cluster) << 32 | u64::from(it.fingerprint)
@@ -35,7 +35,8 @@ impl History {
         })
     }
 
-    /// The blob of a CHANGES message on a connection that has sent HISTORY: the history, then the encoded changes.
+    /// Builds the blob of a CHANGES message for a connection that has sent HISTORY: the history, then the encoded
+    /// changes.
     #[must_use]
     pub fn prepend(history: Option<Self>, changes: &[u8]) -> Bytes {
         let mut blob = BytesMut::with_capacity(8 + changes.len());
@@ -44,10 +45,10 @@ impl History {
         blob.freeze()
     }
 
-    /// Removes what [`prepend`](Self::prepend) has added.
+    /// Removes and returns the history that [`prepend`](Self::prepend) added.
     ///
     /// # Errors
-    /// [`WireError::Changes`] if the blob is too short.
+    /// Returns [`WireError::Changes`] if the blob is too short.
     pub fn take(blob: &mut Bytes) -> Result<Option<Self>, WireError> {
         let word = blob.try_get_u64_le().map_err(|_| WireError::Changes)?;
         Ok(Self::from_word(word))
@@ -70,13 +71,13 @@ impl History {
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct FullPosition {
-    /// The place in the log.
+    /// The position in the log.
     pub position: Position,
-    /// The history up to that place; none for a bare position.
+    /// The history up to that position, or `None` for a bare position.
     pub history: Option<History>,
 }
 
-/// A string that is not a [`FullPosition`].
+/// The error for a string that is not a valid [`FullPosition`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is not a position; use one that the change feed or an export reported, such as 1204@3fa2c81b.9d04e7aa"
@@ -136,7 +137,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Stored positions stay readable, and a truncated one is never taken for a bare one.
+    /// Stored positions stay readable, and a truncated position is never mistaken for a bare one.
     #[test]
     fn text_form() {
         for text in ["7", "7-2", "7@0000000a.00000000", "7@3fa2c81b.9d04e7aa-2"] {
@@ -158,7 +159,7 @@ mod tests {
         "7@3fa2c81b.9d04e7aa".parse::<Position>().unwrap_err();
     }
 
-    /// The layout of `docs/client-protocol.md`.
+    /// The encoding matches `docs/client-protocol.md`.
     #[test]
     fn prefix_of_a_message() {
         let history = Some(History {

@@ -1,4 +1,4 @@
-//! A change as a line of JSON, the same on the command line and over HTTP.
+//! The JSON form of changes, one per line. The command line and the HTTP API both use it.
 //!
 //! ```json
 //! {"position":"1234","time":"2026-12-17T14:03:05.123456Z","user":"ada","op":"update","table":"customer","row_id":7,
@@ -7,8 +7,8 @@
 //! {"position":"1260","time":"…","op":"replaced"}
 //! ```
 //!
-//! Numbers are numbers, texts are texts. What JSON has no form for is an object: a blob is `{"base64":"…"}`, and a number that is
-//! not finite is `{"real":"inf"}` or `{"real":"-inf"}`.
+//! Numbers and text map to JSON numbers and strings. Values that JSON cannot represent become objects: a blob is
+//! `{"base64":"…"}`, and an infinite number is `{"real":"inf"}` or `{"real":"-inf"}`.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -20,14 +20,14 @@ use serde::{Serialize, Serializer};
 use super::{Change, ChangedRow, ChangedTable, FullPosition, History, Position};
 use crate::{Value, ValueRef};
 
-/// A change with what is told beside it.
+/// A change with its metadata, serializable as one JSON line.
 #[derive(Debug, Clone, Copy)]
 pub struct Line<'a> {
-    /// How far somebody has read who has read it.
+    /// The feed position after this change.
     pub position: Position,
-    /// When it was committed, in microseconds since 1970.
+    /// The commit time in microseconds since the Unix epoch.
     pub time: u64,
-    /// The user who has committed it, if that is known.
+    /// The user that committed the change, if known.
     pub user: Option<&'a str>,
     /// The change.
     pub change: &'a Change,
@@ -50,7 +50,7 @@ impl Serialize for Line<'_> {
 }
 
 impl<'a> Line<'a> {
-    /// The same line with a [`FullPosition`].
+    /// Returns the same line with a [`FullPosition`].
     #[must_use]
     pub fn with_history(self, history: Option<History>) -> FullLine<'a> {
         FullLine(self, history)
@@ -95,7 +95,7 @@ impl<'a> Line<'a> {
     }
 }
 
-/// Something that is written as a text.
+/// Serializes a value as its `Display` string.
 struct AsString<T>(T);
 
 impl<T: std::fmt::Display> Serialize for AsString<T> {
@@ -104,7 +104,7 @@ impl<T: std::fmt::Display> Serialize for AsString<T> {
     }
 }
 
-/// A row as an object.
+/// Serializes a row as an object.
 struct Fields<'a>(&'a ChangedTable, &'a ChangedRow);
 
 impl Serialize for Fields<'_> {
@@ -115,7 +115,7 @@ impl Serialize for Fields<'_> {
     }
 }
 
-/// A value.
+/// Serializes a column value.
 struct Field<'a>(&'a Value);
 
 impl Serialize for Field<'_> {
@@ -134,7 +134,7 @@ impl Serialize for Field<'_> {
     }
 }
 
-/// Bytes in the alphabet of RFC 4648, with padding.
+/// Encodes bytes as padded base64 (RFC 4648).
 #[must_use]
 pub fn base64(bytes: &[u8]) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -154,7 +154,7 @@ pub fn base64(bytes: &[u8]) -> String {
     text
 }
 
-/// A time in microseconds since 1970, as RFC 3339 has it.
+/// Formats microseconds since the Unix epoch as an RFC 3339 timestamp.
 #[must_use]
 pub fn time(micros: u64) -> String {
     const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
@@ -167,7 +167,7 @@ pub fn time(micros: u64) -> String {
     let (hour, minute, second) = (time.hour(), time.minute(), time.second());
     let micros = micros % 1_000_000;
     let mut text = String::new();
-    // A String takes everything.
+    // Writing to a `String` cannot fail.
     let _ = write!(
         text,
         "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z"
@@ -179,7 +179,7 @@ pub fn time(micros: u64) -> String {
 mod tests {
     use super::*;
 
-    /// Protects: values that JSON has no form for are told from texts, and times are what other programs take them for.
+    /// Blobs and times use the standard encodings that other programs expect.
     #[test]
     fn base64_and_rfc_3339() {
         for (bytes, text) in [

@@ -1,12 +1,13 @@
-//! How far somebody has read a feed.
+//! Change feed positions.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// How far somebody has read a feed of changes: up to a transaction, or into one.
+/// A reader's position in a change feed: after a transaction, or within one.
 ///
-/// It is the same on all nodes, for they have the same log. As a text it is the log index, and, within a transaction, the number of
-/// the last change that was read. It does not identify the cluster: store a [`FullPosition`](super::FullPosition) to resume from.
+/// Positions are the same on all nodes, because the nodes share one log. The text form is the log index, followed
+/// within a transaction by the number of the last change read. It does not identify the cluster, so store a
+/// [`FullPosition`](super::FullPosition) to resume from.
 ///
 /// ```
 /// use ferrolite_wire::changes::Position;
@@ -19,13 +20,13 @@ use std::str::FromStr;
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// The log entry that committed the transaction which was read last.
+    /// The index of the log entry that committed the last transaction read.
     pub index: u64,
-    /// The number of the last change of it that was read; [`Position::ALL`] if it was read to its end.
+    /// The number of the last change read, or [`Position::ALL`] if the whole transaction was read.
     pub change: u64,
 }
 
-/// A text that is no [`Position`].
+/// The error for a string that is not a valid [`Position`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is not a bare position, which is a number or two with a hyphen between; parse a position with an @ as a FullPosition"
@@ -33,10 +34,10 @@ pub struct Position {
 pub struct InvalidBarePosition(String);
 
 impl Position {
-    /// In place of the number of a change: all of them.
+    /// The change number that denotes the whole transaction.
     pub const ALL: u64 = u64::MAX;
 
-    /// That of somebody who has read everything up to the end of a transaction, by the log entry that committed it.
+    /// Returns the position after the transaction that the log entry at `index` committed.
     #[must_use]
     pub fn after(index: u64) -> Self {
         Self {
@@ -45,7 +46,7 @@ impl Position {
         }
     }
 
-    /// The last log entry of which everything has been read.
+    /// Returns the index of the last log entry that was read completely.
     #[must_use]
     pub fn whole(self) -> u64 {
         match self.change {

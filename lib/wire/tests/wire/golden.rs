@@ -1,8 +1,8 @@
-//! Golden scripts: bytes of the protocol and what they mean.
+//! Golden tests of the protocol's bytes and their meaning.
 //!
-//! Each command takes a whole message (or first word) as hexadecimal words. Its output is the decoded message;
-//! then the message is encoded again, and where that gives other bytes (a peer's padding, an older form), the
-//! output shows them. `UPDATE_GOLDENFILES=1` rewrites the expectations.
+//! Each command takes a whole message, or a version word, as hexadecimal words, and outputs the decoded message. The
+//! message is then encoded again. If the bytes differ, for example because of a peer's padding or an older layout, the
+//! output shows them too. `UPDATE_GOLDENFILES=1` rewrites the expectations.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -13,7 +13,7 @@ use ferrolite_wire::{
     decode_response, take_message,
 };
 use goldenscript::{Argument, Command, Context, Runner};
-/// Every message of every script means what the script says.
+/// Runs all golden scripts.
 #[test]
 fn scripts() {
     let mut count = 0;

@@ -1,4 +1,4 @@
-//! Properties that hold for every message, and for every sequence of bytes that is none.
+//! Property tests of the codec, with valid messages and arbitrary bytes.
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_wire::changes::Position;
@@ -18,7 +18,7 @@ fn blob() -> impl Strategy<Value = Bytes> {
     vec(any::<u8>(), 0..40).prop_map(Bytes::from)
 }
 
-/// A value that equals itself: NaN is left to the bit-exact test.
+/// Generates values that equal themselves. NaN has its own bit-exact test.
 fn value() -> impl Strategy<Value = Value> {
     prop_oneof![
         Just(Value::Null),
@@ -230,7 +230,7 @@ fn only_message(wire: BytesMut) -> (Header, Bytes) {
     (header, body)
 }
 
-/// All ROWS messages of a stream of bytes.
+/// Decodes all ROWS messages in a byte stream.
 fn batches(wire: &[u8]) -> Vec<(u64, RowsBatch)> {
     let mut buffer = BytesMut::from(wire);
     let mut found = Vec::new();
@@ -247,7 +247,7 @@ fn batches(wire: &[u8]) -> Vec<(u64, RowsBatch)> {
 }
 
 proptest! {
-    /// What one side encodes, the other decodes to the same.
+    /// Requests round-trip.
     #[test]
     fn requests_survive(request in request()) {
         let mut wire = BytesMut::new();
@@ -257,7 +257,7 @@ proptest! {
         prop_assert_eq!(decode_request(header, body).unwrap(), request);
     }
 
-    /// What one side encodes, the other decodes to the same.
+    /// Responses round-trip.
     #[test]
     fn responses_survive(response in response()) {
         let mut wire = BytesMut::new();
@@ -266,7 +266,7 @@ proptest! {
         prop_assert_eq!(decode_response(header, body).unwrap(), response);
     }
 
-    /// A double's bits travel unchanged, whichever NaN they are.
+    /// A double's bits round-trip, including those of every NaN.
     #[test]
     fn doubles_keep_their_bits(bits: u64) {
         let mut wire = BytesMut::new();
@@ -278,7 +278,7 @@ proptest! {
         prop_assert_eq!(found.to_bits(), bits);
     }
 
-    /// No bytes make a decoder panic, under any header.
+    /// No input makes a decoder panic, with any header.
     #[test]
     fn noise_is_refused_or_read(kind: u8, schema in 0u8..3, words in vec(any::<[u8; 8]>(), 0..40)) {
         let body = Bytes::from(words.concat());
@@ -288,8 +288,7 @@ proptest! {
         let _ = decode_response(header, body);
     }
 
-    /// A message with a changed byte is refused or means something else; it never makes a decoder panic, and a
-    /// body cut short is never read past its end.
+    /// A message with a changed byte or a truncated body never makes a decoder panic or read out of bounds.
     #[test]
     fn damage_is_refused_or_read(request in request(), response in response(), at: prop::sample::Index, to: u8, cut: prop::sample::Index) {
         for encoded in [
@@ -312,8 +311,8 @@ proptest! {
         }
     }
 
-    /// A result comes out of its batches as it went in; every batch but the last says that more follows, and
-    /// none but a batch of a single row is larger than a buffer.
+    /// A result round-trips through batching. Every batch but the last has `more` set, and only single-row batches
+    /// exceed the batch size.
     #[test]
     fn results_survive_batching((columns, rows) in rows(), repeat in 1usize..60) {
         let rows: Vec<_> = rows.iter().cycle().take(rows.len() * repeat).cloned().collect();
@@ -336,7 +335,7 @@ proptest! {
     }
 }
 
-/// A row larger than a buffer travels alone; the rows around it are not held up with it.
+/// A row larger than the batch size gets its own batch.
 #[test]
 fn a_large_row_travels_alone() {
     let large = vec![1u8; 3 * BATCH_BYTES];
@@ -351,8 +350,8 @@ fn a_large_row_travels_alone() {
     assert_eq!(sizes, [1, 1, 1]);
 }
 
-/// A row that goes in parts is the message that it is as a whole, for every length of what stands before a part's end; and
-/// whoever cannot send a part says why.
+/// A row sent in parts has the same bytes as one sent whole, wherever the part boundaries fall. Errors from `send` are
+/// returned.
 #[test]
 fn a_row_in_parts_is_the_same_row() {
     let large = vec![7_u8; 600 << 10];
@@ -397,7 +396,7 @@ fn a_row_in_parts_is_the_same_row() {
     assert_eq!(refused.unwrap(), Err("gone"));
 }
 
-/// Cutting a batch early shows what there is, and never an empty batch.
+/// Closing a batch early delivers the buffered rows, and never produces an empty batch.
 #[test]
 fn a_slow_result_can_be_cut() {
     let mut encoder = RowsEncoder::new(&["n"]);
@@ -412,8 +411,7 @@ fn a_slow_result_can_be_cut() {
     assert_eq!((last[0].1.rows.len(), last[0].1.more), (0, false));
 }
 
-/// A text with a NUL cannot go as text: a cell goes as the blob of the same bytes, a parameter is refused, and
-/// then nothing is left behind in the buffer.
+/// Text with a NUL is sent as a blob in a row. As a parameter it is rejected, and the buffer is unchanged.
 #[test]
 fn nul_in_text_is_not_lost() {
     let mut encoder = RowsEncoder::new(&["t"]);
@@ -431,7 +429,7 @@ fn nul_in_text_is_not_lost() {
     assert_eq!(&wire[..], b"before");
 }
 
-/// A blob of a received message is a slice of it: large values are not copied.
+/// Blobs are slices of the received message, not copies.
 #[test]
 fn blobs_share_the_message() {
     let mut wire = BytesMut::new();
@@ -454,7 +452,7 @@ fn blobs_share_the_message() {
     assert!(range.contains(&found.as_ptr()));
 }
 
-/// A hundred million claimed columns, nodes or parameters must fail before memory is reserved for them.
+/// Huge claimed counts are rejected before memory is reserved for them.
 #[test]
 fn claims_reserve_nothing() {
     for (kind, claim) in [
@@ -473,7 +471,7 @@ fn claims_reserve_nothing() {
     }
 }
 
-/// A body that is not as long as its header says is refused by every decoder, and is fatal.
+/// Every decoder rejects a body whose length does not match its header, with a fatal error.
 #[test]
 fn a_body_must_fit_its_header() {
     let header = Header {

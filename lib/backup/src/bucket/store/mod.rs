@@ -52,7 +52,7 @@ impl S3 {
     /// Prepares access to a bucket without sending a request.
     ///
     /// # Errors
-    /// If a setting is invalid, or no CA certificates can be loaded.
+    /// Returns [`Error::Setting`] if a setting is invalid or no CA certificates can be loaded.
     pub fn new(store: &Store) -> Result<Self, Error> {
         let factory = ClientFactory::new(store)?;
         Ok(Self {

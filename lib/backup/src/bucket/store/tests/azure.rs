@@ -1,4 +1,4 @@
-//! Azure Blob Storage.
+//! Tests of Azure Blob Storage against a mock.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
