@@ -3,7 +3,7 @@
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
-#[path = "../../../lib/client/tests/scripted/mod.rs"]
+#[path = "../../../lib/client/tests/client/scripted/mod.rs"]
 mod scripted;
 
 use std::time::Duration;

@@ -234,7 +234,7 @@ pub fn counted(count: u64, noun: &str) -> String {
 }
 
 #[cfg(test)]
-#[path = "../../../../lib/client/tests/scripted/mod.rs"]
+#[path = "../../../../lib/client/tests/client/scripted/mod.rs"]
 mod scripted;
 
 #[cfg(test)]

@@ -2,14 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
-mod scripted;
-
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ferrolite_client::{Builder, Certificates, Client, Error, ErrorCode};
 use ferrolite_wire::{Request, Secret};
-use scripted::{Act, Leadership, Server, failure};
+
+use crate::scripted::{Act, Leadership, Server, failure};
 
 /// Whoever is not told at once waits for longer than any test may take.
 fn builder(servers: &[&Server]) -> Builder {

@@ -3,9 +3,6 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
-#[path = "../../../lib/client/tests/scripted/mod.rs"]
-mod scripted;
-
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -16,7 +13,8 @@ use ferrolite_cli::transfer::{export, import};
 use ferrolite_cli::{Error, Servers};
 use ferrolite_client::{DatabaseInfo, ErrorCode, Value};
 use ferrolite_wire::{Request, Response, RowsBatch};
-use scripted::{Act, Leadership, Server, failure, not_leader, rows};
+
+use crate::scripted::{Act, Leadership, Server, failure, not_leader, rows};
 
 fn options(server: &Server, sql: &[&str]) -> ShellOptions {
     ShellOptions {

@@ -2,14 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
-mod scripted;
-
 use std::time::Duration;
 
 use ferrolite_client::changes::{Change, Changes, Position};
 use ferrolite_client::{ChangesFrom, ChangesOptions, Client, Error, ErrorCode};
 use ferrolite_wire::{Request, Response};
-use scripted::{Act, Leadership, Server, failure};
+
+use crate::scripted::{Act, Leadership, Server, failure};
 
 /// A message with so many changes of a transaction, which ends with them.
 fn changes(index: u64, count: u64, more: bool) -> Act {

@@ -2,8 +2,6 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
-mod scripted;
-#[path = "retries/silence.rs"]
 mod silence;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,7 +9,8 @@ use std::time::Duration;
 
 use ferrolite_client::{Builder, Client, Error, ErrorCode};
 use ferrolite_wire::{NO_STATEMENT_RUN, Request};
-use scripted::{Act, Leadership, Server, failure, not_leader, rows};
+
+use crate::scripted::{Act, Leadership, Server, failure, not_leader, rows};
 
 fn builder(server: &Server) -> Builder {
     Client::builder()

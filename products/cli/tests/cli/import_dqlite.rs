@@ -1,9 +1,6 @@
 //! `ferrolite import-dqlite` with a directory as dqlite leaves it, against a server that does what the test tells it.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
-#[path = "../../../lib/client/tests/scripted/mod.rs"]
-mod scripted;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -13,7 +10,8 @@ use ferrolite_cli::{Command, Error};
 use ferrolite_client::{DatabaseInfo, ErrorCode};
 use ferrolite_dqlite_files::testing::{Entry, Frames, page_one, segment};
 use ferrolite_wire::{Request, Response};
-use scripted::{Act, Leadership, Server, failure};
+
+use crate::scripted::{Act, Leadership, Server, failure};
 
 #[derive(Parser)]
 struct Line {

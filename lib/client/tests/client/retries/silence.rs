@@ -6,9 +6,9 @@ use ferrolite_client::{Client, Error};
 use ferrolite_wire::{Request, Response, heartbeat};
 use tokio::time::{advance, pause, resume, timeout};
 
+use super::sql;
 use crate::scripted::proxy::Proxy;
 use crate::scripted::{Act, Leadership, Server, rows};
-use crate::sql;
 
 /// Far below the timeout for servers without heartbeats.
 const BOUND: Duration = Duration::from_secs(30);

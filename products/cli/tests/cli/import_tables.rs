@@ -1,9 +1,6 @@
 //! `.import` against servers that do what the test tells them: what is one transaction, and what is left when something fails.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
-#[path = "../../../lib/client/tests/scripted/mod.rs"]
-mod scripted;
-
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -16,7 +13,8 @@ use ferrolite_cli::shell::import::{ImportOptions, plan};
 use ferrolite_cli::shell::{self, Input, ShellOptions};
 use ferrolite_client::{ErrorCode, Value};
 use ferrolite_wire::Request;
-use scripted::{Act, Leadership, Server, failure, not_leader};
+
+use crate::scripted::{Act, Leadership, Server, failure, not_leader};
 
 /// What each transaction did that was committed: the tables it made, and the values it brought.
 type Committed = Arc<Mutex<Vec<Vec<String>>>>;

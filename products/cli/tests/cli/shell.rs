@@ -3,15 +3,13 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
-#[path = "../../../lib/client/tests/scripted/mod.rs"]
-mod scripted;
-
 use ferrolite_cli::servers::Access;
 use ferrolite_cli::shell::follow::{Following, Target};
 use ferrolite_cli::shell::{self, Input, ShellOptions};
 use ferrolite_client::{ErrorCode, Value};
 use ferrolite_wire::{Request, Response, RowsBatch};
-use scripted::{Act, Leadership, Server, failure, rows};
+
+use crate::scripted::{Act, Leadership, Server, failure, rows};
 
 fn options(server: &Server, sql: &str) -> ShellOptions {
     ShellOptions {

@@ -3,15 +3,14 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
-mod scripted;
-
 use std::future::Future;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use ferrolite_client::{Client, Error, ErrorCode, ImportOptions, Session, Transaction};
 use ferrolite_wire::{Request, Response};
-use scripted::{Act, Leadership, MOST_BYTES, Server, failure, rows};
+
+use crate::scripted::{Act, Leadership, MOST_BYTES, Server, failure, rows};
 
 /// A server that knows a few statements.
 fn script(_: usize, request: &Request) -> Option<Vec<Act>> {
@@ -496,7 +495,7 @@ async fn a_leader_behind_a_tunnel_is_found() {
     let answers = |leads: bool| {
         move |_: usize, request: &Request| match request {
             Request::Databases if leads => Some(vec![Act::Answer(Response::Databases(Vec::new()))]),
-            Request::Databases => Some(scripted::not_leader()),
+            Request::Databases => Some(crate::scripted::not_leader()),
             Request::Leader => Some(vec![Act::Answer(Response::Leader {
                 id: 1,
                 address: inside.to_owned(),

@@ -2,14 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
-mod scripted;
-
 use std::collections::HashSet;
 use std::time::Duration;
 
 use ferrolite_client::{Builder, Client, Error, ErrorCode, Staleness};
 use ferrolite_wire::{Request, Response};
-use scripted::{Act, Leadership, Server, failure, rows};
+
+use crate::scripted::{Act, Leadership, Server, failure, rows};
 
 const BOUND: Duration = Duration::from_millis(500);
 

@@ -3,9 +3,6 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
-#[path = "../../../lib/client/tests/scripted/mod.rs"]
-mod scripted;
-
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +12,8 @@ use clap::Parser;
 use ferrolite_cli::Command;
 use ferrolite_client::{ErrorCode, Value};
 use ferrolite_wire::Request;
-use scripted::{Act, Leadership, Server, failure, not_leader};
+
+use crate::scripted::{Act, Leadership, Server, failure, not_leader};
 
 const ROWS: i64 = 2_345;
 

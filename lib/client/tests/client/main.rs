@@ -1,0 +1,8 @@
+//! Integration tests of the client against scripted servers.
+
+mod access;
+mod changes;
+mod retries;
+mod scripted;
+mod sessions;
+mod stale;

@@ -1,0 +1,9 @@
+//! Integration tests of the commands against scripted servers.
+
+mod bench;
+mod commands;
+mod import_dqlite;
+mod import_tables;
+#[path = "../../../../lib/client/tests/client/scripted/mod.rs"]
+mod scripted;
+mod shell;
