@@ -161,10 +161,10 @@ fn valgrind_finds_nothing() {
         "--show-leak-kinds=definite",
         "--errors-for-leak-kinds=definite",
     ];
-    if Command::new("valgrind").arg("--version").output().is_err() {
-        println!("there is no valgrind here");
-        return;
-    }
+    Command::new("valgrind")
+        .arg("--version")
+        .output()
+        .expect("this test requires valgrind");
     let place = Place::new();
     let program = place.compile(&contract(), SHARED);
     for name in [
@@ -313,10 +313,6 @@ fn the_header_stands_alone() {
             .output()
             .unwrap();
         let said = text(&output.stderr);
-        // Rust needs a C compiler to link; C++ is extra.
-        assert!(
-            output.status.success() || said.contains("cc1plus"),
-            "{said}"
-        );
+        assert!(output.status.success(), "{said}");
     }
 }
