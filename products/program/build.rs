@@ -8,19 +8,23 @@
 use std::env::var;
 
 /// What the C library says of itself if it knows.
-const KNOWS: &[u8] = b"GLIBC_ABI_DT_RELR";
+const RELR_VERSION: &[u8] = b"GLIBC_ABI_DT_RELR";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     let is = |name: &str, wanted: &str| var(name).is_ok_and(|value| value == wanted);
     let for_itself = var("HOST").is_ok() && var("HOST") == var("TARGET");
-    if is("OPT_LEVEL", "z") && is("CARGO_CFG_TARGET_ENV", "gnu") && for_itself && loader_knows() {
+    if is("OPT_LEVEL", "z")
+        && is("CARGO_CFG_TARGET_ENV", "gnu")
+        && for_itself
+        && loader_supports_relr()
+    {
         println!("cargo::rustc-link-arg-bins=-zpack-relative-relocs");
     }
 }
 
 /// Whether the C library with which this very script runs knows packed relocations. False if it cannot be told.
-fn loader_knows() -> bool {
+fn loader_supports_relr() -> bool {
     let Ok(maps) = std::fs::read_to_string("/proc/self/maps") else {
         return false;
     };
@@ -30,5 +34,9 @@ fn loader_knows() -> bool {
         .find(|path| path.ends_with("/libc.so.6"));
     library
         .and_then(|path| std::fs::read(path).ok())
-        .is_some_and(|bytes| bytes.windows(KNOWS.len()).any(|part| part == KNOWS))
+        .is_some_and(|bytes| {
+            bytes
+                .windows(RELR_VERSION.len())
+                .any(|part| part == RELR_VERSION)
+        })
 }

@@ -32,7 +32,7 @@ pub struct NodeMetadata {
 
 /// How a request of this module may be repeated.
 #[derive(Clone, Copy, PartialEq)]
-enum Repeat {
+enum Retry {
     /// It changes nothing.
     Always,
     /// It changes something: only while it was not sent.
@@ -45,7 +45,7 @@ impl Client {
     /// # Errors
     /// [`Error::NoLeader`] if none is found within the retry deadline.
     pub async fn leader(&self) -> Result<Leader> {
-        match self.ask(Request::Leader, Repeat::Always).await? {
+        match self.call(Request::Leader, Retry::Always).await? {
             (_, Response::Leader { id, address }) => Ok(Leader { id, address }),
             (request, other) => Err(unexpected(&request, &other)),
         }
@@ -57,11 +57,11 @@ impl Client {
     /// [`Error::NoLeader`] if no leader is found within the retry deadline.
     pub async fn cluster(&self) -> Result<Vec<NodeInfo>> {
         match self
-            .ask(
+            .call(
                 Request::Cluster {
                     format: NodesFormat::V1,
                 },
-                Repeat::Always,
+                Retry::Always,
             )
             .await?
         {
@@ -119,11 +119,11 @@ impl Client {
     /// [`max_answer_bytes`](crate::Builder::max_answer_bytes).
     pub async fn dump(&self, database: &str) -> Result<Vec<DatabaseFile>> {
         match self
-            .ask(
+            .call(
                 Request::Dump {
                     name: database.to_owned(),
                 },
-                Repeat::Always,
+                Retry::Always,
             )
             .await?
         {
@@ -137,7 +137,7 @@ impl Client {
     /// # Errors
     /// [`Error::Server`] if the server knows no such request.
     pub async fn databases(&self) -> Result<Vec<DatabaseInfo>> {
-        match self.ask(Request::Databases, Repeat::Always).await? {
+        match self.call(Request::Databases, Retry::Always).await? {
             (_, Response::Databases(databases)) => Ok(databases),
             (request, other) => Err(unexpected(&request, &other)),
         }
@@ -159,7 +159,7 @@ impl Client {
     /// # Errors
     /// [`Error::Server`] if the server knows no such request.
     pub async fn status(&self) -> Result<String> {
-        match self.ask(Request::Status, Repeat::Always).await? {
+        match self.call(Request::Status, Retry::Always).await? {
             (_, Response::Status { json }) => Ok(json),
             (request, other) => Err(unexpected(&request, &other)),
         }
@@ -190,14 +190,14 @@ impl Client {
     }
 
     pub(crate) async fn change(&self, request: Request) -> Result<()> {
-        match self.ask(request, Repeat::Unsent).await? {
+        match self.call(request, Retry::Unsent).await? {
             (_, Response::Empty) => Ok(()),
             (request, other) => Err(unexpected(&request, &other)),
         }
     }
 
     /// Asks the leader, again after a change of the leader where that is safe.
-    async fn ask(&self, request: Request, repeat: Repeat) -> Result<(Request, Response)> {
+    async fn call(&self, request: Request, retry: Retry) -> Result<(Request, Response)> {
         let deadline = self.deadline();
         let mut backoff = Backoff::new();
         loop {
@@ -208,10 +208,10 @@ impl Client {
                     unexpected(&request, &answer)
                 }
                 Ok(answer) => return Ok((request, check(answer)?)),
-                Err(CallError::Sent(error)) if repeat == Repeat::Unsent => {
+                Err(CallError::Sent(error)) if retry == Retry::Unsent => {
                     return Err(error.outcome_unknown());
                 }
-                Err(error) => error.harmless(),
+                Err(error) => error.into_read_error(),
             };
             drop(session);
             if !error.is_retryable() || !backoff.pause(deadline).await {
@@ -244,7 +244,7 @@ impl Node {
     /// [`Error::ConnectionLost`] and [`Error::Server`], as all calls here.
     pub async fn leader(&mut self) -> Result<Option<Leader>> {
         let request = Request::Leader;
-        match self.ask(&request).await? {
+        match self.call(&request).await? {
             Response::Leader { address, .. } if address.is_empty() => Ok(None),
             Response::Leader { id, address } => Ok(Some(Leader { id, address })),
             other => Err(unexpected(&request, &other)),
@@ -259,7 +259,7 @@ impl Node {
         let request = Request::Cluster {
             format: NodesFormat::V1,
         };
-        match self.ask(&request).await? {
+        match self.call(&request).await? {
             Response::Nodes { nodes, .. } => Ok(nodes),
             other => Err(unexpected(&request, &other)),
         }
@@ -271,7 +271,7 @@ impl Node {
     /// As [`leader`](Self::leader).
     pub async fn describe(&mut self) -> Result<NodeMetadata> {
         let request = Request::Describe { format: 0 };
-        match self.ask(&request).await? {
+        match self.call(&request).await? {
             Response::Metadata {
                 failure_domain,
                 weight,
@@ -289,7 +289,7 @@ impl Node {
     /// As [`leader`](Self::leader).
     pub async fn set_weight(&mut self, weight: u64) -> Result<()> {
         let request = Request::Weight { weight };
-        match self.ask(&request).await? {
+        match self.call(&request).await? {
             Response::Empty => Ok(()),
             other => Err(unexpected(&request, &other)),
         }
@@ -301,7 +301,7 @@ impl Node {
     /// As [`leader`](Self::leader).
     pub async fn status(&mut self) -> Result<String> {
         let request = Request::Status;
-        match self.ask(&request).await? {
+        match self.call(&request).await? {
             Response::Status { json } => Ok(json),
             other => Err(unexpected(&request, &other)),
         }
@@ -314,7 +314,7 @@ impl Node {
     /// As [`leader`](Self::leader).
     pub async fn introduce(&mut self, client_id: u64) -> Result<u64> {
         let request = Request::Client { id: client_id };
-        match self.ask(&request).await? {
+        match self.call(&request).await? {
             Response::Welcome {
                 heartbeat_timeout_ms,
             } => Ok(heartbeat_timeout_ms),
@@ -322,11 +322,11 @@ impl Node {
         }
     }
 
-    async fn ask(&mut self, request: &Request) -> Result<Response, Error> {
+    async fn call(&mut self, request: &Request) -> Result<Response, Error> {
         self.connection
             .call(request)
             .await
-            .map_err(CallError::harmless)
+            .map_err(CallError::into_read_error)
             .and_then(check)
     }
 }

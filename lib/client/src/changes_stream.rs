@@ -23,9 +23,9 @@ use crate::pool::Pool;
 use crate::{Error, Result};
 
 /// A server that has nothing to tell says so every second. One that does not is given up after this.
-const SILENCE: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a leader is looked for before any other server will do.
-const ELECTION: Duration = Duration::from_secs(3);
+const LEADER_WAIT: Duration = Duration::from_secs(3);
 
 /// Which changes are wanted.
 ///
@@ -214,7 +214,7 @@ impl ChangeStream {
                     continue;
                 }
             };
-            match timeout(SILENCE, connection.next_answer()).await {
+            match timeout(IDLE_TIMEOUT, connection.next_answer()).await {
                 Ok(Ok(answer @ Response::Changes { .. })) => self.take(answer)?,
                 // Whatever the reason is, the next server says whether it has another.
                 Ok(Ok(Response::Failure { .. }) | Err(_)) | Err(_) => self.connection = None,
@@ -234,7 +234,7 @@ impl ChangeStream {
     fn request(&self) -> Request {
         let options = &self.options;
         Request::Changes {
-            name: self.pool.opening.database.clone(),
+            name: self.pool.open_params.database.clone(),
             from: self.position().map_or(options.from, ChangesFrom::After),
             until_now: options.until_now,
             with_users: true,
@@ -283,7 +283,7 @@ struct Search<'a> {
     backoff: Backoff,
     /// Servers that do not have it, and what the first of them has said.
     tried: HashSet<String>,
-    said: Option<Error>,
+    first_error: Option<Error>,
 }
 
 impl<'a> Search<'a> {
@@ -293,7 +293,7 @@ impl<'a> Search<'a> {
             deadline: Instant::now() + stream.pool.config.retry_deadline,
             backoff: Backoff::new(),
             tried: HashSet::new(),
-            said: None,
+            first_error: None,
         }
     }
 
@@ -317,7 +317,7 @@ impl<'a> Search<'a> {
                 }
                 Some(ErrorCode::RANGE_CHANGES | ErrorCode::PARSE | ErrorCode::IOERR_NOT_LEADER) => {
                     self.tried.insert(address);
-                    self.said.get_or_insert(error);
+                    self.first_error.get_or_insert(error);
                     continue;
                 }
                 _ if error.is_retryable() => {}
@@ -336,7 +336,7 @@ impl<'a> Search<'a> {
             .position
             .map_or(stream.options.history, |full| full.history);
         let answer = connection.call(&Request::History { from }).await;
-        let has_history = match answer.map_err(CallError::harmless)? {
+        let has_history = match answer.map_err(CallError::into_read_error)? {
             Response::Position(_) => true,
             // A server of an earlier release does not know the request.
             Response::Failure { code, message } if code != ErrorCode::PARSE => {
@@ -345,14 +345,17 @@ impl<'a> Search<'a> {
             _ => false,
         };
         let first = connection.call(&stream.request()).await;
-        Ok((has_history, check(first.map_err(CallError::harmless)?)?))
+        Ok((
+            has_history,
+            check(first.map_err(CallError::into_read_error)?)?,
+        ))
     }
 
     /// A connection with the leader if it was not tried, or else with another server.
     async fn connect(&mut self) -> Result<Connection> {
         let pool = &self.stream.pool;
         if self.tried.is_empty() {
-            let soon = self.deadline.min(Instant::now() + ELECTION);
+            let soon = self.deadline.min(Instant::now() + LEADER_WAIT);
             match pool.servers.find_leader(&pool.config, soon).await {
                 Err(Error::NoLeader { .. }) => {}
                 found => return found,
@@ -361,11 +364,11 @@ impl<'a> Search<'a> {
         let found = pool
             .servers
             .find_reader(&pool.config, None, &self.tried, self.deadline);
-        found.await.map_err(|error| match self.said.take() {
-            Some(said) if said.server_code() == Some(ErrorCode::PARSE) => Error::Misuse(
+        found.await.map_err(|error| match self.first_error.take() {
+            Some(first_error) if first_error.server_code() == Some(ErrorCode::PARSE) => Error::Misuse(
                 "the servers are of an earlier release, which does not tell changes; update them",
             ),
-            Some(said) => said,
+            Some(first_error) => first_error,
             None => error,
         })
     }

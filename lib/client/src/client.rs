@@ -22,7 +22,7 @@ use crate::connection::{check, is_not_leader};
 use crate::discovery::{Backoff, Servers};
 use crate::error::CallError;
 use crate::pool::{Pool, PooledSession};
-use crate::session::{Call, Opening, exec_result};
+use crate::session::{Call, OpenParams, exec_result};
 use crate::session_ref::SessionRef;
 use crate::sql::Effect;
 use crate::{
@@ -60,11 +60,11 @@ impl Client {
         database: String,
         config: Config,
     ) -> Result<Self> {
-        let opening = Opening {
+        let open_params = OpenParams {
             database,
             staleness: None,
         };
-        let pool = Pool::new(config, Arc::new(Servers::new(servers)), opening);
+        let pool = Pool::new(config, Arc::new(Servers::new(servers)), open_params);
         let client = Self { pool };
         // The connection goes to the pool: a cluster that cannot be reached is noticed here.
         drop(client.pool.checkout(client.deadline()).await?);
@@ -78,7 +78,7 @@ impl Client {
             pool: Pool::new(
                 self.pool.config.clone(),
                 self.pool.servers.clone(),
-                Opening {
+                OpenParams {
                     database: name.to_owned(),
                     staleness: None,
                 },
@@ -88,7 +88,7 @@ impl Client {
 
     /// The name of the database.
     pub fn database(&self) -> &str {
-        &self.pool.opening.database
+        &self.pool.open_params.database
     }
 
     /// The servers that the client knows, the last leader first.
@@ -194,7 +194,7 @@ impl Client {
             match rows {
                 Err(error)
                     if call.effect == Effect::Read
-                        && passes(&error)
+                        && is_transient(&error)
                         && Instant::now() < deadline => {}
                 Err(error @ Error::ConnectionLost { .. }) if call.effect != Effect::Read => {
                     return Err(error.outcome_unknown());
@@ -262,7 +262,7 @@ impl Client {
                 }
                 Ok(answer) => return Ok((session, check(answer)?)),
                 Err(CallError::NotSent(error)) => {
-                    let again = passes(&error);
+                    let again = is_transient(&error);
                     (error, again)
                 }
                 Err(CallError::Sent(error)) => self.lost(call, error),
@@ -292,7 +292,7 @@ impl Client {
             // Of the statements that begin or end a transaction only BEGIN comes here, and it went with its
             // connection.
             Effect::Read | Effect::Transaction => {
-                let again = passes(&error) || error.is_outcome_unknown();
+                let again = is_transient(&error) || error.is_outcome_unknown();
                 (error, again)
             }
             Effect::Write => (error.outcome_unknown(), self.pool.config.retry_writes),
@@ -331,7 +331,7 @@ fn as_error(response: Response) -> Error {
 }
 
 /// Whether the cause of an error may be gone by the next attempt.
-fn passes(error: &Error) -> bool {
+fn is_transient(error: &Error) -> bool {
     match error {
         Error::ConnectionLost { .. } | Error::Connect { .. } | Error::Closed => true,
         Error::Server { code, .. } => {

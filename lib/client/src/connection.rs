@@ -28,7 +28,7 @@ use ferrolite_wire::{
 use tokio::time::{Instant, timeout};
 
 use crate::config::Config;
-use crate::dial::{FILE, dial, is_local};
+use crate::dial::{UNIX_PREFIX, dial, is_local};
 use crate::error::CallError;
 use crate::liveness::Liveness;
 use crate::{Error, Result};
@@ -38,11 +38,11 @@ const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many such messages are read at most.
 const DISCARD_MESSAGES: usize = 4096;
 /// How long a server that takes no more of a request has to say why.
-const LAST_WORD: Duration = Duration::from_secs(1);
+const CLOSE_REASON_TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection that has been idle for longer is probed before it is used again.
-const TRUSTED_IDLE: Duration = Duration::from_secs(1);
+const PROBE_AFTER_IDLE: Duration = Duration::from_secs(1);
 /// Memory of a request that is kept for the next one, at most.
-const MOST_KEPT_BYTES: usize = 64 << 10;
+const MAX_RETAINED_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
@@ -68,7 +68,7 @@ pub(crate) struct Connection {
     socket: Option<Socket>,
     address: String,
     /// What the server calls itself, if it was found to lead at an address that only this client has for it.
-    own_name: Option<String>,
+    cluster_address: Option<String>,
     /// What is being sent, or was sent last.
     sending: BytesMut,
     received: BytesMut,
@@ -78,7 +78,7 @@ pub(crate) struct Connection {
     /// It was closed because of a timeout.
     has_timed_out: bool,
     /// Others wait for what this connection does, so its answers are looked out for.
-    is_awaited: bool,
+    busy_poll: bool,
 }
 
 impl Connection {
@@ -103,7 +103,7 @@ impl Connection {
         let connect = async {
             let stream = dial(address).await?;
             // There the system says who may connect, and nodes speak clear text.
-            let is_file = address.starts_with(FILE);
+            let is_file = address.starts_with(UNIX_PREFIX);
             let socket = match config.credentials.as_ref().filter(|_| !is_file) {
                 None => Socket::new(stream),
                 Some(credentials) => {
@@ -133,14 +133,14 @@ impl Connection {
         Ok(Self {
             socket: Some(socket),
             address: address.to_owned(),
-            own_name: None,
+            cluster_address: None,
             sending: BytesMut::new(),
             received: BytesMut::new(),
             state: State::Ready,
             max_answer_bytes: config.max_answer_bytes,
             liveness: Liveness::new(Some(config)),
             has_timed_out: false,
-            is_awaited: false,
+            busy_poll: false,
         })
     }
 
@@ -149,7 +149,11 @@ impl Connection {
             return Ok(());
         };
         let request = login.request();
-        match self.call(&request).await.map_err(CallError::harmless)? {
+        match self
+            .call(&request)
+            .await
+            .map_err(CallError::into_read_error)?
+        {
             Response::Empty => Ok(()),
             // It cannot tell now.
             Response::Failure { code, message } if code.is_busy() => {
@@ -168,14 +172,14 @@ impl Connection {
         Self {
             socket: None,
             address: String::new(),
-            own_name: None,
+            cluster_address: None,
             sending: BytesMut::new(),
             received: BytesMut::new(),
             state: State::Closed,
             max_answer_bytes: 0,
             liveness: Liveness::new(None),
             has_timed_out: false,
-            is_awaited: false,
+            busy_poll: false,
         }
     }
 
@@ -199,8 +203,8 @@ impl Connection {
     }
 
     /// Says whether others wait for what this connection does.
-    pub(crate) fn set_awaited(&mut self, is_awaited: bool) {
-        self.is_awaited = is_awaited;
+    pub(crate) fn set_busy_poll(&mut self, busy_poll: bool) {
+        self.busy_poll = busy_poll;
     }
 
     /// Whether the server has closed the connection, or says things unasked, as far as can be seen without
@@ -218,7 +222,7 @@ impl Connection {
 
     /// Whether an idle connection still works. One that has gone silent is found here, before a write gets an unknown outcome.
     pub(crate) async fn is_alive(&mut self, limit: Duration) -> bool {
-        self.liveness.idle_time() < TRUSTED_IDLE
+        self.liveness.idle_time() < PROBE_AFTER_IDLE
             || matches!(timeout(limit, self.call(&Request::Leader)).await, Ok(Ok(_)))
     }
 
@@ -230,18 +234,18 @@ impl Connection {
     /// Sends a request and returns the first message of the answer.
     pub(crate) async fn call(&mut self, request: &Request) -> Result<Response, CallError> {
         self.send(request).await?;
-        let mut receiving = Receiving {
+        let mut guard = AbandonGuard {
             connection: self,
             armed: true,
         };
-        let answer = receiving.connection.next_answer().await;
-        receiving.armed = false;
+        let answer = guard.connection.next_answer().await;
+        guard.armed = false;
         answer.map_err(CallError::Sent)
     }
 
     /// Sends a request whole; its answer is then due.
     async fn send(&mut self, request: &Request) -> Result<(), CallError> {
-        self.settle().await.map_err(CallError::NotSent)?;
+        self.drain().await.map_err(CallError::NotSent)?;
         self.sending.clear();
         if matches!(request, Request::Leader) && !self.liveness.has_heartbeats() {
             self.sending.extend_from_slice(heartbeat::REQUEST);
@@ -258,7 +262,7 @@ impl Connection {
             .liveness
             .write(socket, request, &self.sending, &mut self.received);
         let written = writing.await;
-        if self.sending.capacity() > MOST_KEPT_BYTES {
+        if self.sending.capacity() > MAX_RETAINED_BYTES {
             self.sending = BytesMut::new();
         }
         match written {
@@ -275,7 +279,10 @@ impl Connection {
             }
             // The last byte never left, so the server cannot have acted.
             Err(source) => {
-                let refusal = timeout(LAST_WORD, self.last_word()).await.ok().flatten();
+                let refusal = timeout(CLOSE_REASON_TIMEOUT, self.read_close_reason())
+                    .await
+                    .ok()
+                    .flatten();
                 let lost = self.lost(source);
                 Err(CallError::NotSent(refusal.unwrap_or(lost)))
             }
@@ -283,7 +290,7 @@ impl Connection {
     }
 
     /// What a server has said before it closed the connection in the middle of a request, for instance that this is too large.
-    async fn last_word(&mut self) -> Option<Error> {
+    async fn read_close_reason(&mut self) -> Option<Error> {
         let (header, body) = self.receive().await.ok()?;
         check(decode_response(header, body).ok()?).err()
     }
@@ -291,7 +298,11 @@ impl Connection {
     /// The leader's address as the server reports it. The request also turns heartbeats on.
     async fn named_leader(&mut self) -> Result<String> {
         let request = Request::Leader;
-        let leader = match self.call(&request).await.map_err(CallError::harmless)? {
+        let leader = match self
+            .call(&request)
+            .await
+            .map_err(CallError::into_read_error)?
+        {
             Response::Leader { address, .. } => address,
             // It understands something else there, such as TLS.
             Response::Failure {
@@ -315,7 +326,7 @@ impl Connection {
     pub(crate) async fn leader(&mut self) -> Result<String> {
         let leader = self.named_leader().await?;
         let is_certain = !is_local(&self.address) || leader.is_empty() || leader == self.address;
-        if self.own_name.as_ref() == Some(&leader)
+        if self.cluster_address.as_ref() == Some(&leader)
             || (!is_certain && self.leads_as(&leader).await?)
         {
             return Ok(self.address.clone());
@@ -327,8 +338,11 @@ impl Connection {
     pub(crate) async fn leads_as(&mut self, name: &str) -> Result<bool> {
         // Nobody else lists the databases.
         let listed = self.call(&Request::Databases).await;
-        let leads = matches!(listed.map_err(CallError::harmless)?, Response::Databases(_));
-        self.own_name = leads.then(|| name.to_owned());
+        let leads = matches!(
+            listed.map_err(CallError::into_read_error)?,
+            Response::Databases(_)
+        );
+        self.cluster_address = leads.then(|| name.to_owned());
         Ok(leads)
     }
 
@@ -375,7 +389,7 @@ impl Connection {
             let Some(socket) = &self.socket else {
                 return Err(Error::Closed);
             };
-            if self.is_awaited && socket.look_out(&mut self.received) {
+            if self.busy_poll && socket.busy_poll(&mut self.received) {
                 self.liveness.note_activity();
                 continue;
             }
@@ -388,12 +402,12 @@ impl Connection {
     }
 
     /// Reads away what is owed to nobody.
-    pub(crate) async fn settle(&mut self) -> Result<()> {
+    pub(crate) async fn drain(&mut self) -> Result<()> {
         self.abandon();
         match self.state {
             State::Discarding(discard) => {
-                let settled = timeout(DISCARD_TIMEOUT, self.discard(discard)).await;
-                settled.unwrap_or_else(|_| Err(self.lost(io::ErrorKind::TimedOut.into())))
+                let drained = timeout(DISCARD_TIMEOUT, self.discard(discard)).await;
+                drained.unwrap_or_else(|_| Err(self.lost(io::ErrorKind::TimedOut.into())))
             }
             State::Closed => Err(Error::Closed),
             _ => Ok(()),
@@ -482,12 +496,12 @@ impl Connection {
 
 /// Waits for the first message of an answer; dropped before that, it gives the answer up at once, so that a
 /// statement nobody waits for stops running.
-struct Receiving<'a> {
+struct AbandonGuard<'a> {
     connection: &'a mut Connection,
     armed: bool,
 }
 
-impl Drop for Receiving<'_> {
+impl Drop for AbandonGuard<'_> {
     fn drop(&mut self) {
         if self.armed {
             self.connection.abandon();

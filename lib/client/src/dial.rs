@@ -10,13 +10,13 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// The prefix of a socket in the file system.
-pub(crate) const FILE: &str = "unix:";
+pub(crate) const UNIX_PREFIX: &str = "unix:";
 /// How long one IP address of a host may stay silent before the next is tried as well.
 const STAGGER: Duration = Duration::from_millis(250);
 
 /// Whether an address is a Unix socket, which only this machine knows.
 pub(crate) fn is_local(address: &str) -> bool {
-    address.starts_with(FILE) || address.starts_with('@')
+    address.starts_with(UNIX_PREFIX) || address.starts_with('@')
 }
 
 /// Connects to `HOST:PORT`, `unix:PATH` or `@NAME`, an abstract Unix socket. A host name is resolved on every call.
@@ -26,7 +26,7 @@ pub(crate) async fn dial(address: &str) -> io::Result<TcpStream> {
         stream.set_nodelay(true)?;
         return Ok(stream);
     }
-    let path = match address.strip_prefix(FILE) {
+    let path = match address.strip_prefix(UNIX_PREFIX) {
         Some(path) => path.to_owned(),
         None => address.replacen('@', "\0", 1),
     };

@@ -29,17 +29,17 @@ use crate::{Error, Result};
 /// How long after one server the next one is asked.
 const STAGGER: Duration = Duration::from_millis(50);
 /// The first pause between two rounds; it doubles.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
 /// The longest pause between two rounds.
-const LONGEST_PAUSE: Duration = Duration::from_millis(300);
+const MAX_BACKOFF: Duration = Duration::from_millis(300);
 /// How long other servers may take to answer once the leader has, of which one is rather read from.
-const OTHERS: Duration = Duration::from_millis(200);
+const FOLLOWER_WAIT: Duration = Duration::from_millis(200);
 /// A search that takes longer looks for a leader under another name.
-const LONG: Duration = Duration::from_millis(500);
+const ALIAS_SEARCH_DELAY: Duration = Duration::from_millis(500);
 /// How long a server may take to say that it is the leader: dqlite's do not understand the question, and say nothing.
-const OWN_WORD: Duration = Duration::from_millis(500);
+const LEADER_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// How many servers are remembered.
-const MOST_SERVERS: usize = 64;
+const MAX_SERVERS: usize = 64;
 
 /// A growing pause with jitter, so that many clients do not come back all at once.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ pub(crate) struct Backoff(Duration);
 
 impl Backoff {
     pub(crate) fn new() -> Self {
-        Self(FIRST_PAUSE)
+        Self(INITIAL_BACKOFF)
     }
 
     /// Waits, unless that would pass the deadline: then it returns false at once.
@@ -57,7 +57,7 @@ impl Backoff {
         let pause = self
             .0
             .mul_f64(f64::from(u32::try_from(jitter_percent).unwrap_or(100)) / 100.0);
-        self.0 = (self.0 * 2).min(LONGEST_PAUSE);
+        self.0 = (self.0 * 2).min(MAX_BACKOFF);
         if Instant::now() + pause >= deadline {
             return false;
         }
@@ -138,12 +138,12 @@ impl Servers {
         // What the last round learned; a round that the deadline cuts short adds to it what it did learn.
         let mut attempts = Vec::new();
         loop {
-            let mut learned = Learned::default();
+            let mut results = RoundResults::default();
             let left = deadline.saturating_duration_since(Instant::now());
-            let is_long = started.elapsed() > LONG;
-            let found = timeout(left, self.ask_all(config, is_long, &mut learned)).await;
-            if !learned.attempts.is_empty() {
-                attempts = learned.attempts;
+            let search_aliases = started.elapsed() > ALIAS_SEARCH_DELAY;
+            let found = timeout(left, self.probe_all(config, search_aliases, &mut results)).await;
+            if !results.attempts.is_empty() {
+                attempts = results.attempts;
             }
             match found {
                 Ok(Some(mut connection)) => {
@@ -155,8 +155,8 @@ impl Servers {
                         Err(error) => attempts.push(format!("{}: {error}", connection.address())),
                     }
                 }
-                Ok(None) => match learned.denied {
-                    Some(denied) if !learned.has_hope => return Err(denied),
+                Ok(None) => match results.denied {
+                    Some(denied) if !results.may_succeed_later => return Err(denied),
                     _ => {}
                 },
                 Err(_) => {
@@ -173,11 +173,11 @@ impl Servers {
     }
 
     /// One round over all servers.
-    async fn ask_all(
+    async fn probe_all(
         &self,
         config: &Config,
-        is_long: bool,
-        learned: &mut Learned,
+        search_aliases: bool,
+        results: &mut RoundResults,
     ) -> Option<Connection> {
         let mut asked: HashSet<String> = HashSet::new();
         let mut followers = Vec::new();
@@ -201,14 +201,14 @@ impl Servers {
                     leader,
                     address,
                 }) if leader.is_empty() => {
-                    learned.answered(format!("{address} knows of no leader"));
+                    results.answered(format!("{address} knows of no leader"));
                 }
                 Ok(Probe {
                     connection: Ok(connection),
                     leader,
                     address,
                 }) => {
-                    learned.answered(format!("{address} says that {leader} leads"));
+                    results.answered(format!("{address} says that {leader} leads"));
                     followers.push((connection, leader.clone()));
                     // A server that was asked at its turn may have answered before it was elected.
                     if asked.insert(format!("again {leader}")) {
@@ -219,14 +219,14 @@ impl Servers {
                     connection: Err(error),
                     address,
                     ..
-                }) => learned.failed(&address, error),
-                Err(error) => learned.answered(format!("a probe failed: {error}")),
+                }) => results.failed(&address, error),
+                Err(error) => results.answered(format!("a probe failed: {error}")),
             }
         }
         let mut hidden = JoinSet::new();
-        for (mut connection, leader) in followers.into_iter().filter(|_| is_long) {
+        for (mut connection, leader) in followers.into_iter().filter(|_| search_aliases) {
             hidden.spawn(async move {
-                let leads = timeout(OWN_WORD, connection.leads_as(&leader)).await;
+                let leads = timeout(LEADER_CHECK_TIMEOUT, connection.leads_as(&leader)).await;
                 matches!(leads, Ok(Ok(true))).then_some(connection)
             });
         }
@@ -262,37 +262,37 @@ impl Servers {
                 .chain(others)
                 .filter(|address| seen.insert(address.clone()))
                 .collect();
-            let mut learned = Learned::default();
+            let mut results = RoundResults::default();
             let left = deadline.saturating_duration_since(Instant::now());
             let is_left = !round.is_empty();
-            let asked = self.ask_readers(config, round, preferred.as_deref(), &mut learned);
+            let asked = self.probe_readers(config, round, preferred.as_deref(), &mut results);
             if let Ok(Some(mut connection)) = timeout(left, asked).await {
                 let knows_members = !self.list().members.is_empty();
                 if knows_members || self.refresh(&mut connection).await.is_ok() {
                     return Ok(connection);
                 }
             }
-            if let Some(denied) = learned.denied
-                && !learned.has_hope
+            if let Some(denied) = results.denied
+                && !results.may_succeed_later
             {
                 return Err(denied);
             }
             if !is_left || !backoff.pause(deadline).await {
                 return Err(Error::NoServer {
                     waited: started.elapsed(),
-                    attempts: learned.attempts,
+                    attempts: results.attempts,
                 });
             }
         }
     }
 
     /// One round over these servers. The leader's answer is taken if no other comes soon.
-    async fn ask_readers(
+    async fn probe_readers(
         &self,
         config: &Config,
         servers: Vec<String>,
         preferred: Option<&str>,
-        learned: &mut Learned,
+        results: &mut RoundResults,
     ) -> Option<Connection> {
         let mut probes = JoinSet::new();
         for (n, address) in (0u32..).zip(servers) {
@@ -303,7 +303,10 @@ impl Servers {
             let next = async {
                 match &leading {
                     None => probes.join_next().await,
-                    Some(_) => timeout(OTHERS, probes.join_next()).await.ok().flatten(),
+                    Some(_) => timeout(FOLLOWER_WAIT, probes.join_next())
+                        .await
+                        .ok()
+                        .flatten(),
                 }
             };
             match next.await {
@@ -321,8 +324,8 @@ impl Servers {
                     address,
                     connection: Err(error),
                     ..
-                })) => learned.failed(&address, error),
-                Some(Err(error)) => learned.answered(format!("a probe failed: {error}")),
+                })) => results.failed(&address, error),
+                Some(Err(error)) => results.answered(format!("a probe failed: {error}")),
                 None => return leading,
             }
         }
@@ -336,14 +339,14 @@ impl Servers {
         match connection
             .call(&request)
             .await
-            .map_err(CallError::harmless)?
+            .map_err(CallError::into_read_error)?
         {
             Response::Nodes { mut nodes, .. } => {
                 nodes.sort_by_key(|node| node.role);
                 let members = nodes
                     .into_iter()
                     .map(|node| node.address)
-                    .take(MOST_SERVERS)
+                    .take(MAX_SERVERS)
                     .collect();
                 self.list().members = members;
                 Ok(())
@@ -356,18 +359,18 @@ impl Servers {
 
 /// What one round over the servers has brought, besides a connection.
 #[derive(Debug, Default)]
-struct Learned {
+struct RoundResults {
     /// One line for each server.
     attempts: Vec<String>,
     /// Somebody does not let this client in.
     denied: Option<Error>,
     /// Somebody else may do so a little later.
-    has_hope: bool,
+    may_succeed_later: bool,
 }
 
-impl Learned {
+impl RoundResults {
     fn answered(&mut self, what: String) {
-        self.has_hope = true;
+        self.may_succeed_later = true;
         self.attempts.push(what);
     }
 

@@ -25,7 +25,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[non_exhaustive]
 pub enum Error {
     /// No server could be found that leads the cluster, within the retry deadline.
-    #[error("no leader found within {}: {}", for_people(*waited), attempts.join("; "))]
+    #[error("no leader found within {}: {}", format_duration(*waited), attempts.join("; "))]
     NoLeader {
         /// How long was spent looking.
         waited: Duration,
@@ -33,7 +33,7 @@ pub enum Error {
         attempts: Vec<String>,
     },
     /// No server could be found that can be read from, within the retry deadline.
-    #[error("no server to read from found within {}: {}", for_people(*waited), attempts.join("; "))]
+    #[error("no server to read from found within {}: {}", format_duration(*waited), attempts.join("; "))]
     NoServer {
         /// How long was spent looking.
         waited: Duration,
@@ -216,7 +216,7 @@ impl Error {
 }
 
 /// A time in two digits: `35 ms`, `9.8 s`, `20 s`.
-fn for_people(time: Duration) -> String {
+fn format_duration(time: Duration) -> String {
     let ms = time.as_millis();
     let tenths = (ms + 50) / 100;
     match tenths {
@@ -237,14 +237,14 @@ pub(crate) enum CallError {
 
 impl CallError {
     /// The error, for a request that changes nothing.
-    pub(crate) fn harmless(self) -> Error {
+    pub(crate) fn into_read_error(self) -> Error {
         match self {
             Self::NotSent(error) | Self::Sent(error) => error,
         }
     }
 
     /// The error, for a request that may have changed something.
-    pub(crate) fn of_write(self) -> Error {
+    pub(crate) fn into_write_error(self) -> Error {
         match self {
             Self::NotSent(error) => error,
             Self::Sent(error) => error.outcome_unknown(),
@@ -259,7 +259,7 @@ mod tests {
     /// Protects: who reads how long something took.
     #[test]
     fn times_are_rounded() {
-        for (time, said) in [
+        for (time, expected) in [
             (Duration::from_micros(35_900), "35 ms"),
             (Duration::from_millis(300), "0.3 s"),
             (Duration::from_nanos(9_832_785_874), "9.8 s"),
@@ -267,7 +267,7 @@ mod tests {
             (Duration::from_secs(2), "2 s"),
             (Duration::from_nanos(19_897_849_482), "20 s"),
         ] {
-            assert_eq!(for_people(time), said);
+            assert_eq!(format_duration(time), expected);
         }
     }
 }

@@ -58,7 +58,6 @@ mod discovery;
 mod error;
 mod liveness;
 mod params;
-mod patience;
 mod pool;
 mod row;
 mod session;
@@ -67,6 +66,7 @@ mod sql;
 mod stale;
 mod statement;
 mod stream;
+mod timeout;
 mod transaction;
 mod transfer;
 
@@ -87,6 +87,9 @@ pub use stale::{StaleClient, Staleness};
 pub use statement::Statement;
 pub use stream::RowStream;
 pub use transaction::{Transaction, TransactionMode};
+/// The former name of [`ConversionOptions`].
+#[doc(hidden)]
+pub use transfer::ConversionOptions as Concessions;
 pub use transfer::{
-    Concessions, Export, ExportChunk, ImportOptions, ImportProgress, TransferProgress,
+    ConversionOptions, Export, ExportChunk, ImportOptions, ImportProgress, TransferProgress,
 };

@@ -17,7 +17,7 @@ use ferrolite_wire::Request;
 use tokio::time::Instant;
 
 use crate::config::Config;
-use crate::patience::{OutOfPatience, Patience};
+use crate::timeout::{Elapsed, ReusableTimeout};
 
 /// The default answer timeout for a server that sends no heartbeats.
 const FALLBACK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -38,7 +38,7 @@ pub(crate) struct Liveness {
     is_prompt: bool,
     /// When a request was last sent, or anything was received.
     last_activity: Instant,
-    patience: Patience,
+    timeout: ReusableTimeout,
 }
 
 impl Liveness {
@@ -52,7 +52,7 @@ impl Liveness {
             has_keepalive: false,
             is_prompt: false,
             last_activity: Instant::now(),
-            patience: Patience::default(),
+            timeout: ReusableTimeout::default(),
         }
     }
 
@@ -135,11 +135,11 @@ impl Liveness {
         since: Instant,
     ) -> io::Result<usize> {
         let left = self.time_left(since);
-        let mut read = self.patience.wait(left, socket.read(received)).await;
+        let mut read = self.timeout.wait(left, socket.read(received)).await;
         if read.is_err() {
-            read = self.patience.wait(GRACE, socket.read(received)).await;
+            read = self.timeout.wait(GRACE, socket.read(received)).await;
         }
-        let read = read.map_err(|OutOfPatience| {
+        let read = read.map_err(|Elapsed| {
             let message = format!("no answer for {:.1?}", since.elapsed());
             io::Error::new(io::ErrorKind::TimedOut, message)
         })?;

@@ -15,29 +15,29 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::config::Config;
 use crate::discovery::Servers;
-use crate::session::Opening;
-use crate::stale::Reading;
+use crate::session::OpenParams;
+use crate::stale::PreferredServer;
 use crate::{Error, Result, Session};
 
 #[derive(Debug)]
 pub(crate) struct Pool {
     pub(crate) config: Config,
     pub(crate) servers: Arc<Servers>,
-    pub(crate) opening: Arc<Opening>,
+    pub(crate) open_params: Arc<OpenParams>,
     /// Where it is read, if that may be stale.
-    pub(crate) reading: Reading,
+    pub(crate) preferred: PreferredServer,
     idle: Mutex<Vec<Session>>,
     permits: Arc<Semaphore>,
 }
 
 impl Pool {
-    pub(crate) fn new(config: Config, servers: Arc<Servers>, opening: Opening) -> Arc<Self> {
+    pub(crate) fn new(config: Config, servers: Arc<Servers>, open_params: OpenParams) -> Arc<Self> {
         let permits = Arc::new(Semaphore::new(config.max_connections));
         Arc::new(Self {
             config,
             servers,
-            opening: Arc::new(opening),
-            reading: Reading::default(),
+            open_params: Arc::new(open_params),
+            preferred: PreferredServer::default(),
             idle: Mutex::new(Vec::new()),
             permits,
         })
@@ -53,14 +53,14 @@ impl Pool {
     /// # Errors
     /// [`Error::NoLeader`] once the deadline has passed.
     pub(crate) async fn checkout(self: &Arc<Self>, deadline: Instant) -> Result<PooledSession> {
-        self.checkout_but(&HashSet::new(), deadline).await
+        self.checkout_excluding(&HashSet::new(), deadline).await
     }
 
     /// The same, or one with any server but these, if reads may be stale.
     ///
     /// # Errors
     /// [`Error::NoLeader`], or [`Error::NoServer`], once the deadline has passed or no server is left.
-    pub(crate) async fn checkout_but(
+    pub(crate) async fn checkout_excluding(
         self: &Arc<Self>,
         tried: &HashSet<String>,
         deadline: Instant,
@@ -82,7 +82,7 @@ impl Pool {
                 continue;
             }
             let connection = &mut session.connection;
-            if connection.settle().await.is_ok()
+            if connection.drain().await.is_ok()
                 && connection.is_alive(self.config.connect_timeout).await
             {
                 return Ok(PooledSession {
@@ -93,18 +93,18 @@ impl Pool {
             }
             self.close_idle(session.address());
         }
-        let connection = if self.opening.staleness.is_none() {
+        let connection = if self.open_params.staleness.is_none() {
             self.servers.find_leader(&self.config, deadline).await?
         } else {
-            let preferred = self.reading.server();
+            let preferred = self.preferred.server();
             let preferred = preferred.filter(|server| !tried.contains(server));
             let servers = &self.servers;
             let found = servers.find_reader(&self.config, preferred, tried, deadline);
             let found = found.await?;
-            self.reading.moved_to(found.address());
+            self.preferred.moved_to(found.address());
             found
         };
-        let session = Session::new(connection, self.opening.clone());
+        let session = Session::new(connection, self.open_params.clone());
         Ok(PooledSession {
             session,
             pool: self.clone(),

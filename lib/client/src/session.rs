@@ -17,7 +17,7 @@ use crate::stale::Staleness;
 use crate::{Error, FromRow, IntoParams, Result, RowStream, Transaction, TransactionMode};
 
 /// How many prepared statements a session keeps.
-const MOST_STATEMENTS: usize = 64;
+const MAX_PREPARED_STATEMENTS: usize = 64;
 
 /// What a statement did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,7 +116,7 @@ struct Prepared {
 
 /// What a session opens.
 #[derive(Debug)]
-pub(crate) struct Opening {
+pub(crate) struct OpenParams {
     pub(crate) database: String,
     /// Set if its reads may be stale.
     pub(crate) staleness: Option<Staleness>,
@@ -127,7 +127,7 @@ pub(crate) struct Opening {
 #[derive(Debug)]
 pub struct Session {
     pub(crate) connection: Connection,
-    opening: Arc<Opening>,
+    open_params: Arc<OpenParams>,
     /// The id of the open database; none before the first statement.
     db: Option<u32>,
     /// The most recently used statement last.
@@ -135,10 +135,10 @@ pub struct Session {
 }
 
 impl Session {
-    pub(crate) fn new(connection: Connection, opening: Arc<Opening>) -> Self {
+    pub(crate) fn new(connection: Connection, open_params: Arc<OpenParams>) -> Self {
         Self {
             connection,
-            opening,
+            open_params,
             db: None,
             prepared: Vec::new(),
         }
@@ -146,11 +146,11 @@ impl Session {
 
     /// A session without a connection.
     pub(crate) fn closed() -> Self {
-        let opening = Opening {
+        let open_params = OpenParams {
             database: String::new(),
             staleness: None,
         };
-        Self::new(Connection::closed(), Arc::new(opening))
+        Self::new(Connection::closed(), Arc::new(open_params))
     }
 
     /// The address of the server.
@@ -160,7 +160,7 @@ impl Session {
 
     /// The name of the database.
     pub fn database(&self) -> &str {
-        &self.opening.database
+        &self.open_params.database
     }
 
     /// Whether the server has opened the database.
@@ -297,8 +297,8 @@ impl Session {
     pub(crate) async fn run(&mut self, effect: Effect, call: &mut Call) -> Result<Response> {
         let answer = self.start(call).await;
         check(answer.map_err(|error| match effect {
-            Effect::Read => error.harmless(),
-            _ => error.of_write(),
+            Effect::Read => error.into_read_error(),
+            _ => error.into_write_error(),
         })?)
     }
 
@@ -330,9 +330,9 @@ impl Session {
             }
         }
         match request {
-            Request::Exec { db: place, .. } | Request::Query { db: place, .. } => *place = db,
-            Request::ExecSql { db: place, .. } | Request::QuerySql { db: place, .. } => {
-                *place = db.into()
+            Request::Exec { db: slot, .. } | Request::Query { db: slot, .. } => *slot = db,
+            Request::ExecSql { db: slot, .. } | Request::QuerySql { db: slot, .. } => {
+                *slot = db.into()
             }
             _ => {}
         }
@@ -357,15 +357,15 @@ impl Session {
             return Ok(Ok(db));
         }
         let request = Request::Open {
-            name: self.opening.database.clone(),
+            name: self.open_params.database.clone(),
             flags: 0,
             vfs: self
-                .opening
+                .open_params
                 .staleness
                 .map(Staleness::vfs)
                 .unwrap_or_default(),
         };
-        match self.harmless_call(&request).await? {
+        match self.preparatory_call(&request).await? {
             Response::Database { id } => {
                 self.db = Some(id);
                 Ok(Ok(id))
@@ -386,13 +386,13 @@ impl Session {
             self.prepared.push(known);
             return Ok(Ok(found));
         }
-        if self.prepared.len() >= MOST_STATEMENTS {
+        if self.prepared.len() >= MAX_PREPARED_STATEMENTS {
             let oldest = self.prepared.remove(0);
             let request = Request::Finalize {
                 db,
                 stmt: oldest.id,
             };
-            match self.harmless_call(&request).await? {
+            match self.preparatory_call(&request).await? {
                 Response::Empty => {}
                 other => return Ok(Err(other)),
             }
@@ -402,7 +402,7 @@ impl Session {
             sql: sql.to_string(),
             with_tail: false,
         };
-        match self.harmless_call(&request).await? {
+        match self.preparatory_call(&request).await? {
             Response::Statement { id, params, .. } => {
                 self.prepared.push(Prepared {
                     sql: sql.clone(),
@@ -416,9 +416,9 @@ impl Session {
     }
 
     /// A request before the one that matters: however it fails, that one was not sent.
-    async fn harmless_call(&mut self, request: &Request) -> Result<Response, CallError> {
+    async fn preparatory_call(&mut self, request: &Request) -> Result<Response, CallError> {
         let answer = self.connection.call(request).await;
-        answer.map_err(|error| CallError::NotSent(error.harmless()))
+        answer.map_err(|error| CallError::NotSent(error.into_read_error()))
     }
 
     /// Rolls back without waiting, for a transaction that is dropped.

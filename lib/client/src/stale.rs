@@ -25,7 +25,7 @@ use crate::config::Config;
 use crate::connection::{check, is_not_leader, unexpected};
 use crate::discovery::{Backoff, Servers};
 use crate::pool::{Pool, PooledSession};
-use crate::session::{Call, Opening};
+use crate::session::{Call, OpenParams};
 use crate::session_ref::SessionRef;
 use crate::sql::Effect;
 use crate::{Client, Error, Export, FromRow, IntoParams, Result, RowStream, Session};
@@ -91,11 +91,11 @@ pub struct StaleClient {
 
 /// The server that the readers of a pool have found last.
 #[derive(Debug, Default)]
-pub(crate) struct Reading {
+pub(crate) struct PreferredServer {
     server: Mutex<Option<String>>,
 }
 
-impl Reading {
+impl PreferredServer {
     pub(crate) fn server(&self) -> Option<String> {
         let server = self.server.lock().unwrap_or_else(PoisonError::into_inner);
         server.clone()
@@ -112,12 +112,16 @@ impl Client {
     /// there is a choice.
     #[must_use]
     pub fn stale(&self, staleness: impl Into<Staleness>) -> StaleClient {
-        let opening = Opening {
+        let open_params = OpenParams {
             database: self.database().to_owned(),
             staleness: Some(staleness.into()),
         };
         StaleClient {
-            pool: Pool::new(self.pool.config.clone(), self.pool.servers.clone(), opening),
+            pool: Pool::new(
+                self.pool.config.clone(),
+                self.pool.servers.clone(),
+                open_params,
+            ),
         }
     }
 }
@@ -129,12 +133,12 @@ impl StaleClient {
         config: Config,
         staleness: Staleness,
     ) -> Result<Self> {
-        let opening = Opening {
+        let open_params = OpenParams {
             database,
             staleness: Some(staleness),
         };
         let client = Self {
-            pool: Pool::new(config, Arc::new(Servers::new(servers)), opening),
+            pool: Pool::new(config, Arc::new(Servers::new(servers)), open_params),
         };
         // The connection goes to the pool: a cluster that cannot be reached is noticed here.
         drop(Search::new(&client.pool).checkout().await?);
@@ -143,17 +147,20 @@ impl StaleClient {
 
     /// The name of the database.
     pub fn database(&self) -> &str {
-        &self.pool.opening.database
+        &self.pool.open_params.database
     }
 
     /// How old what is read may be.
     pub fn staleness(&self) -> Staleness {
-        self.pool.opening.staleness.unwrap_or(Staleness::Unlimited)
+        self.pool
+            .open_params
+            .staleness
+            .unwrap_or(Staleness::Unlimited)
     }
 
     /// The server that is read from now.
     pub fn server(&self) -> Option<String> {
-        self.pool.reading.server()
+        self.pool.preferred.server()
     }
 
     /// Takes a session for calls that must share a connection: several queries in one transaction, which see one state of the
@@ -172,7 +179,7 @@ impl StaleClient {
                 Ok(Err(failure)) => {
                     search.refused(&mut session, failure)?;
                 }
-                Err(error) => search.lost(error.harmless()).await?,
+                Err(error) => search.lost(error.into_read_error()).await?,
             }
         }
     }
@@ -195,7 +202,7 @@ impl StaleClient {
                         return Ok(Export::new(session, first));
                     }
                 }
-                Err(error) => search.lost(error.harmless()).await?,
+                Err(error) => search.lost(error.into_read_error()).await?,
             }
         }
     }
@@ -214,11 +221,11 @@ impl StaleClient {
                 Ok(Response::Databases(databases)) => return Ok(databases),
                 Ok(answer) if is_not_leader(&answer) => {
                     search.tried.insert(session.address().to_owned());
-                    search.said = check(answer).err();
+                    search.last_error = check(answer).err();
                     session.connection.close();
                 }
                 Ok(other) => return Err(unexpected(&request, &other)),
-                Err(error) => search.lost(error.harmless()).await?,
+                Err(error) => search.lost(error.into_read_error()).await?,
             }
         }
     }
@@ -287,7 +294,7 @@ struct Search<'a> {
     backoff: Backoff,
     /// Servers that could not, and what the last one said.
     tried: HashSet<String>,
-    said: Option<Error>,
+    last_error: Option<Error>,
 }
 
 impl<'a> Search<'a> {
@@ -297,16 +304,19 @@ impl<'a> Search<'a> {
             deadline: Instant::now() + pool.config.retry_deadline,
             backoff: Backoff::new(),
             tried: HashSet::new(),
-            said: None,
+            last_error: None,
         }
     }
 
     /// A session with a server that was not tried.
     async fn checkout(&mut self) -> Result<PooledSession> {
-        let session = self.pool.checkout_but(&self.tried, self.deadline).await;
+        let session = self
+            .pool
+            .checkout_excluding(&self.tried, self.deadline)
+            .await;
         session.map_err(|error| match error {
             // What a server has said tells more than that there is no other.
-            Error::NoServer { .. } => self.said.take().unwrap_or(error),
+            Error::NoServer { .. } => self.last_error.take().unwrap_or(error),
             error => error,
         })
     }
@@ -326,7 +336,7 @@ impl<'a> Search<'a> {
                         return Ok((session, answer));
                     }
                 }
-                Err(error) => self.lost(error.harmless()).await?,
+                Err(error) => self.lost(error.into_read_error()).await?,
             }
         }
     }
@@ -347,18 +357,18 @@ impl<'a> Search<'a> {
             return error.map(Some);
         }
         self.tried.insert(session.address().to_owned());
-        self.said = error.err();
+        self.last_error = error.err();
         session.connection.close();
         Ok(None)
     }
 
     /// A connection was lost, or there was none.
     async fn lost(&mut self, error: Error) -> Result<()> {
-        let passes = matches!(
+        let is_transient = matches!(
             error,
             Error::ConnectionLost { .. } | Error::Connect { .. } | Error::Closed
         );
-        if passes && self.backoff.pause(self.deadline).await {
+        if is_transient && self.backoff.pause(self.deadline).await {
             Ok(())
         } else {
             Err(error)

@@ -33,7 +33,7 @@ impl Statement {
             let error = match session
                 .parameter_count(&sql)
                 .await
-                .map_err(CallError::harmless)
+                .map_err(CallError::into_read_error)
             {
                 Ok(Ok(parameters)) => {
                     drop(session);

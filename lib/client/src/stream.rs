@@ -112,7 +112,7 @@ impl<'a> RowStream<'a> {
     pub async fn interrupt(mut self) -> Result<()> {
         self.more = false;
         self.session.connection.abandon();
-        self.session.connection.settle().await
+        self.session.connection.drain().await
     }
 }
 

@@ -42,7 +42,7 @@ impl<'a> Transaction<'a> {
     pub(crate) fn new(mut session: SessionRef<'a>, mode: TransactionMode) -> Self {
         // Other writers wait until it ends.
         let has_lock = mode == TransactionMode::Immediate;
-        session.connection.set_awaited(has_lock);
+        session.connection.set_busy_poll(has_lock);
         Self {
             session,
             open: true,
@@ -131,7 +131,7 @@ impl<'a> Transaction<'a> {
     /// transaction is rolled back.
     pub async fn commit(mut self) -> Result<()> {
         let mut call = Call::execute("COMMIT", Vec::new());
-        self.session.connection.set_awaited(false);
+        self.session.connection.set_busy_poll(false);
         let answer = self.session.run(call.effect, &mut call).await;
         self.open = answer.is_err() && !self.session.is_closed();
         exec_result(&call, answer?).map(drop)
@@ -162,7 +162,7 @@ impl<'a> Transaction<'a> {
 
 impl Drop for Transaction<'_> {
     fn drop(&mut self) {
-        self.session.connection.set_awaited(false);
+        self.session.connection.set_busy_poll(false);
         if self.open {
             self.session.roll_back_now();
         }

@@ -33,7 +33,7 @@ pub struct ImportOptions {
 
 /// What may be changed in a database so that a cluster can have it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Concessions {
+pub struct ConversionOptions {
     /// Bytes that are no text where a text is may become U+FFFD.
     pub lossy: bool,
     /// Tables, indexes, views and triggers that are left out.
@@ -82,7 +82,7 @@ impl Client {
         source: impl AsyncRead + Unpin,
         mut progress: impl FnMut(TransferProgress),
     ) -> Result<()> {
-        let nothing = Concessions::default();
+        let nothing = ConversionOptions::default();
         let sent = |now| {
             if let ImportProgress::Sent(now) = now {
                 progress(now);
@@ -98,7 +98,7 @@ impl Client {
     pub async fn import_with(
         &self,
         options: &ImportOptions,
-        concessions: &Concessions,
+        conversion: &ConversionOptions,
         mut source: impl AsyncRead + Unpin,
         mut progress: impl FnMut(ImportProgress),
     ) -> Result<()> {
@@ -118,7 +118,7 @@ impl Client {
             pages: pages_total,
             replace: options.replace,
         };
-        let mut session = OneUse(self.begin(&begin).await?.0);
+        let mut session = SingleUseSession(self.begin(&begin).await?.0);
         let mut pages_done = 0;
         while pages_done < pages_total {
             let count = (CHUNK_BYTES / page_size).clamp(1, pages_total - pages_done);
@@ -133,7 +133,10 @@ impl Client {
                 first_page: pages_done + 1,
                 pages: chunk.into(),
             };
-            session.empty(&request).await.map_err(CallError::harmless)?;
+            session
+                .empty(&request)
+                .await
+                .map_err(CallError::into_read_error)?;
             pages_done += count;
             progress(ImportProgress::Sent(TransferProgress {
                 pages_done,
@@ -141,11 +144,11 @@ impl Client {
                 page_size,
             }));
         }
-        session.prepare(concessions, &mut progress).await?;
+        session.prepare(conversion, &mut progress).await?;
         session
             .empty(&Request::ImportCommit)
             .await
-            .map_err(CallError::of_write)
+            .map_err(CallError::into_write_error)
     }
 
     /// Reads a database as a stream of its pages.
@@ -193,7 +196,7 @@ impl Client {
                     unexpected(request, &answer)
                 }
                 Ok(answer) => return Ok((session, check(answer)?)),
-                Err(error) => error.harmless(),
+                Err(error) => error.into_read_error(),
             };
             drop(session);
             if !error.is_retryable() || !backoff.pause(deadline).await {
@@ -205,22 +208,22 @@ impl Client {
 
 /// A session that is closed rather than used again, so that nothing half done stays behind on it.
 #[derive(Debug)]
-struct OneUse(PooledSession);
+struct SingleUseSession(PooledSession);
 
-impl OneUse {
+impl SingleUseSession {
     /// Waits until the server has looked at an import, and converted it if it must.
     async fn prepare(
         &mut self,
-        concessions: &Concessions,
+        conversion: &ConversionOptions,
         progress: &mut impl FnMut(ImportProgress),
     ) -> Result<()> {
         let request = Request::PrepareImport {
-            lossy: concessions.lossy,
-            without: concessions.without.clone(),
+            lossy: conversion.lossy,
+            without: conversion.without.clone(),
         };
         loop {
             let answer = self.0.connection.call(&request).await;
-            match answer.map_err(CallError::harmless)? {
+            match answer.map_err(CallError::into_read_error)? {
                 Response::Result {
                     last_insert_id: total,
                     rows_affected: done,
@@ -232,7 +235,7 @@ impl OneUse {
                 }
                 // A server of an earlier release looks at it when it commits, and converts nothing.
                 Response::Failure { code, .. } if code == ErrorCode::PARSE => {
-                    if *concessions == Concessions::default() {
+                    if *conversion == ConversionOptions::default() {
                         return Ok(());
                     }
                     return Err(Error::Misuse(
@@ -254,7 +257,7 @@ impl OneUse {
     }
 }
 
-impl Drop for OneUse {
+impl Drop for SingleUseSession {
     fn drop(&mut self) {
         self.0.connection.close();
     }
@@ -274,7 +277,7 @@ pub struct ExportChunk {
 /// The pages of a database, from one consistent snapshot, in order.
 #[derive(Debug)]
 pub struct Export {
-    session: OneUse,
+    session: SingleUseSession,
     /// An answer that was received and not yet handed out.
     next: Option<Response>,
     pages_done: u64,
@@ -283,7 +286,7 @@ pub struct Export {
 impl Export {
     pub(crate) fn new(session: PooledSession, first: Response) -> Self {
         Self {
-            session: OneUse(session),
+            session: SingleUseSession(session),
             next: Some(first),
             pages_done: 0,
         }
@@ -304,7 +307,7 @@ impl Export {
             ));
         }
         let answer = connection.call(&Request::ExportPosition).await;
-        match answer.map_err(CallError::harmless)? {
+        match answer.map_err(CallError::into_read_error)? {
             Response::Position(position) => Ok(position),
             Response::Failure { code, message } if code != ErrorCode::PARSE => {
                 Err(Error::Server { code, message })

@@ -9,12 +9,13 @@
 //!
 //! With TLS all that is the same: whoever reads or writes also decrypts or encrypts, right there.
 
-mod line;
-mod lookout;
-mod secure;
+mod busy_poll;
+mod deprecated;
+mod raw;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod tls;
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
@@ -33,34 +34,34 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use crate::line::{Line, read_at_once};
-use crate::lookout::Lookout;
-use crate::secure::Secure;
+use crate::busy_poll::BusyPollPermit;
+use crate::raw::{RawSocket, read_available};
+use crate::tls::TlsState;
 
 /// How long to poll before sleeping.
-const LOOK_OUT: Duration = Duration::from_micros(60);
+const BUSY_POLL_DURATION: Duration = Duration::from_micros(60);
 /// How many messages are waited for asleep after polling in vain.
-const ASLEEP: u32 = 32;
+const POLL_BACKOFF_MESSAGES: u32 = 32;
 /// Bytes read at once while polling.
-const LOOK_OUT_BYTES: usize = 4096;
+const POLL_BUFFER_BYTES: usize = 4096;
 /// How long whoever is shown out may take to go, from read to read, and how many reads that may take.
-const PARTING: Duration = Duration::from_millis(200);
-const PARTING_READS: usize = 64;
+const LINGER_TIMEOUT: Duration = Duration::from_millis(200);
+const MAX_LINGER_READS: usize = 64;
 
 /// See the [module](self). It may be shared by one that reads and one that writes.
 #[derive(Debug)]
 pub struct Socket {
     /// Locked before the place.
-    secure: Option<Box<Mutex<Secure>>>,
-    place: Mutex<Place>,
+    secure: Option<Box<Mutex<TlsState>>>,
+    registration: Mutex<Registration>,
     /// How many messages are still to be waited for asleep.
-    asleep: AtomicU32,
+    polls_to_skip: AtomicU32,
 }
 
 #[derive(Debug)]
-enum Place {
+enum Registration {
     Runtime(Arc<TcpStream>),
-    Apart(std::net::TcpStream),
+    Detached(std::net::TcpStream),
     /// It could not be moved.
     Lost,
 }
@@ -71,8 +72,8 @@ impl Socket {
     pub fn new(stream: TcpStream) -> Self {
         Self {
             secure: None,
-            place: Mutex::new(Place::Runtime(Arc::new(stream))),
-            asleep: AtomicU32::new(0),
+            registration: Mutex::new(Registration::Runtime(Arc::new(stream))),
+            polls_to_skip: AtomicU32::new(0),
         }
     }
 
@@ -80,7 +81,7 @@ impl Socket {
     #[must_use]
     pub fn secure(stream: TcpStream, connection: impl Into<Connection>) -> Self {
         let mut socket = Self::new(stream);
-        let secure = Secure::new(connection.into());
+        let secure = TlsState::new(connection.into());
         socket.secure = Some(Box::new(Mutex::new(secure)));
         socket
     }
@@ -93,31 +94,31 @@ impl Socket {
     ///
     /// # Errors
     /// The system's; [`ErrorKind::InvalidData`] with the [error](rustls::Error) of TLS.
-    pub async fn handshake(&self, turns: Option<&Semaphore>) -> io::Result<()> {
+    pub async fn handshake(&self, permits: Option<&Semaphore>) -> io::Result<()> {
         let Some(secure) = &self.secure else {
             return Ok(());
         };
-        let stream = self.with_runtime()?;
+        let stream = self.attach()?;
         let mut has_begun = false;
         loop {
             poll_fn(|context| self.poll_writing(context, || self.try_flush())).await?;
             if !lock(secure).connection.is_handshaking() {
-                lock(secure).rest();
+                lock(secure).release_buffer();
                 return Ok(());
             }
             poll_fn(|context| stream.poll_read_ready(context)).await?;
-            let _turn = match turns {
-                Some(turns) => turns.acquire().await.ok(),
+            let _permit = match permits {
+                Some(permits) => permits.acquire().await.ok(),
                 None => None,
             };
             // Whoever has gone before the first answer was not ready to wait for it: others are.
-            if turns.is_some() && !has_begun {
+            if permits.is_some() && !has_begun {
                 has_begun = true;
                 if stream.ready(Interest::READABLE).await?.is_read_closed() {
                     return Err(ErrorKind::UnexpectedEof.into());
                 }
             }
-            match lock(secure).hear(&mut Line::Runtime(&stream)) {
+            match lock(secure).read_records(&mut RawSocket::Runtime(&stream)) {
                 Ok(true) => {}
                 Ok(false) => return Err(ErrorKind::UnexpectedEof.into()),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
@@ -131,7 +132,7 @@ impl Socket {
     /// # Errors
     /// The system's, for example on a Unix socket.
     pub fn keep_alive(&self, timeout: Duration) -> io::Result<()> {
-        let stream = self.with_runtime()?;
+        let stream = self.attach()?;
         let socket = SockRef::from(&*stream);
         let interval = (timeout / 3).clamp(Duration::from_secs(1), Duration::from_secs(3600));
         let probes = TcpKeepalive::new()
@@ -161,7 +162,7 @@ impl Socket {
     /// The system's, and those of TLS.
     pub async fn read(&self, into: &mut BytesMut) -> io::Result<usize> {
         // As long as somebody waits for it there, it stays with the runtime.
-        let stream = self.with_runtime()?;
+        let stream = self.attach()?;
         poll_fn(|context| self.poll_receive(&stream, context, into)).await
     }
 
@@ -174,10 +175,10 @@ impl Socket {
         loop {
             let received = match &self.secure {
                 None => {
-                    let room = into.chunk_mut().len();
-                    read_at_once(stream, room, || stream.try_read_buf(into))
+                    let capacity = into.chunk_mut().len();
+                    read_available(stream, capacity, || stream.try_read_buf(into))
                 }
-                Some(secure) => lock(secure).receive(into, &mut Line::Runtime(stream)),
+                Some(secure) => lock(secure).receive(into, &mut RawSocket::Runtime(stream)),
             };
             match received {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
@@ -190,29 +191,33 @@ impl Socket {
 
     /// Reads what comes within a moment to the end of `into`, without sleeping, and says whether anything came. The end, and
     /// errors, show in the next [`read`](Self::read).
-    pub fn look_out(&self, into: &mut BytesMut) -> bool {
-        let sleeps = |asleep: u32| asleep.checked_sub(1);
+    pub fn busy_poll(&self, into: &mut BytesMut) -> bool {
+        let sleeps = |polls_to_skip: u32| polls_to_skip.checked_sub(1);
         let relaxed = Ordering::Relaxed;
-        if self.asleep.fetch_update(relaxed, relaxed, sleeps).is_ok() {
+        if self
+            .polls_to_skip
+            .fetch_update(relaxed, relaxed, sleeps)
+            .is_ok()
+        {
             return false;
         }
-        let Some(_lookout) = Lookout::begin() else {
+        let Some(_permit) = BusyPollPermit::begin() else {
             return false;
         };
         let mut secure = self.secure.as_ref().map(|secure| lock(secure));
-        let mut place = lock(&self.place);
-        place.leave_runtime();
-        let Place::Apart(stream) = &mut *place else {
+        let mut registration = lock(&self.registration);
+        registration.detach();
+        let Registration::Detached(stream) = &mut *registration else {
             return false;
         };
-        let mut bytes = [0; LOOK_OUT_BYTES];
+        let mut bytes = [0; POLL_BUFFER_BYTES];
         let begun = Instant::now();
-        while begun.elapsed() < LOOK_OUT {
+        while begun.elapsed() < BUSY_POLL_DURATION {
             let received = match &mut secure {
                 None => stream.read(&mut bytes).inspect(|len| {
                     into.extend_from_slice(bytes.get(..*len).unwrap_or_default());
                 }),
-                Some(secure) => secure.receive(into, &mut Line::Apart(stream)),
+                Some(secure) => secure.receive(into, &mut RawSocket::Detached(stream)),
             };
             match received {
                 Ok(1..) => return true,
@@ -220,7 +225,8 @@ impl Socket {
                 Ok(0) | Err(_) => return false,
             }
         }
-        self.asleep.store(ASLEEP, Ordering::Relaxed);
+        self.polls_to_skip
+            .store(POLL_BACKOFF_MESSAGES, Ordering::Relaxed);
         false
     }
 
@@ -261,12 +267,12 @@ impl Socket {
     /// [`ErrorKind::WouldBlock`] when it takes nothing now; the system's, and those of TLS.
     pub fn try_write(&self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         let mut secure = self.secure.as_ref().map(|secure| lock(secure));
-        let mut place = lock(&self.place);
-        let mut line = place.line()?;
+        let mut registration = lock(&self.registration);
+        let mut raw = registration.raw()?;
         match (&mut secure, pieces) {
-            (Some(secure), _) => secure.write(pieces, &mut line),
-            (None, [piece]) => line.write(piece),
-            (None, _) => line.write_vectored(pieces),
+            (Some(secure), _) => secure.write(pieces, &mut raw),
+            (None, [piece]) => raw.write(piece),
+            (None, _) => raw.write_vectored(pieces),
         }
     }
 
@@ -277,21 +283,21 @@ impl Socket {
     pub fn try_flush(&self) -> io::Result<()> {
         match &self.secure {
             None => Ok(()),
-            Some(secure) => lock(secure).flush(&mut lock(&self.place).line()?),
+            Some(secure) => lock(secure).flush(&mut lock(&self.registration).raw()?),
         }
     }
 
     /// Says that nothing more will be sent.
-    fn try_end(&self) -> io::Result<()> {
+    fn try_shutdown(&self) -> io::Result<()> {
         let mut secure = self.secure.as_ref().map(|secure| lock(secure));
-        let mut place = lock(&self.place);
+        let mut registration = lock(&self.registration);
         if let Some(secure) = &mut secure {
-            secure.close(&mut place.line()?)?;
+            secure.close(&mut registration.raw()?)?;
         }
-        let ended = match &*place {
-            Place::Runtime(stream) => SockRef::from(&**stream).shutdown(Shutdown::Write),
-            Place::Apart(stream) => stream.shutdown(Shutdown::Write),
-            Place::Lost => Ok(()),
+        let ended = match &*registration {
+            Registration::Runtime(stream) => SockRef::from(&**stream).shutdown(Shutdown::Write),
+            Registration::Detached(stream) => stream.shutdown(Shutdown::Write),
+            Registration::Lost => Ok(()),
         };
         match ended {
             // The other side was faster.
@@ -304,13 +310,13 @@ impl Socket {
     ///
     /// # Errors
     /// The system's.
-    pub async fn part(&self) -> io::Result<()> {
-        poll_fn(|context| self.poll_writing(context, || self.try_end())).await?;
-        let stream = self.with_runtime()?;
-        for _ in 0..PARTING_READS {
+    pub async fn lingering_close(&self) -> io::Result<()> {
+        poll_fn(|context| self.poll_writing(context, || self.try_shutdown())).await?;
+        let stream = self.attach()?;
+        for _ in 0..MAX_LINGER_READS {
             let read = poll_fn(|context| {
                 loop {
-                    match stream.try_read(&mut [0; LOOK_OUT_BYTES]) {
+                    match stream.try_read(&mut [0; POLL_BUFFER_BYTES]) {
                         Err(error) if error.kind() == ErrorKind::WouldBlock => {
                             ready!(stream.poll_read_ready(context))?;
                         }
@@ -318,7 +324,7 @@ impl Socket {
                     }
                 }
             });
-            match timeout(PARTING, read).await {
+            match timeout(LINGER_TIMEOUT, read).await {
                 Ok(Ok(1..)) => {}
                 _ => break,
             }
@@ -331,7 +337,7 @@ impl Socket {
     /// # Errors
     /// The system's.
     pub async fn writable(&self) -> io::Result<()> {
-        let stream = self.with_runtime()?;
+        let stream = self.attach()?;
         poll_fn(|context| stream.poll_write_ready(context)).await
     }
 
@@ -339,30 +345,31 @@ impl Socket {
     #[must_use]
     pub fn is_quiet(&self) -> bool {
         let mut secure = self.secure.as_ref().map(|secure| lock(secure));
-        let mut place = lock(&self.place);
-        let mut line = match &mut *place {
-            Place::Runtime(stream) => Line::Unnoticed(stream),
-            Place::Apart(stream) => Line::Apart(stream),
-            Place::Lost => return false,
+        let mut registration = lock(&self.registration);
+        let mut raw = match &mut *registration {
+            Registration::Runtime(stream) => RawSocket::Direct(stream),
+            Registration::Detached(stream) => RawSocket::Detached(stream),
+            Registration::Lost => return false,
         };
         let read = match &mut secure {
-            None => line.read(&mut [0; 1]),
-            Some(secure) => secure.receive(&mut BytesMut::new(), &mut line),
+            None => raw.read(&mut [0; 1]),
+            Some(secure) => secure.receive(&mut BytesMut::new(), &mut raw),
         };
         matches!(read, Err(error) if error.kind() == ErrorKind::WouldBlock)
     }
 
     /// The socket, with the runtime again.
-    fn with_runtime(&self) -> io::Result<Arc<TcpStream>> {
-        let mut place = lock(&self.place);
-        if let Place::Apart(_) = &*place
-            && let Place::Apart(stream) = std::mem::replace(&mut *place, Place::Lost)
+    fn attach(&self) -> io::Result<Arc<TcpStream>> {
+        let mut registration = lock(&self.registration);
+        if let Registration::Detached(_) = &*registration
+            && let Registration::Detached(stream) =
+                std::mem::replace(&mut *registration, Registration::Lost)
         {
-            *place = Place::Runtime(Arc::new(TcpStream::from_std(stream)?));
+            *registration = Registration::Runtime(Arc::new(TcpStream::from_std(stream)?));
         }
-        match &*place {
-            Place::Runtime(stream) => Ok(Arc::clone(stream)),
-            Place::Apart(_) | Place::Lost => Err(ErrorKind::NotConnected.into()),
+        match &*registration {
+            Registration::Runtime(stream) => Ok(Arc::clone(stream)),
+            Registration::Detached(_) | Registration::Lost => Err(ErrorKind::NotConnected.into()),
         }
     }
 }
@@ -372,24 +379,24 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Place {
-    fn line(&mut self) -> io::Result<Line<'_>> {
+impl Registration {
+    fn raw(&mut self) -> io::Result<RawSocket<'_>> {
         match self {
-            Self::Runtime(stream) => Ok(Line::Runtime(stream)),
-            Self::Apart(stream) => Ok(Line::Apart(stream)),
+            Self::Runtime(stream) => Ok(RawSocket::Runtime(stream)),
+            Self::Detached(stream) => Ok(RawSocket::Detached(stream)),
             Self::Lost => Err(ErrorKind::NotConnected.into()),
         }
     }
 
     /// Takes the socket from the runtime, unless somebody waits for it there.
-    fn leave_runtime(&mut self) {
-        if let Place::Runtime(_) = self
-            && let Place::Runtime(stream) = std::mem::replace(self, Place::Lost)
+    fn detach(&mut self) {
+        if let Registration::Runtime(_) = self
+            && let Registration::Runtime(stream) = std::mem::replace(self, Registration::Lost)
         {
             *self = match Arc::try_unwrap(stream).map(TcpStream::into_std) {
-                Ok(Ok(stream)) => Place::Apart(stream),
-                Ok(Err(_)) => Place::Lost,
-                Err(stream) => Place::Runtime(stream),
+                Ok(Ok(stream)) => Registration::Detached(stream),
+                Ok(Err(_)) => Registration::Lost,
+                Err(stream) => Registration::Runtime(stream),
             };
         }
     }
@@ -399,12 +406,15 @@ impl Drop for Socket {
     /// Says that nothing more will be sent, before what was not read any more makes the system reset the connection; and that
     /// nothing more is read, so that the other end of a Unix socket cannot write into it for another moment and wait for an answer.
     fn drop(&mut self) {
-        let place = self.place.get_mut().unwrap_or_else(PoisonError::into_inner);
-        place.leave_runtime();
-        if let Place::Apart(stream) = place {
+        let registration = self
+            .registration
+            .get_mut()
+            .unwrap_or_else(PoisonError::into_inner);
+        registration.detach();
+        if let Registration::Detached(stream) = registration {
             // It may have ended already.
             if let Some(secure) = &self.secure {
-                drop(lock(secure).close(&mut Line::Apart(stream)));
+                drop(lock(secure).close(&mut RawSocket::Detached(stream)));
             }
             drop(stream.shutdown(Shutdown::Both));
         }

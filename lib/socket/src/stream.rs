@@ -17,7 +17,7 @@ impl AsyncRead for Socket {
         if into.remaining() == 0 {
             return Poll::Ready(Ok(()));
         }
-        let stream = self.with_runtime()?;
+        let stream = self.attach()?;
         let read = ready!(self.poll_receive(&stream, context, into));
         Poll::Ready(read.map(|_| ()))
     }
@@ -37,7 +37,7 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.poll_writing(context, || self.try_end())
+        self.poll_writing(context, || self.try_shutdown())
     }
 }
 
@@ -50,7 +50,7 @@ impl Socket {
         loop {
             match write() {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    ready!(self.with_runtime()?.poll_write_ready(context))?;
+                    ready!(self.attach()?.poll_write_ready(context))?;
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 done => return Poll::Ready(done),

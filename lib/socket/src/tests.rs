@@ -60,7 +60,7 @@ async fn pairs() -> [(Socket, Socket); 2] {
 }
 
 async fn answer(socket: &Socket, bytes: &mut BytesMut) {
-    if !socket.look_out(bytes) {
+    if !socket.busy_poll(bytes) {
         assert!(socket.read(bytes).await.unwrap() > 0);
     }
 }
@@ -68,7 +68,7 @@ async fn answer(socket: &Socket, bytes: &mut BytesMut) {
 /// Protects: messages of any size in both directions, whether they come at once, late, or while nobody looks out, and wherever
 /// the socket is meanwhile.
 #[tokio::test]
-async fn messages_arrive_apart_and_with_the_runtime() {
+async fn messages_arrive_detached_and_attached() {
     for (one, other) in pairs().await {
         let mut received = BytesMut::new();
         for round in 0..200_usize {
@@ -80,7 +80,7 @@ async fn messages_arrive_apart_and_with_the_runtime() {
             };
             // Some are looked out for in vain first.
             if round % 3 == 0 {
-                assert!(!to.look_out(&mut received));
+                assert!(!to.busy_poll(&mut received));
             }
             from.write_all(&sent).await.unwrap();
             while received.len() < sent.len() {
@@ -94,7 +94,7 @@ async fn messages_arrive_apart_and_with_the_runtime() {
 
 /// Protects: what is larger than the system's buffers, from a socket that is apart.
 #[tokio::test]
-async fn a_socket_that_is_apart_waits_for_room() {
+async fn a_detached_socket_waits_for_buffer_space() {
     for (one, other) in pairs().await {
         let mut received = BytesMut::new();
         other.write_all(b"a").await.unwrap();
@@ -123,7 +123,7 @@ async fn nothing_can_be_written() {
 /// Protects: nobody waits for ever for the end of a connection because all that had arrived before it was read at once, whether
 /// it ended before that or after it.
 #[tokio::test]
-async fn the_end_is_seen_behind_the_last_message() {
+async fn eof_is_seen_after_the_last_message() {
     for ends_before in [false, true] {
         for (one, other) in pairs().await {
             let mut received = BytesMut::with_capacity(4096);
@@ -150,7 +150,7 @@ async fn the_end_is_seen() {
     for (one, other) in pairs().await {
         let mut received = BytesMut::new();
         drop(other);
-        assert!(!one.look_out(&mut received));
+        assert!(!one.busy_poll(&mut received));
         assert_eq!(one.read(&mut received).await.unwrap(), 0);
         assert!(!one.is_quiet());
         assert!(received.is_empty());
@@ -234,7 +234,7 @@ async fn at_once_or_not_at_all() {
 
 /// Protects: hosts that end by SIGPIPE, when the other side has gone.
 #[tokio::test]
-async fn who_has_gone_is_an_error_and_no_signal() {
+async fn a_closed_peer_is_an_error_without_sigpipe() {
     let mut pipe = signal(SignalKind::pipe()).unwrap();
     let mut last = signal(SignalKind::user_defined1()).unwrap();
     for (one, other) in pairs().await {
@@ -261,19 +261,19 @@ async fn who_has_gone_is_an_error_and_no_signal() {
 
 /// Protects: handshakes in turns, of which none is kept by somebody who connects and says nothing more.
 #[tokio::test]
-async fn who_is_silent_has_no_turn() {
-    let (credentials, turns) = (credentials(), Semaphore::new(1));
+async fn a_silent_peer_holds_no_permit() {
+    let (credentials, permits) = (credentials(), Semaphore::new(1));
     let server = || ServerConnection::new(credentials.server()).unwrap();
     let (mut silent, other) = streams().await;
     AsyncWriteExt::write_all(&mut silent, &[0x16, 3, 1, 2, 0, 1])
         .await
         .unwrap();
     let waiting = Socket::secure(other, server());
-    let mut waiting = std::pin::pin!(waiting.handshake(Some(&turns)));
+    let mut waiting = std::pin::pin!(waiting.handshake(Some(&permits)));
     let (one, other) = streams().await;
     let client = credentials.connection_to("localhost:1").unwrap();
     let (one, other) = (Socket::secure(one, client), Socket::secure(other, server()));
-    let agreed = async { tokio::join!(one.handshake(None), other.handshake(Some(&turns))) };
+    let agreed = async { tokio::join!(one.handshake(None), other.handshake(Some(&permits))) };
     tokio::select! {
         biased;
         ended = &mut waiting => panic!("{ended:?}"),
@@ -286,8 +286,8 @@ async fn who_is_silent_has_no_turn() {
 
 /// Protects: those who still wait for their turn, from those who have given up: a handshake that nobody will finish is not begun.
 #[tokio::test]
-async fn who_has_gone_has_no_turn() {
-    let (credentials, turns) = (credentials(), Semaphore::new(0));
+async fn no_handshake_starts_for_a_closed_peer() {
+    let (credentials, permits) = (credentials(), Semaphore::new(0));
     let (mut gone, other) = streams().await;
     let mut client = credentials.connection_to("localhost:1").unwrap();
     let mut hello = Vec::new();
@@ -296,7 +296,7 @@ async fn who_has_gone_has_no_turn() {
     drop(gone);
     let server = ServerConnection::new(credentials.server()).unwrap();
     let server = Socket::secure(other, server);
-    let stream = server.with_runtime().unwrap();
+    let stream = server.attach().unwrap();
     while !stream
         .ready(Interest::READABLE)
         .await
@@ -305,8 +305,8 @@ async fn who_has_gone_has_no_turn() {
     {
         tokio::task::yield_now().await;
     }
-    turns.add_permits(1);
-    let ended = server.handshake(Some(&turns)).await.unwrap_err();
+    permits.add_permits(1);
+    let ended = server.handshake(Some(&permits)).await.unwrap_err();
     assert_eq!(ended.kind(), ErrorKind::UnexpectedEof);
     // Nobody has read what had come.
     assert!(stream.try_read(&mut [0; 16]).unwrap() > 0);
@@ -314,7 +314,7 @@ async fn who_has_gone_has_no_turn() {
 
 /// Protects: a client that does not believe the server, and a server that is told so.
 #[tokio::test]
-async fn strangers_do_not_agree() {
+async fn an_untrusted_server_fails_the_handshake() {
     let (one, other) = streams().await;
     let name = server_name("localhost:1").unwrap();
     let client = ClientConnection::new(credentials().client(), name).unwrap();

@@ -13,7 +13,7 @@ use crate::error::Error;
 
 /// Has the node that listens at `address` make another voter the leader, if it leads.
 pub(crate) fn hand_over(address: &str) -> Result<(), Error> {
-    let answer = ask(address, &Request::Transfer { id: 0 });
+    let answer = call(address, &Request::Transfer { id: 0 });
     match answer.map_err(|error| Error::failed(format!("the node does not answer: {error}")))? {
         Response::Empty => Ok(()),
         Response::Failure { code, .. } if code == ErrorCode::IOERR_NOT_LEADER => Ok(()),
@@ -25,8 +25,8 @@ pub(crate) fn hand_over(address: &str) -> Result<(), Error> {
     }
 }
 
-fn ask(address: &str, request: &Request) -> io::Result<Response> {
-    let mut stream = reach(address)?;
+fn call(address: &str, request: &Request) -> io::Result<Response> {
+    let mut stream = connect(address)?;
     let mut message = BytesMut::from(&Version::One.encode()[..]);
     request.encode(&mut message).map_err(io::Error::other)?;
     stream.write_all(&message)?;
@@ -41,7 +41,7 @@ fn ask(address: &str, request: &Request) -> io::Result<Response> {
 }
 
 /// A stream to a [bind address](crate::bind_address). Of a Unix socket nothing is used here that TCP does not have.
-fn reach(address: &str) -> io::Result<TcpStream> {
+fn connect(address: &str) -> io::Result<TcpStream> {
     let Some(name) = address.strip_prefix('@') else {
         return TcpStream::connect(address);
     };

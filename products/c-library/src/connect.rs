@@ -12,7 +12,7 @@ use std::sync::Arc;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use parking_lot::{Condvar, Mutex};
 
-use crate::foreign::Connector;
+use crate::ffi::Connector;
 
 thread_local! {
     /// The calls of which this thread is one.
@@ -35,7 +35,7 @@ struct Calls {
 #[derive(Debug, Default)]
 struct State {
     is_closed: bool,
-    under_way: usize,
+    in_flight: usize,
 }
 
 impl Connect {
@@ -54,12 +54,12 @@ impl Connect {
             if state.is_closed {
                 return Err(io::Error::other("the node is stopping"));
             }
-            state.under_way += 1;
+            state.in_flight += 1;
         }
         INSIDE.set(Arc::as_ptr(&self.calls));
         let stream = self.connector.connect(&address);
         INSIDE.set(std::ptr::null());
-        self.calls.state.lock().under_way -= 1;
+        self.calls.state.lock().in_flight -= 1;
         self.calls.ended.notify_all();
         let stream = stream
             .ok_or_else(|| io::Error::other("the program's connect function does not reach it"))?;
@@ -75,6 +75,6 @@ impl Connect {
         state.is_closed = true;
         self.calls
             .ended
-            .wait_while(&mut state, |state| state.under_way > own);
+            .wait_while(&mut state, |state| state.in_flight > own);
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::foreign::Opaque;
+use crate::ffi::Opaque;
 
 /// The first number. Those below look like mistakes to some runtimes, as Go's.
 const FIRST: usize = 0x10000;
@@ -19,11 +19,11 @@ const STEP: usize = 16;
 /// The objects of one kind that C holds.
 #[derive(Debug)]
 pub(crate) struct Handles<T> {
-    living: Mutex<Living<T>>,
+    registry: Mutex<Registry<T>>,
 }
 
 #[derive(Debug)]
-struct Living<T> {
+struct Registry<T> {
     next: usize,
     objects: BTreeMap<usize, Arc<T>>,
 }
@@ -31,7 +31,7 @@ struct Living<T> {
 impl<T> Handles<T> {
     pub(crate) const fn new() -> Self {
         Self {
-            living: Mutex::new(Living {
+            registry: Mutex::new(Registry {
                 next: FIRST,
                 objects: BTreeMap::new(),
             }),
@@ -40,19 +40,19 @@ impl<T> Handles<T> {
 
     /// Keeps an object until it is [taken out](Self::remove).
     pub(crate) fn insert(&self, object: T) -> *mut Opaque {
-        let mut living = self.living.lock();
-        let number = living.next;
-        living.next = number.wrapping_add(STEP);
-        living.objects.insert(number, Arc::new(object));
+        let mut registry = self.registry.lock();
+        let number = registry.next;
+        registry.next = number.wrapping_add(STEP);
+        registry.objects.insert(number, Arc::new(object));
         without_provenance_mut(number)
     }
 
     pub(crate) fn get(&self, handle: *mut Opaque) -> Option<Arc<T>> {
-        self.living.lock().objects.get(&handle.addr()).cloned()
+        self.registry.lock().objects.get(&handle.addr()).cloned()
     }
 
     pub(crate) fn remove(&self, handle: *mut Opaque) -> Option<Arc<T>> {
-        self.living.lock().objects.remove(&handle.addr())
+        self.registry.lock().objects.remove(&handle.addr())
     }
 }
 

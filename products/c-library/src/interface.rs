@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::VERSION;
 use crate::connect::Connect;
 use crate::error::{self, Error};
-use crate::foreign::{ConnectFunction, Connector, Flag, Opaque, Place, Text};
+use crate::ffi::{CStrPtr, ConnectFunction, Connector, Flag, Opaque, OutPtr};
 use crate::handles::Handles;
 use crate::logging;
 use crate::node::Embedded;
@@ -20,12 +20,12 @@ static NODES: Handles<Embedded> = Handles::new();
 const MS_PER_HOUR: u64 = 3_600_000;
 const NS_PER_MS: u64 = 1_000_000;
 /// The least that dqlite keeps of its log.
-const LEAST_TRAILING: c_uint = 4;
+const MIN_TRAILING: c_uint = 4;
 
 /// Has `work` done with a node, and keeps why it failed.
 fn with(node: *mut Opaque, work: impl FnOnce(&Embedded) -> Result<(), Error>) -> c_int {
     match NODES.get(node) {
-        Some(node) => node.conclude(work(&node)),
+        Some(node) => node.return_code(work(&node)),
         None => error::MISUSE,
     }
 }
@@ -50,15 +50,15 @@ pub(crate) fn version_number() -> c_int {
 }
 
 /// dqlite makes it of the address and the time; nobody may rely on that.
-pub(crate) fn generate_node_id(_address: Text) -> c_ulonglong {
+pub(crate) fn generate_node_id(_address: CStrPtr) -> c_ulonglong {
     random_id()
 }
 
 pub(crate) fn node_create(
     id: c_ulonglong,
-    address: Text,
-    data_dir: Text,
-    node: Place<*mut Opaque>,
+    address: CStrPtr,
+    data_dir: CStrPtr,
+    node: OutPtr<*mut Opaque>,
 ) -> c_int {
     let Some(node) = node else {
         return error::MISUSE;
@@ -78,7 +78,7 @@ pub(crate) fn node_destroy(node: *mut Opaque) {
     }
 }
 
-pub(crate) fn node_set_bind_address(node: *mut Opaque, address: Text) -> c_int {
+pub(crate) fn node_set_bind_address(node: *mut Opaque, address: CStrPtr) -> c_int {
     with(node, |node| node.bind(&address.read("bind address")?))
 }
 
@@ -125,7 +125,7 @@ fn set_latency(node: *mut Opaque, ms: u64, is_exact: bool) -> c_int {
 /// A running node takes it without a word, as dqlite does, and goes on with what it has.
 pub(crate) fn node_set_failure_domain(node: *mut Opaque, code: c_ulonglong) -> c_int {
     with(node, |node| {
-        if node.runs() {
+        if node.is_running() {
             return Ok(());
         }
         node.set(|settings| {
@@ -158,7 +158,7 @@ pub(crate) fn node_set_snapshot_params_v2(
 ) -> c_int {
     check(
         node,
-        trailing >= LEAST_TRAILING.max(threshold) && (0..=1).contains(&strategy),
+        trailing >= MIN_TRAILING.max(threshold) && (0..=1).contains(&strategy),
         "a snapshot's trailing has to be 4 or more, and no less than its threshold; its strategy is 0 or 1",
     )
 }

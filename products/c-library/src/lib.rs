@@ -18,23 +18,23 @@
 //! exported functions, below, are the other thing that Rust cannot check: no other function of the process may have them.
 #![allow(rustdoc::private_intra_doc_links)]
 
-mod apart;
 mod bind_address;
 mod client;
 mod connect;
 mod error;
-mod foreign;
+mod ffi;
 mod handles;
 mod interface;
 mod logging;
 mod node;
 mod server;
 mod settings;
+mod threads;
 
 use std::ffi::{c_char, c_int, c_uint, c_ulonglong, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use foreign::{Array, ConnectFunction, Flag, NodeInfo, NodeInfoExt, Opaque, Place, Text};
+use ffi::{Array, CStrPtr, ConnectFunction, Flag, NodeInfo, NodeInfoExt, Opaque, OutPtr};
 use interface::{recovery, servers};
 
 /// What a function returns after a panic, which is a bug of ours.
@@ -58,7 +58,7 @@ impl AfterPanic for *const c_char {
     const VALUE: Self = std::ptr::null();
 }
 
-fn contained<T: AfterPanic>(work: impl FnOnce() -> T) -> T {
+fn catch_panic<T: AfterPanic>(work: impl FnOnce() -> T) -> T {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or(T::VALUE)
 }
 
@@ -73,7 +73,7 @@ macro_rules! export {
             $(
                 #[unsafe(export_name = concat!($prefix, stringify!($name)))]
                 extern "C" fn $name($($argument: $kind),*) -> $result {
-                    contained(|| $module::$name($($argument),*))
+                    catch_panic(|| $module::$name($($argument),*))
                 }
             )*
         };
@@ -83,11 +83,11 @@ macro_rules! export {
 export! {
     interface:
     fn version_number() -> c_int;
-    fn generate_node_id(address: Text) -> c_ulonglong;
+    fn generate_node_id(address: CStrPtr) -> c_ulonglong;
 
-    fn node_create(id: c_ulonglong, address: Text, data_dir: Text, node: Place<*mut Opaque>) -> c_int;
+    fn node_create(id: c_ulonglong, address: CStrPtr, data_dir: CStrPtr, node: OutPtr<*mut Opaque>) -> c_int;
     fn node_destroy(node: *mut Opaque) -> ();
-    fn node_set_bind_address(node: *mut Opaque, address: Text) -> c_int;
+    fn node_set_bind_address(node: *mut Opaque, address: CStrPtr) -> c_int;
     fn node_get_bind_address(node: *mut Opaque) -> *const c_char;
     fn node_set_connect_func(node: *mut Opaque, function: ConnectFunction, argument: *mut c_void) -> c_int;
     fn node_set_network_latency(node: *mut Opaque, nanoseconds: c_ulonglong) -> c_int;
@@ -114,16 +114,16 @@ export! {
     recovery:
     fn node_recover(node: *mut Opaque, infos: Array<NodeInfo>, count: c_int) -> c_int;
     fn node_recover_ext(node: *mut Opaque, infos: Array<NodeInfoExt>, count: c_int) -> c_int;
-    fn node_describe_last_entry(node: *mut Opaque, index: Place<u64>, term: Place<u64>) -> c_int;
+    fn node_describe_last_entry(node: *mut Opaque, index: OutPtr<u64>, term: OutPtr<u64>) -> c_int;
 }
 
 export! {
     servers:
-    fn server_create(path: Text, server: Place<*mut Opaque>) -> c_int;
-    fn server_set_address(server: *mut Opaque, address: Text) -> c_int;
+    fn server_create(path: CStrPtr, server: OutPtr<*mut Opaque>) -> c_int;
+    fn server_set_address(server: *mut Opaque, address: CStrPtr) -> c_int;
     fn server_set_auto_bootstrap(server: *mut Opaque, on: Flag) -> c_int;
-    fn server_set_auto_join(server: *mut Opaque, addresses: Array<Text>, count: c_uint) -> c_int;
-    fn server_set_bind_address(server: *mut Opaque, address: Text) -> c_int;
+    fn server_set_auto_join(server: *mut Opaque, addresses: Array<CStrPtr>, count: c_uint) -> c_int;
+    fn server_set_bind_address(server: *mut Opaque, address: CStrPtr) -> c_int;
     fn server_set_connect_func(server: *mut Opaque, function: ConnectFunction, argument: *mut c_void) -> c_int;
     fn server_start(server: *mut Opaque) -> c_int;
     fn server_get_id(server: *mut Opaque) -> c_ulonglong;

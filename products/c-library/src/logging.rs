@@ -7,9 +7,9 @@ use std::sync::Once;
 use log::LevelFilter;
 
 /// The level, or directives such as `info,ferrolite_node::peers=debug`.
-const OWN: &str = "FERROLITE_LOG";
+const LOG_VARIABLE: &str = "FERROLITE_LOG";
 /// What asks dqlite for its traces, whatever is in it.
-const DQLITE: &str = "LIBDQLITE_TRACE";
+const TRACE_VARIABLE: &str = "LIBDQLITE_TRACE";
 
 static ONCE: Once = Once::new();
 
@@ -18,8 +18,8 @@ static ONCE: Once = Once::new();
 /// The log and what panics do belong to this library alone: another copy of Rust's standard library in the process has its own.
 pub(crate) fn prepare() {
     ONCE.call_once(|| {
-        let directives = env::var(OWN).ok();
-        let asked = directives.or_else(|| env::var_os(DQLITE).map(|_| "debug".to_owned()));
+        let directives = env::var(LOG_VARIABLE).ok();
+        let asked = directives.or_else(|| env::var_os(TRACE_VARIABLE).map(|_| "debug".to_owned()));
         if let Some(directives) = asked {
             // Who has installed another log already has one.
             let _installed = env_logger::Builder::new()

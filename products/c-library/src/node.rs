@@ -11,14 +11,14 @@ use std::{ptr, thread};
 use ferrolite_node::Node;
 use parking_lot::{Condvar, Mutex};
 
-use crate::apart;
 use crate::client;
 use crate::connect::Connect;
 use crate::error::{self, Error};
 use crate::settings::{Identity, Settings};
+use crate::threads;
 
 /// How often it is looked whether a node has become a member.
-const PAUSE: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub(crate) struct Embedded {
     /// Where it listens, or has listened.
     bound: Mutex<Option<String>>,
     /// What C was given. It may look at any of it until the node is destroyed.
-    lent: Mutex<BTreeSet<CString>>,
+    c_strings: Mutex<BTreeSet<CString>>,
 }
 
 #[derive(Debug)]
@@ -40,7 +40,7 @@ enum Phase {
     Created(Box<Settings>),
     /// A thread does something with it that takes long.
     Busy,
-    Runs(Box<Running>),
+    Running(Box<Running>),
     Stopped,
 }
 
@@ -58,7 +58,7 @@ impl Phase {
         Error::misuse(match self {
             Self::Created(_) => "the node does not run",
             Self::Busy => "another thread is starting or stopping the node",
-            Self::Runs(_) => "the node runs already",
+            Self::Running(_) => "the node runs already",
             Self::Stopped => "the node was stopped; create another one on its directory",
         })
     }
@@ -74,7 +74,7 @@ impl Running {
             ));
         }
         let Self { node, connect, .. } = *self;
-        let stopped = apart::run(|| node.close(hand_over));
+        let stopped = threads::run(|| node.close(hand_over));
         if let Some(connect) = connect {
             connect.close();
         }
@@ -95,7 +95,7 @@ impl Embedded {
             settled: Condvar::new(),
             failure: Mutex::new(failure),
             bound: Mutex::default(),
-            lent: Mutex::default(),
+            c_strings: Mutex::default(),
         }
     }
 
@@ -148,10 +148,10 @@ impl Embedded {
             Phase::Created(settings) => Ok(settings),
             other => Err(other),
         })?;
-        match apart::run(|| identity.launch(&mut settings)).flatten() {
+        match threads::run(|| identity.launch(&mut settings)).flatten() {
             Ok(node) => {
                 *self.bound.lock() = settings.bound();
-                self.leave(Phase::Runs(Box::new(Running {
+                self.leave(Phase::Running(Box::new(Running {
                     node,
                     connect: settings.connect,
                     process: std::process::id(),
@@ -166,47 +166,47 @@ impl Embedded {
     }
 
     /// Waits until the node belongs to a cluster that has a leader.
-    pub(crate) fn await_membership(&self, patience: Duration) -> Result<(), Error> {
-        let deadline = Instant::now() + patience;
-        while !self.look(|node| node.is_member() && node.leader().is_some())? {
+    pub(crate) fn await_membership(&self, timeout: Duration) -> Result<(), Error> {
+        let deadline = Instant::now() + timeout;
+        while !self.with_running(|node| node.is_member() && node.leader().is_some())? {
             if Instant::now() > deadline {
                 return Err(Error::failed("no cluster has taken the node in"));
             }
-            thread::sleep(PAUSE);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
     /// Its number, and the address by which others know it.
     pub(crate) fn name(&self) -> Result<(u64, String), Error> {
-        self.look(|node| (node.id(), node.address().to_owned()))
+        self.with_running(|node| (node.id(), node.address().to_owned()))
     }
 
     /// Something about the node, which has to run.
-    fn look<T>(&self, at: impl FnOnce(&Node) -> T) -> Result<T, Error> {
+    fn with_running<T>(&self, at: impl FnOnce(&Node) -> T) -> Result<T, Error> {
         match &*self.phase.lock() {
-            Phase::Runs(running) => Ok(at(&running.node)),
+            Phase::Running(running) => Ok(at(&running.node)),
             phase => Err(phase.refusal()),
         }
     }
 
-    pub(crate) fn runs(&self) -> bool {
-        matches!(&*self.phase.lock(), Phase::Runs(_))
+    pub(crate) fn is_running(&self) -> bool {
+        matches!(&*self.phase.lock(), Phase::Running(_))
     }
 
     /// Has another voter lead, if this node does.
     pub(crate) fn hand_over(&self) -> Result<(), Error> {
         self.identity()?;
-        self.look(|_| ())?;
+        self.with_running(|_| ())?;
         let address = self.bound.lock().clone().unwrap_or_default();
-        apart::run(|| client::hand_over(&address)).flatten()
+        threads::run(|| client::hand_over(&address)).flatten()
     }
 
     /// Stops the node, and returns when nothing of it is left but its files.
     pub(crate) fn stop(&self, hand_over: bool) -> Result<(), Error> {
         self.identity()?;
         let running = self.enter(|phase| match phase {
-            Phase::Runs(running) => Ok(running),
+            Phase::Running(running) => Ok(running),
             other => Err(other),
         })?;
         let stopped = running.stop(hand_over);
@@ -221,7 +221,7 @@ impl Embedded {
             .wait_while(&mut phase, |phase| matches!(phase, Phase::Busy));
         let last = std::mem::replace(&mut *phase, Phase::Stopped);
         drop(phase);
-        if let Phase::Runs(running) = last
+        if let Phase::Running(running) = last
             && let Err(error) = running.stop(false)
         {
             log::warn!(error:%; "a node was destroyed, and did not stop well");
@@ -229,7 +229,7 @@ impl Embedded {
     }
 
     /// Does something with the directory of a node that does not run.
-    pub(crate) fn look_after<T: Send>(
+    pub(crate) fn with_directory<T: Send>(
         &self,
         work: impl FnOnce(&Identity) -> Result<T, Error> + Send,
     ) -> Result<T, Error> {
@@ -238,13 +238,13 @@ impl Embedded {
             idle @ (Phase::Created(_) | Phase::Stopped) => Ok(idle),
             other => Err(other),
         })?;
-        let done = apart::run(|| work(identity)).flatten();
+        let done = threads::run(|| work(identity)).flatten();
         self.leave(phase);
         done
     }
 
     /// The code that C gets for what was done. Why something failed is kept.
-    pub(crate) fn conclude(&self, done: Result<(), Error>) -> c_int {
+    pub(crate) fn return_code(&self, done: Result<(), Error>) -> c_int {
         match done {
             Ok(()) => error::OK,
             Err(error) => {
@@ -257,31 +257,33 @@ impl Embedded {
     /// Why the node has given up, if it has, or why the last call failed that has.
     pub(crate) fn failure(&self) -> *const c_char {
         let given_up = match &*self.phase.lock() {
-            Phase::Runs(running) => running.node.failure(),
+            Phase::Running(running) => running.node.failure(),
             _ => None,
         };
         match given_up {
-            Some(reason) => self.lend(&format!("the node has stopped: {reason}")),
-            None => self.lend(&self.failure.lock()),
+            Some(reason) => self.intern(&format!("the node has stopped: {reason}")),
+            None => self.intern(&self.failure.lock()),
         }
     }
 
     /// Where the node listens, or NULL.
     pub(crate) fn bind_address(&self) -> *const c_char {
         let bound = self.bound.lock();
-        bound.as_ref().map_or(ptr::null(), |bound| self.lend(bound))
+        bound
+            .as_ref()
+            .map_or(ptr::null(), |bound| self.intern(bound))
     }
 
     /// A text that C may read until the node is destroyed.
-    fn lend(&self, text: &str) -> *const c_char {
+    fn intern(&self, text: &str) -> *const c_char {
         // A NUL would end it.
         let text = CString::new(text.replace('\0', " ")).unwrap_or_default();
-        let mut lent = self.lent.lock();
-        if let Some(same) = lent.get(&text) {
+        let mut c_strings = self.c_strings.lock();
+        if let Some(same) = c_strings.get(&text) {
             return same.as_ptr();
         }
         let pointer = text.as_ptr();
-        lent.insert(text);
+        c_strings.insert(text);
         pointer
     }
 }

@@ -14,14 +14,14 @@ use parking_lot::Mutex;
 use crate::connect::Connect;
 use crate::error::Error;
 use crate::node::Embedded;
-use crate::settings::{FOUNDER, Identity, random_id};
+use crate::settings::{BOOTSTRAP_ID, Identity, random_id};
 
 /// Where a server notes who it is, as one of dqlite does: three lines, the format, its address and its number.
 const INFO: &str = "server-info";
 const INFO_NEW: &str = "server-info-tmp";
 const FORMAT: &str = "v1";
 /// How long a new server tries to become a member.
-const PATIENCE: Duration = Duration::from_secs(30);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -32,17 +32,17 @@ pub(crate) struct Server {
 
 #[derive(Debug, Default)]
 struct State {
-    plan: Plan,
+    plan: ServerConfig,
     /// Once it was started, and its number.
     node: Option<(u64, Arc<Embedded>)>,
 }
 
 /// What can be set before a server starts.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Plan {
+pub(crate) struct ServerConfig {
     pub(crate) address: Option<String>,
     pub(crate) bind_address: Option<String>,
-    pub(crate) founds: bool,
+    pub(crate) bootstrap: bool,
     pub(crate) join: Vec<String>,
     pub(crate) connect: Option<Connect>,
 }
@@ -56,7 +56,7 @@ impl Server {
     }
 
     /// Changes what it starts with.
-    pub(crate) fn plan(&self, change: impl FnOnce(&mut Plan)) -> Result<(), Error> {
+    pub(crate) fn plan(&self, change: impl FnOnce(&mut ServerConfig)) -> Result<(), Error> {
         let mut state = self.state.lock();
         if state.node.is_some() {
             return Err(Error::misuse("the server was started already"));
@@ -70,7 +70,7 @@ impl Server {
         let (node, is_new) = self.prepare()?;
         let started = node.start().and_then(|()| {
             if is_new {
-                node.await_membership(PATIENCE)?;
+                node.await_membership(JOIN_TIMEOUT)?;
                 self.note(&node)?;
             }
             Ok(())
@@ -90,7 +90,7 @@ impl Server {
         let plan = &state.plan;
         let known = self.known()?;
         let is_new = known.is_none();
-        if is_new && plan.founds && !plan.join.is_empty() {
+        if is_new && plan.bootstrap && !plan.join.is_empty() {
             return Err(Error::misuse(
                 "a server either founds a cluster or joins one",
             ));
@@ -115,10 +115,14 @@ impl Server {
     }
 
     /// Who a new server is to be.
-    fn identify(&self, plan: &Plan) -> Result<Identity, Error> {
+    fn identify(&self, plan: &ServerConfig) -> Result<Identity, Error> {
         let address = plan.address.clone();
         let address = address.ok_or_else(|| Error::misuse("a new server needs an address"))?;
-        let id = if plan.founds { FOUNDER } else { random_id() };
+        let id = if plan.bootstrap {
+            BOOTSTRAP_ID
+        } else {
+            random_id()
+        };
         let mut identity = Identity::new(id, address, &self.directory)?;
         // It may have been started before, and not have become a member in time.
         if let Some(owner) = recovery::owner(&identity.files())? {

@@ -12,9 +12,9 @@ use crate::error::Error;
 /// Where a node's files are, in the directory that the program gives. Others have theirs beside it.
 const FOLDER: &str = "ferrolite";
 /// The number of a node that founds a cluster, in programs that use go-dqlite's `app`.
-pub(crate) const FOUNDER: u64 = 0x2dc1_7185_8c31_55be;
+pub(crate) const BOOTSTRAP_ID: u64 = 0x2dc1_7185_8c31_55be;
 /// Nodes with these numbers found a cluster if they have no data.
-const FOUNDERS: [u64; 2] = [1, FOUNDER];
+const BOOTSTRAP_IDS: [u64; 2] = [1, BOOTSTRAP_ID];
 
 /// A number for a new node. It fits into SQLite's integers, and is neither 0 nor a founder's.
 pub(crate) fn random_id() -> u64 {
@@ -105,7 +105,7 @@ impl Identity {
             .options(settings.options.clone())
             .listen(settings.listener.clone())
             .take_over(&self.directory);
-        let node = if FOUNDERS.contains(&self.id) {
+        let node = if BOOTSTRAP_IDS.contains(&self.id) {
             node.bootstrap()
         } else {
             node.join(settings.join.clone())

@@ -11,27 +11,27 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 /// Nothing of a test waits for time to pass: one that takes so many seconds hangs.
-const LIMIT: &str = "300";
+const TIMEOUT_SECONDS: &str = "300";
 /// What may be linked with the library.
 const SHARED: &[&str] = &["-ldqlite"];
 const STATIC: &[&str] = &["-l:libdqlite.a", "-lgcc_s", "-lm"];
 
 /// An installed library, and room for a program.
-struct Place {
+struct Fixture {
     prefix: PathBuf,
-    room: tempfile::TempDir,
+    scratch: tempfile::TempDir,
 }
 
-impl Place {
+impl Fixture {
     fn new() -> Self {
         Self {
             prefix: installed(),
-            room: tempfile::tempdir().unwrap(),
+            scratch: tempfile::tempdir().unwrap(),
         }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.room.path().join(name)
+        self.scratch.path().join(name)
     }
 
     fn directory(&self, name: &str) -> PathBuf {
@@ -62,7 +62,7 @@ impl Place {
     /// A command that does not run for longer than the limit.
     fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new("timeout");
-        command.args(["--signal=KILL", LIMIT]).args(words);
+        command.args(["--signal=KILL", TIMEOUT_SECONDS]).args(words);
         command.env("LD_LIBRARY_PATH", self.prefix.join("lib"));
         command.env_remove("FERROLITE_LOG");
         command.env_remove("LIBDQLITE_TRACE");
@@ -131,18 +131,18 @@ fn contract() -> Vec<PathBuf> {
 /// Protects: programs written for dqlite find what they rely on. There is a test for each line of it.
 #[test]
 fn the_contract_holds() {
-    let place = Place::new();
-    let program = place.compile(&contract(), SHARED);
+    let fixture = Fixture::new();
+    let program = fixture.compile(&contract(), SHARED);
     let program = program.to_str().unwrap();
-    let names = text(&place.run(&[program]).stdout);
+    let names = text(&fixture.run(&[program]).stdout);
     assert!(names.lines().count() > 20, "{names}");
     let mut failed = Vec::new();
     for name in names.lines() {
-        let directory = place.directory(name);
-        let output = place.run(&[program, name, directory.to_str().unwrap()]);
-        let said = text(&output.stdout) + &text(&output.stderr);
-        if !output.status.success() || !said.is_empty() {
-            failed.push(format!("{name}: {}\n{said}", output.status));
+        let directory = fixture.directory(name);
+        let output = fixture.run(&[program, name, directory.to_str().unwrap()]);
+        let printed = text(&output.stdout) + &text(&output.stderr);
+        if !output.status.success() || !printed.is_empty() {
+            failed.push(format!("{name}: {}\n{printed}", output.status));
         }
     }
     assert!(failed.is_empty(), "{}", failed.join("\n"));
@@ -165,8 +165,8 @@ fn valgrind_finds_nothing() {
         .arg("--version")
         .output()
         .expect("this test requires valgrind");
-    let place = Place::new();
-    let program = place.compile(&contract(), SHARED);
+    let fixture = Fixture::new();
+    let program = fixture.compile(&contract(), SHARED);
     for name in [
         "null_is_refused",
         "a_node_that_is_gone_is_refused",
@@ -175,40 +175,43 @@ fn valgrind_finds_nothing() {
         "names_are_connected_by_the_program",
         "any_order_will_do",
     ] {
-        let directory = place.directory(name);
+        let directory = fixture.directory(name);
         let rest = [program.to_str().unwrap(), name, directory.to_str().unwrap()];
-        let output = place.run(&[&CHECK[..], &rest].concat());
-        let said = text(&output.stderr);
-        assert!(output.status.success() && said.is_empty(), "{name}: {said}");
+        let output = fixture.run(&[&CHECK[..], &rest].concat());
+        let printed = text(&output.stderr);
+        assert!(
+            output.status.success() && printed.is_empty(),
+            "{name}: {printed}"
+        );
     }
 }
 
 /// Protects: the first program that people try.
 #[test]
 fn the_documented_program_runs() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let page = fs::read_to_string(own("../../README.md")).unwrap();
     let code = page.split("```c\n").nth(1).unwrap();
     let code = code.split("```").next().unwrap();
     assert!(code.lines().count() <= 40);
-    let source = place.path("node.c");
+    let source = fixture.path("node.c");
     fs::write(&source, code).unwrap();
-    let program = place.compile(&[source], SHARED);
-    let directory = place.directory("node1");
+    let program = fixture.compile(&[source], SHARED);
+    let directory = fixture.directory("node1");
     let words = [
         program.to_str().unwrap(),
         "127.0.0.1:0",
         directory.to_str().unwrap(),
     ];
-    let mut node = place.command(&words);
+    let mut node = fixture.command(&words);
     let mut node = node.stdout(Stdio::piped()).spawn().unwrap();
-    let mut said = String::new();
+    let mut printed = String::new();
     BufReader::new(node.stdout.take().unwrap())
-        .read_line(&mut said)
+        .read_line(&mut printed)
         .unwrap();
     assert!(
-        said.starts_with("clients find the node at 127.0.0.1:"),
-        "{said}"
+        printed.starts_with("clients find the node at 127.0.0.1:"),
+        "{printed}"
     );
     // It is passed on to the program.
     let process = Pid::from_raw(node.id().try_into().unwrap());
@@ -219,8 +222,8 @@ fn the_documented_program_runs() {
 /// Protects: programs that have the library inside, and functions of their own with names that something in it has, too.
 #[test]
 fn a_program_can_have_the_library_inside() {
-    let place = Place::new();
-    let source = place.path("inside.c");
+    let fixture = Fixture::new();
+    let source = fixture.path("inside.c");
     let code = r#"
         #include <dqlite.h>
         int regexp(void) { return 0; }
@@ -234,9 +237,9 @@ fn a_program_can_have_the_library_inside() {
         }
     "#;
     fs::write(&source, code).unwrap();
-    let program = place.compile(&[source], STATIC);
-    let directory = place.directory("node1");
-    let output = place.run(&[program.to_str().unwrap(), directory.to_str().unwrap()]);
+    let program = fixture.compile(&[source], STATIC);
+    let directory = fixture.directory("node1");
+    let output = fixture.run(&[program.to_str().unwrap(), directory.to_str().unwrap()]);
     assert!(output.status.success(), "{output:?}");
 }
 
@@ -293,9 +296,9 @@ fn the_header_stands_alone() {
         static_assert(sizeof(dqlite_node_info_ext) == 32, "");
         static_assert(offsetof(dqlite_node_info_ext, dqlite_role) == 24, "");
     "#;
-    let room = tempfile::tempdir().unwrap();
+    let scratch = tempfile::tempdir().unwrap();
     for (language, prefix) in [("c", "#include <assert.h>\n"), ("c++", "")] {
-        let file = room.path().join("header");
+        let file = scratch.path().join("header");
         fs::write(&file, format!("{prefix}{source}")).unwrap();
         let output = Command::new("cc")
             .args([
@@ -312,7 +315,7 @@ fn the_header_stands_alone() {
             .arg(own("include"))
             .output()
             .unwrap();
-        let said = text(&output.stderr);
-        assert!(output.status.success(), "{said}");
+        let printed = text(&output.stderr);
+        assert!(output.status.success(), "{printed}");
     }
 }

@@ -26,15 +26,15 @@ pub fn parse<P: Parser>(given: impl IntoIterator<Item = OsString>) -> Result<P, 
 
 /// Puts options that stand before a command behind it. What makes no sense stays as it is, for clap to say so.
 pub fn in_order(program: &Command, given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
-    let ordered = behind_commands(program, given);
+    let ordered = move_after_subcommand(program, given);
     match ordered.get(1) {
-        Some(command) if command == "shell" => in_own_spelling(ordered),
+        Some(command) if command == "shell" => translate_sqlite3_options(ordered),
         _ => ordered,
     }
 }
 
 /// Replaces the options that sqlite3 has for the same.
-fn in_own_spelling(words: Vec<OsString>) -> Vec<OsString> {
+fn translate_sqlite3_options(words: Vec<OsString>) -> Vec<OsString> {
     let mut are_options = true;
     let own = |word: OsString| {
         are_options &= word != "--";
@@ -57,7 +57,10 @@ fn in_own_spelling(words: Vec<OsString>) -> Vec<OsString> {
     words.into_iter().flat_map(own).collect()
 }
 
-fn behind_commands(program: &Command, given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+fn move_after_subcommand(
+    program: &Command,
+    given: impl IntoIterator<Item = OsString>,
+) -> Vec<OsString> {
     let mut words = given.into_iter();
     let mut ordered: Vec<OsString> = words.by_ref().take(1).collect();
     let mut early = Vec::new();

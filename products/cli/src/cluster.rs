@@ -12,14 +12,14 @@ use tokio::time::timeout;
 
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
+use crate::probe;
 use crate::report::{Report, ReportFormat};
 use crate::servers::{Servers, parse_address};
-use crate::survey;
 
 /// How long to wait for an answer that only Ferrolite nodes give.
 pub const EXTENSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for a node that has just been added.
-const PROBE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The arguments of `ferrolite cluster`.
 #[derive(Debug, Clone, Args)]
@@ -167,10 +167,12 @@ impl ClusterCommand {
 /// # Errors
 /// When the cluster cannot be reached or refuses, or no such node exists.
 pub async fn run(args: ClusterArgs) -> Result<()> {
-    Interrupts::listen().or_interrupt(obey(args.command)).await
+    Interrupts::listen()
+        .or_interrupt(execute(args.command))
+        .await
 }
 
-async fn obey(command: ClusterCommand) -> Result<()> {
+async fn execute(command: ClusterCommand) -> Result<()> {
     let Common { servers, format } = command.common().clone();
     if matches!(command, ClusterCommand::List { .. }) {
         return list(&servers, format).await;
@@ -191,7 +193,10 @@ async fn obey(command: ClusterCommand) -> Result<()> {
             let failed = Error::client(format!("cannot add node {id} ({address})"));
             client.add(id, &address).await.map_err(failed)?;
             // It may run later, and others may reach what this machine cannot. But more often the address is wrong.
-            if !matches!(timeout(PROBE, client.node(&address)).await, Ok(Ok(_))) {
+            if !matches!(
+                timeout(PROBE_TIMEOUT, client.node(&address)).await,
+                Ok(Ok(_))
+            ) {
                 eprintln!("-- nobody answers at {address} yet: start node {id} there");
             }
             if role != RoleName::Spare {
@@ -244,14 +249,14 @@ async fn obey(command: ClusterCommand) -> Result<()> {
 /// Lists the nodes as the leader knows them, or without one as those do that answer.
 async fn list(servers: &Servers, format: ReportFormat) -> Result<()> {
     let started = Instant::now();
-    let survey = survey::take(servers, false).await?;
-    let nodes = survey
+    let probe = probe::run(servers, false).await?;
+    let nodes = probe
         .answers
         .iter()
         .filter_map(|answer| answer.member.clone());
     let nodes: Vec<NodeInfo> = nodes.collect();
     if nodes.is_empty() {
-        let said = survey.answers.iter().filter_map(|answer| {
+        let said = probe.answers.iter().filter_map(|answer| {
             let error = answer.result.as_ref().err()?;
             Some(format!("{}: {error}", answer.address))
         });
@@ -261,8 +266,8 @@ async fn list(servers: &Servers, format: ReportFormat) -> Result<()> {
         };
         return Err(Error::client("cannot list the nodes")(source));
     }
-    rows_of(&nodes, survey.leader.as_ref()).print(format)?;
-    match survey.leader {
+    rows_of(&nodes, probe.leader.as_ref()).print(format)?;
+    match probe.leader {
         Some(_) => Ok(()),
         None => Err(Error::Leaderless),
     }

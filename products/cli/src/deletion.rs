@@ -14,7 +14,7 @@ use crate::interrupt::Interrupts;
 use crate::servers::Servers;
 
 /// More databases than this are not all named in a message.
-const MOST_NAMES: usize = 12;
+const MAX_NAMES: usize = 12;
 
 /// The arguments of `ferrolite drop`.
 #[derive(Debug, Clone, Args)]
@@ -75,7 +75,7 @@ pub async fn find(client: &Client, name: &str) -> Result<DatabaseInfo> {
         advice: Some(match names.as_slice() {
             [] => "it has none at all".to_owned(),
             [one] => format!("its only database is {one}"),
-            several if several.len() <= MOST_NAMES => {
+            several if several.len() <= MAX_NAMES => {
                 format!("its databases are {}", several.join(", "))
             }
             [first, ..] => format!("list its databases with: ferrolite shell {first} .databases"),

@@ -206,7 +206,7 @@ impl Error {
     /// The whole story, for standard error. Control characters are escaped: the server's words quote
     /// statements and data.
     pub fn report(&self) -> String {
-        let mut text = format!("error: {}", without_numbers(&self.to_string()));
+        let mut text = format!("error: {}", strip_os_error_codes(&self.to_string()));
         if let Some(advice) = self.advice() {
             text.push_str("\n  hint: ");
             text.push_str(&advice);
@@ -220,7 +220,7 @@ impl Error {
 }
 
 /// Leaves out the numbers that the system's errors have beside their words.
-fn without_numbers(text: &str) -> String {
+fn strip_os_error_codes(text: &str) -> String {
     let mut pieces = text.split(" (os error ");
     let mut plain = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
@@ -285,7 +285,7 @@ mod tests {
             ("x (os error y)", "x (os error y)"),
             ("x (os error 1", "x (os error 1"),
         ] {
-            assert_eq!(without_numbers(text), plain);
+            assert_eq!(strip_os_error_codes(text), plain);
         }
     }
 }

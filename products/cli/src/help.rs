@@ -9,8 +9,8 @@ use std::iter::repeat_n;
 use clap::Command;
 
 /// Longer lines are hard to read, however wide the window is.
-const MOST_COLUMNS: usize = 100;
-const LEAST_COLUMNS: usize = 20;
+const MAX_COLUMNS: usize = 100;
+const MIN_COLUMNS: usize = 20;
 /// A narrower window has no room for what options mean beside them.
 const BESIDE_COLUMNS: usize = 60;
 /// The narrowest column for what a word means.
@@ -23,14 +23,14 @@ const STEP: usize = 4;
 pub fn fitted(program: Command) -> Command {
     let window = terminal_size::terminal_size().map(|(width, _)| usize::from(width.0));
     let said = || std::env::var("COLUMNS").ok()?.parse().ok();
-    let columns = window.or_else(said).unwrap_or(MOST_COLUMNS);
+    let columns = window.or_else(said).unwrap_or(MAX_COLUMNS);
     for_columns(program, columns)
 }
 
 /// The program, with help for a window of this width.
 #[must_use]
 pub fn for_columns(program: Command, columns: usize) -> Command {
-    let columns = columns.clamp(LEAST_COLUMNS, MOST_COLUMNS);
+    let columns = columns.clamp(MIN_COLUMNS, MAX_COLUMNS);
     let program = program
         .term_width(columns)
         .next_line_help(columns < BESIDE_COLUMNS);
@@ -120,14 +120,14 @@ fn break_command(command: &str, indent: usize, columns: usize) -> Vec<String> {
         }
         c == ' ' && quote.is_none()
     });
-    let room = columns.saturating_sub(" \\".len());
+    let available = columns.saturating_sub(" \\".len());
     let mut pieces: Vec<String> = Vec::new();
     for word in words {
         // An option and its value stay together if a line has room for both.
         let begins = |piece: &&mut String| {
             let is_value = !word.starts_with(['-', '&', '|', '<', '>']);
             let is_bare = piece.starts_with('-') && !piece.contains(' ');
-            is_value && is_bare && indent + STEP + width(piece) + 1 + width(word) <= room
+            is_value && is_bare && indent + STEP + width(piece) + 1 + width(word) <= available
         };
         match pieces.last_mut().filter(begins) {
             Some(option) => option.extend([" ", word]),
@@ -135,7 +135,7 @@ fn break_command(command: &str, indent: usize, columns: usize) -> Vec<String> {
         }
     }
     let pieces = pieces.iter().map(String::as_str);
-    let mut lines = wrap(pieces, &blanks(indent + STEP), room);
+    let mut lines = wrap(pieces, &blanks(indent + STEP), available);
     if let Some(first) = lines.first_mut() {
         first.drain(..STEP);
     }

@@ -45,13 +45,13 @@ pub mod help;
 pub mod interrupt;
 mod invocation;
 pub mod private;
+mod probe;
 pub mod progress;
 pub mod render;
 pub mod report;
 pub mod servers;
 pub mod shell;
 pub mod status;
-mod survey;
 pub mod transfer;
 pub mod users;
 

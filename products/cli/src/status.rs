@@ -17,16 +17,16 @@ use tokio::time::timeout;
 
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
+use crate::probe::{self, ClusterProbe, NodeProbe};
 use crate::report::{Report, ReportFormat};
 use crate::servers::Servers;
 use crate::shell::runner::counted;
-use crate::survey::{self, Answer, Survey};
 use crate::{cluster, progress};
 
 /// When the answer is there, whatever happens.
-const END: Duration = Duration::from_millis(1700);
+const TOTAL_TIMEOUT: Duration = Duration::from_millis(1700);
 /// How long of that the leader may take to tell how large the databases are.
-const SIZES: Duration = Duration::from_millis(500);
+const SIZES_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The arguments of `ferrolite status`.
 #[derive(Debug, Clone, Args)]
@@ -60,65 +60,67 @@ async fn status(args: StatusArgs) -> Result<()> {
     // A password may be typed at leisure.
     drop(args.servers.access.builder()?);
     let started = Instant::now();
-    let mut survey = survey::take(&args.servers, true).await?;
+    let mut probe = probe::run(&args.servers, true).await?;
     // During a failover the old leader may have answered just before the new one.
-    if split::leaders(&survey).is_some() {
-        survey = survey::take(&args.servers, true).await?;
+    if split::leaders(&probe).is_some() {
+        probe = probe::run(&args.servers, true).await?;
     }
     match args.format {
         ReportFormat::Table => {
-            report(&survey).print(ReportFormat::Table)?;
-            for advice in missing(&survey).into_iter().chain(full_disks(&survey)) {
+            report(&probe).print(ReportFormat::Table)?;
+            for advice in missing(&probe).into_iter().chain(full_disks(&probe)) {
                 println!("{advice}");
             }
-            if survey.leader.is_some() {
-                let left = END.saturating_sub(started.elapsed()).min(SIZES);
+            if probe.leader.is_some() {
+                let left = TOTAL_TIMEOUT
+                    .saturating_sub(started.elapsed())
+                    .min(SIZES_TIMEOUT);
                 println!("{}", sizes(&args.servers, left).await);
             }
-            if let Some(backup) = backup(&survey) {
+            if let Some(backup) = backup(&probe) {
                 println!("{backup}");
             }
-            for line in webhook::lines(states(&survey)) {
+            for line in webhook::lines(states(&probe)) {
                 println!("{line}");
             }
         }
         ReportFormat::Json => {
-            let leader = survey.leader.as_ref();
+            let leader = probe.leader.as_ref();
             let leader = leader.map(|leader| json!({ "id": leader.id, "address": leader.address }));
-            let nodes: Vec<Json> = survey
+            let nodes: Vec<Json> = probe
                 .answers
                 .iter()
-                .map(|answer| to_json(answer, &survey))
+                .map(|answer| to_json(answer, &probe))
                 .collect();
             println!("{:#}", json!({ "leader": leader, "nodes": nodes }));
         }
     }
-    judge(&survey)
+    check_health(&probe)
 }
 
 /// Whether this is the node that leads.
-fn leads(answer: &Answer, survey: &Survey) -> bool {
-    let leader = survey.leader.as_ref();
+fn leads(answer: &NodeProbe, probe: &ClusterProbe) -> bool {
+    let leader = probe.leader.as_ref();
     leader.is_some_and(|leader| answer.id() == Some(leader.id))
 }
 
-fn role(answer: &Answer) -> Json {
+fn role(answer: &NodeProbe) -> Json {
     let member = answer.member.as_ref();
     member.map_or(Json::Null, |member| json!(member.role.name()))
 }
 
 /// What a node says: whom it follows, or why it says nothing.
-fn says(answer: &Answer, survey: &Survey) -> String {
-    let heard = match &answer.result {
-        Ok(heard) => heard,
+fn node_state(answer: &NodeProbe, probe: &ClusterProbe) -> String {
+    let reported = match &answer.result {
+        Ok(reported) => reported,
         Err(error) => return error.clone(),
     };
-    let state = heard.state.as_ref();
+    let state = reported.state.as_ref();
     if let Some(reason) = state.and_then(|state| state.get("halted")?.as_str()) {
         return format!("stopped: {reason}");
     }
-    let leader = survey.leader.as_ref();
-    let says = match &heard.leader {
+    let leader = probe.leader.as_ref();
+    let node_state = match &reported.leader {
         None => "knows of no leader".to_owned(),
         Some(named) if answer.id() == Some(named.id) => "leads".to_owned(),
         Some(named) if leader.is_some_and(|leader| leader.address == named.address) => {
@@ -127,16 +129,16 @@ fn says(answer: &Answer, survey: &Survey) -> String {
         Some(named) => format!("takes {} for the leader", named.address),
     };
     match &answer.member {
-        None => format!("{says}, and is no member of the cluster"),
+        None => format!("{node_state}, and is no member of the cluster"),
         Some(member) if member.address != answer.address => {
-            format!("{says}; the others look for it at {}", member.address)
+            format!("{node_state}; the others look for it at {}", member.address)
         }
-        Some(_) => says,
+        Some(_) => node_state,
     }
 }
 
 /// The number in a node's state that these names lead to.
-fn number(answer: &Answer, names: [&str; 2]) -> Option<u64> {
+fn number(answer: &NodeProbe, names: [&str; 2]) -> Option<u64> {
     let mut found = answer.result.as_ref().ok()?.state.as_ref()?;
     for name in names {
         found = found.get(name)?;
@@ -145,26 +147,26 @@ fn number(answer: &Answer, names: [&str; 2]) -> Option<u64> {
 }
 
 /// How many entries of the log a node has not applied yet that the cluster has committed.
-fn behind(answer: &Answer, survey: &Survey) -> Option<u64> {
-    let committed = survey.answers.iter();
+fn replication_lag(answer: &NodeProbe, probe: &ClusterProbe) -> Option<u64> {
+    let committed = probe.answers.iter();
     let committed = committed.filter_map(|answer| number(answer, ["log", "committed"]));
     let applied = number(answer, ["log", "applied"])?;
     Some(committed.max()?.saturating_sub(applied))
 }
 
-fn version(answer: &Answer) -> Option<&str> {
+fn version(answer: &NodeProbe) -> Option<&str> {
     let state = answer.result.as_ref().ok()?.state.as_ref()?;
     state.get("version")?.as_str()
 }
 
-fn report(survey: &Survey) -> Report {
+fn report(probe: &ClusterProbe) -> Report {
     let mut report = Report::new(&[
         "id", "address", "role", "says", "ms", "behind", "free", "version",
     ]);
-    for answer in &survey.answers {
-        let heard = answer.result.as_ref().ok();
-        let round_trip = heard.map(|heard| {
-            let ms = heard.round_trip.as_secs_f64() * 1e3;
+    for answer in &probe.answers {
+        let reported = answer.result.as_ref().ok();
+        let round_trip = reported.map(|reported| {
+            let ms = reported.round_trip.as_secs_f64() * 1e3;
             if ms < 10.0 {
                 format!("{ms:.1}")
             } else {
@@ -175,9 +177,9 @@ fn report(survey: &Survey) -> Report {
             json!(answer.id()),
             json!(answer.address),
             role(answer),
-            json!(says(answer, survey)),
+            json!(node_state(answer, probe)),
             json!(round_trip),
-            json!(behind(answer, survey)),
+            json!(replication_lag(answer, probe)),
             json!(number(answer, ["disk", "free_bytes"]).map(progress::bytes)),
             json!(version(answer)),
         ]);
@@ -185,42 +187,42 @@ fn report(survey: &Survey) -> Report {
     report
 }
 
-fn voters(survey: &Survey) -> impl Iterator<Item = &Answer> {
+fn voters(probe: &ClusterProbe) -> impl Iterator<Item = &NodeProbe> {
     let is_voter =
-        |answer: &&Answer| matches!(&answer.member, Some(member) if member.role == Role::Voter);
-    survey.answers.iter().filter(is_voter)
+        |answer: &&NodeProbe| matches!(&answer.member, Some(member) if member.role == Role::Voter);
+    probe.answers.iter().filter(is_voter)
 }
 
 /// Who has to come back, where too few voters answer.
-fn missing(survey: &Survey) -> Option<String> {
-    if survey.answers.iter().all(|answer| answer.result.is_err()) {
+fn missing(probe: &ClusterProbe) -> Option<String> {
+    if probe.answers.iter().all(|answer| answer.result.is_err()) {
         return Some("no node answers. Do they run, does --servers name them, and do both sides speak TLS or neither?"
                 .to_owned());
     }
-    let needed = voters(survey).count() / 2 + 1;
-    let silent = voters(survey).filter(|answer| answer.result.is_err());
+    let needed = voters(probe).count() / 2 + 1;
+    let silent = voters(probe).filter(|answer| answer.result.is_err());
     let silent: Vec<&str> = silent.map(|answer| answer.address.as_str()).collect();
-    let answering = voters(survey).count().saturating_sub(silent.len());
+    let answering = voters(probe).count().saturating_sub(silent.len());
     if answering >= needed || silent.is_empty() {
         return None;
     }
     let lacking = needed.saturating_sub(answering);
     Some(format!(
         "{answering} of {} voters answer, and it takes {needed}. {lacking} of these must run again: {}",
-        voters(survey).count(),
+        voters(probe).count(),
         silent.join(", ")
     ))
 }
 
 /// Whose disk has too little room for writes.
-fn full_disks(survey: &Survey) -> impl Iterator<Item = String> {
-    let is_full = |answer: &&Answer| {
+fn full_disks(probe: &ClusterProbe) -> impl Iterator<Item = String> {
+    let is_full = |answer: &&NodeProbe| {
         let free = number(answer, ["disk", "free_bytes"]);
         let reserve = number(answer, ["disk", "reserve_bytes"]);
         free.zip(reserve)
             .is_some_and(|(free, reserve)| free < reserve)
     };
-    let full = survey.answers.iter().filter(is_full);
+    let full = probe.answers.iter().filter(is_full);
     full.map(|answer| {
         format!(
             "the disk of {} is nearly full: as the leader it takes no writes until there is room",
@@ -230,9 +232,9 @@ fn full_disks(survey: &Survey) -> impl Iterator<Item = String> {
 }
 
 /// How much data there is. What is wrong with that is no reason to call the cluster ill.
-async fn sizes(servers: &Servers, patience: Duration) -> String {
+async fn sizes(servers: &Servers, time_limit: Duration) -> String {
     let asking = async { cluster::databases(&cluster::connect(servers).await?).await };
-    match timeout(patience, asking).await {
+    match timeout(time_limit, asking).await {
         Ok(Ok(databases)) => {
             let sizes = databases.iter().map(|database| database.size_bytes);
             let count = u64::try_from(databases.len()).unwrap_or(u64::MAX);
@@ -245,14 +247,14 @@ async fn sizes(servers: &Servers, patience: Duration) -> String {
 }
 
 /// The states that the nodes have reported.
-fn states(survey: &Survey) -> impl Iterator<Item = &Json> + Clone {
-    let answers = survey.answers.iter();
+fn states(probe: &ClusterProbe) -> impl Iterator<Item = &Json> + Clone {
+    let answers = probe.answers.iter();
     answers.filter_map(|answer| answer.result.as_ref().ok()?.state.as_ref())
 }
 
 /// How the backup is doing, by the word of the node that sees to it.
-fn backup(survey: &Survey) -> Option<String> {
-    let backups = states(survey).filter_map(|state| state.get("backup"));
+fn backup(probe: &ClusterProbe) -> Option<String> {
+    let backups = states(probe).filter_map(|state| state.get("backup"));
     let ships = |backup: &&Json| backup.get("ships").and_then(Json::as_bool) == Some(true);
     let backup = backups.clone().find(ships);
     let Some(backup) = backup else {
@@ -261,15 +263,17 @@ fn backup(survey: &Survey) -> Option<String> {
     };
     let text = |name| backup.get(name).and_then(Json::as_str);
     let place = text("place").unwrap_or_default();
-    let behind = backup.get("behind_seconds").and_then(Json::as_u64);
-    let behind = behind.unwrap_or_default();
+    let replication_lag = backup.get("behind_seconds").and_then(Json::as_u64);
+    let replication_lag = replication_lag.unwrap_or_default();
     let state = match (text("trouble"), text("last_success")) {
-        (Some(trouble), last) => format!(
-            "the backup to {place} is {behind} s behind, and waits: {trouble}{}",
+        (Some(column), last) => format!(
+            "the backup to {place} is {replication_lag} s behind, and waits: {column}{}",
             last.map(|last| format!("; it last worked at {last}"))
                 .unwrap_or_default()
         ),
-        (None, Some(last)) => format!("backed up to {place}, {behind} s behind; last at {last}"),
+        (None, Some(last)) => {
+            format!("backed up to {place}, {replication_lag} s behind; last at {last}")
+        }
         (None, None) => format!("the backup to {place} begins"),
     };
     let histories = backup.get("histories").and_then(Json::as_u64);
@@ -286,31 +290,31 @@ fn backup(survey: &Survey) -> Option<String> {
     ))
 }
 
-fn to_json(answer: &Answer, survey: &Survey) -> Json {
-    let heard = answer.result.as_ref().ok();
-    let follows = heard.and_then(|heard| heard.leader.as_ref());
+fn to_json(answer: &NodeProbe, probe: &ClusterProbe) -> Json {
+    let reported = answer.result.as_ref().ok();
+    let follows = reported.and_then(|reported| reported.leader.as_ref());
     json!({
         "id": answer.id(),
         "address": answer.address,
         "role": role(answer),
-        "leader": leads(answer, survey),
-        "answers": heard.is_some(),
-        "round_trip_ms": heard.map(|heard| heard.round_trip.as_secs_f64() * 1e3),
+        "leader": leads(answer, probe),
+        "answers": reported.is_some(),
+        "round_trip_ms": reported.map(|reported| reported.round_trip.as_secs_f64() * 1e3),
         "follows": follows.map(|leader| &leader.address),
-        "state": heard.and_then(|heard| heard.state.as_ref()),
+        "state": reported.and_then(|reported| reported.state.as_ref()),
         "error": answer.result.as_ref().err(),
     })
 }
 
-fn judge(survey: &Survey) -> Result<()> {
-    if let Some(error) = split::clusters(survey).or_else(|| split::leaders(survey)) {
+fn check_health(probe: &ClusterProbe) -> Result<()> {
+    if let Some(error) = split::clusters(probe).or_else(|| split::leaders(probe)) {
         return Err(error);
     }
-    let voters: Vec<&Answer> = voters(survey).collect();
-    let agrees = |answer: &&&Answer| {
-        let heard = answer.result.as_ref().ok();
-        let named = heard.and_then(|heard| heard.leader.as_ref());
-        named.is_some() && named == survey.leader.as_ref()
+    let voters: Vec<&NodeProbe> = voters(probe).collect();
+    let agrees = |answer: &&&NodeProbe| {
+        let reported = answer.result.as_ref().ok();
+        let named = reported.and_then(|reported| reported.leader.as_ref());
+        named.is_some() && named == probe.leader.as_ref()
     };
     let agreeing = voters.iter().filter(agrees).count();
     if agreeing > voters.len() / 2 {
@@ -325,12 +329,12 @@ fn judge(survey: &Survey) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::survey::Heard;
+    use crate::probe::NodeReport;
     use ferrolite_client::{Leader, NodeInfo};
 
-    fn answer(id: u64, role: Role, leader: Option<u64>) -> Answer {
+    fn answer(id: u64, role: Role, leader: Option<u64>) -> NodeProbe {
         let address = |id| format!("h:{id}");
-        Answer {
+        NodeProbe {
             address: address(id),
             member: Some(NodeInfo {
                 id,
@@ -338,25 +342,25 @@ mod tests {
                 role,
             }),
             result: match leader {
-                Some(leader) => Ok(Heard {
+                Some(leader) => Ok(NodeReport {
                     leader: (leader != 0).then(|| Leader {
                         id: leader,
                         address: address(leader),
                     }),
-                    ..Heard::default()
+                    ..NodeReport::default()
                 }),
                 None => Err("refused".to_owned()),
             },
         }
     }
 
-    fn is_well(leads: bool, answers: [Answer; 3]) -> bool {
+    fn is_healthy(leads: bool, answers: [NodeProbe; 3]) -> bool {
         let leader = leads.then(|| Leader {
             id: 1,
             address: "h:1".to_owned(),
         });
         let answers = answers.to_vec();
-        judge(&Survey { leader, answers }).is_ok()
+        check_health(&ClusterProbe { leader, answers }).is_ok()
     }
 
     /// Protects: the exit status of the health check; only voters count, and only those that agree.
@@ -365,49 +369,56 @@ mod tests {
         use Role::{Standby, Voter};
         let dead = || answer(3, Voter, None);
         let leader = || answer(1, Voter, Some(1));
-        assert!(is_well(true, [leader(), answer(2, Voter, Some(1)), dead()]));
-        assert!(!is_well(
+        assert!(is_healthy(
+            true,
+            [leader(), answer(2, Voter, Some(1)), dead()]
+        ));
+        assert!(!is_healthy(
             true,
             [leader(), answer(2, Voter, Some(0)), dead()]
         ));
         let standby = answer(2, Standby, Some(1));
-        assert!(!is_well(true, [leader(), standby, dead()]));
+        assert!(!is_healthy(true, [leader(), standby, dead()]));
         let without = [answer(1, Voter, Some(0)), answer(2, Voter, Some(0)), dead()];
-        assert!(!is_well(false, without));
+        assert!(!is_healthy(false, without));
     }
 
     /// Protects: the words that people act on when a cluster does not work.
     #[test]
-    fn the_table_says_who_is_missing() {
+    fn the_table_lists_missing_voters() {
         use Role::Voter;
         let answers = vec![
             answer(1, Voter, Some(0)),
             answer(2, Voter, None),
             answer(3, Voter, None),
         ];
-        let survey = Survey {
+        let probe = ClusterProbe {
             leader: None,
             answers,
         };
-        let said: Vec<String> = survey.answers.iter().map(|a| says(a, &survey)).collect();
+        let said: Vec<String> = probe
+            .answers
+            .iter()
+            .map(|a| node_state(a, &probe))
+            .collect();
         assert_eq!(said, ["knows of no leader", "refused", "refused"]);
         let advice = "1 of 3 voters answer, and it takes 2. 1 of these must run again: h:2, h:3";
-        assert_eq!(missing(&survey).as_deref(), Some(advice));
+        assert_eq!(missing(&probe).as_deref(), Some(advice));
 
-        let silent = Survey {
+        let silent = ClusterProbe {
             leader: None,
             answers: vec![answer(1, Voter, None)],
         };
         assert!(missing(&silent).is_some_and(|advice| advice.contains("--servers")));
 
-        let leads = |state| Answer {
-            result: Ok(Heard {
+        let leads = |state| NodeProbe {
+            result: Ok(NodeReport {
                 state: Some(state),
                 leader: Some(Leader {
                     id: 1,
                     address: "h:1".to_owned(),
                 }),
-                ..Heard::default()
+                ..NodeReport::default()
             }),
             ..answer(1, Voter, None)
         };
@@ -418,15 +429,19 @@ mod tests {
                 "disk": { "free_bytes": applied, "reserve_bytes": 5 },
             })
         };
-        let survey = Survey {
+        let probe = ClusterProbe {
             leader: None,
             answers: vec![leads(state(9)), leads(state(4))],
         };
-        let lag: Vec<_> = survey.answers.iter().map(|a| behind(a, &survey)).collect();
+        let lag: Vec<_> = probe
+            .answers
+            .iter()
+            .map(|a| replication_lag(a, &probe))
+            .collect();
         assert_eq!(lag, [Some(0), Some(5)]);
-        assert_eq!(missing(&survey), None);
-        assert_eq!(full_disks(&survey).count(), 1);
-        let said = serde_json::to_string(&report(&survey).to_json());
+        assert_eq!(missing(&probe), None);
+        assert_eq!(full_disks(&probe).count(), 1);
+        let said = serde_json::to_string(&report(&probe).to_json());
         assert!(said.is_ok_and(|said| said.contains(r#""behind":5,"free":"4 B""#)));
     }
 }

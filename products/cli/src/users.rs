@@ -3,8 +3,8 @@
 //! Users are rows of a [database](ferrolite_users::schema), which is changed here by plain SQL, in one transaction for each command. A
 //! password is hashed before it is sent.
 
-mod changing;
-mod typing;
+mod edit;
+mod password_prompt;
 
 use std::path::{Path, PathBuf};
 
@@ -15,8 +15,8 @@ use ferrolite_users::schema::{DATABASE, EVERY};
 use ferrolite_users::{Key, Level, rqlite};
 use serde_json::json;
 
-use self::changing::{Changing, change_password};
-pub(crate) use self::typing::read_hidden;
+use self::edit::{UserEditor, change_password};
+pub(crate) use self::password_prompt::read_hidden;
 use crate::cluster::{self, Common};
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
@@ -188,10 +188,12 @@ impl UserCommand {
 /// # Errors
 /// When the cluster cannot be reached or refuses, or the command would leave it without an administrator.
 pub async fn run(args: UserArgs) -> Result<()> {
-    Interrupts::listen().or_interrupt(obey(args.command)).await
+    Interrupts::listen()
+        .or_interrupt(execute(args.command))
+        .await
 }
 
-async fn obey(command: UserCommand) -> Result<()> {
+async fn execute(command: UserCommand) -> Result<()> {
     let Common { servers, format } = command.common().clone();
     // First, so that nobody types a password for a cluster that is not there.
     let client = cluster::connect(&servers).await?.with_database(DATABASE);
@@ -202,23 +204,25 @@ async fn obey(command: UserCommand) -> Result<()> {
         return list(&client, exists).await?.print(format);
     }
     let prepared = prepare(&command).await?;
-    let said = match &command {
+    let summary = match &command {
         // Those may do it who may do nothing else to the users.
         UserCommand::Passwd { name, .. } => change_password(&client, name, prepared.hash).await?,
         _ => {
-            let mut users = Changing::begin(&client).await?;
-            let said = users.apply(command, prepared).await?;
+            let mut users = UserEditor::begin(&client).await?;
+            let summary = users.apply(command, prepared).await?;
             users.commit().await?;
-            said
+            summary
         }
     };
-    for note in &said.notes {
+    for note in &summary.notes {
         eprintln!("{note}");
     }
-    match (format, said.token) {
+    match (format, summary.token) {
         (ReportFormat::Table, Some(token)) => println!("{token}"),
-        (ReportFormat::Table, None) => println!("{}", said.done),
-        (ReportFormat::Json, token) => println!("{}", json!({ "done": said.done, "token": token })),
+        (ReportFormat::Table, None) => println!("{}", summary.done),
+        (ReportFormat::Json, token) => {
+            println!("{}", json!({ "done": summary.done, "token": token }))
+        }
     }
     Ok(())
 }
@@ -241,7 +245,7 @@ async fn prepare(command: &UserCommand) -> Result<Prepared> {
             ..
         }
         | UserCommand::Passwd { name, .. } => {
-            prepared.hash = Some(typing::ask(name.clone()).await?)
+            prepared.hash = Some(password_prompt::ask(name.clone()).await?)
         }
         UserCommand::Key {
             file: Some(file), ..
@@ -268,11 +272,11 @@ fn unusable(file: &Path, error: &dyn std::fmt::Display) -> Error {
 
 /// The users, with what each may do.
 async fn list(client: &Client, exists: bool) -> Result<Report> {
-    const NOBODY: &str =
+    const NO_USERS: &str =
         "there are no users: unless nodes ask for certificates, everybody may do everything";
     let mut report = Report::new(&["user", "password", "tokens", "may"]);
     if !exists {
-        eprintln!("{NOBODY}");
+        eprintln!("{NO_USERS}");
         return Ok(report);
     }
     let failed = || Error::client("cannot list the users");
@@ -286,7 +290,7 @@ async fn list(client: &Client, exists: bool) -> Result<Report> {
     let keys = "SELECT name FROM public_key ORDER BY name";
     let keys: Vec<(String,)> = client.query(keys, params![]).await.map_err(failed())?;
     if users.is_empty() && keys.is_empty() {
-        eprintln!("{NOBODY}");
+        eprintln!("{NO_USERS}");
     }
     for (key,) in &keys {
         eprintln!("tokens that {key:?} has signed are taken");

@@ -50,7 +50,7 @@ async fn logs_in_on_each_connection() {
 
 /// A wrong password does not get right by being tried again, and each attempt makes the next one slower.
 #[tokio::test]
-async fn who_is_not_let_in_gives_up_at_once() {
+async fn a_denied_client_does_not_retry() {
     let leadership = Leadership::default();
     let refuse = |_, request: &Request| {
         let answer = Act::Answer(failure(ErrorCode::AUTH, "wrong password"));

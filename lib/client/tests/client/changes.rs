@@ -48,7 +48,7 @@ fn asked(server: &Server) -> Vec<ChangesFrom> {
 
 /// When a server dies the stream goes on behind what was handed out, even if nothing was: "now" is what the first server took for it.
 #[tokio::test]
-async fn goes_on_where_it_was() {
+async fn resumes_at_its_position() {
     let leadership = Leadership::default();
     let server = Server::start(&leadership, |number, request| {
         let is_asked = matches!(request, Request::Changes { .. });

@@ -178,7 +178,7 @@ async fn a_lost_read_is_repeated() {
 
 /// A stream is not begun again once its rows have been seen, and its loss is no unknown outcome.
 #[tokio::test]
-async fn a_lost_stream_says_so() {
+async fn a_lost_stream_reports_an_error() {
     let leadership = Leadership::default();
     let a = Server::start(
         &leadership,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use ferrolite_client::{Client, Error, ErrorCode, ImportOptions, Session, Transaction};
 use ferrolite_wire::{Request, Response};
 
-use crate::scripted::{Act, Leadership, MOST_BYTES, Server, failure, rows};
+use crate::scripted::{Act, Leadership, MAX_REQUEST_BYTES, Server, failure, rows};
 
 /// A server that knows a few statements.
 fn script(_: usize, request: &Request) -> Option<Vec<Act>> {
@@ -478,7 +478,7 @@ fn everything_is_send() {
 #[tokio::test]
 async fn a_request_that_is_too_large_is_refused_with_a_reason() {
     let (_server, client) = start().await;
-    let length = usize::try_from(MOST_BYTES).unwrap() * 2;
+    let length = usize::try_from(MAX_REQUEST_BYTES).unwrap() * 2;
     let sql = format!("SELECT '{}'", "x".repeat(length));
     let error = client.execute(&sql, ()).await.unwrap_err();
     assert!(

@@ -74,7 +74,7 @@ async fn reads_away_from_the_leader() {
 
 /// Without any leader there is somebody to read from, and with nobody else the leader is.
 #[tokio::test]
-async fn reads_from_who_is_there() {
+async fn reads_from_any_available_server() {
     let leadership = Leadership::default();
     let server = Server::start(&leadership, numbered(7)).await;
     for leader in ["", &server.address] {

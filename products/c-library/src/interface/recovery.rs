@@ -8,7 +8,7 @@ use ferrolite_node::recovery::{self, Member, Role};
 
 use super::with;
 use crate::error::Error;
-use crate::foreign::{Array, NodeInfo, NodeInfoExt, Opaque, Place, Text};
+use crate::ffi::{Array, CStrPtr, NodeInfo, NodeInfoExt, Opaque, OutPtr};
 use crate::settings::Identity;
 
 pub(crate) fn node_recover(node: *mut Opaque, infos: Array<NodeInfo>, count: c_int) -> c_int {
@@ -43,7 +43,7 @@ pub(crate) fn node_recover_ext(
     })
 }
 
-fn member(id: u64, address: Text, role: u64) -> Result<Member, Error> {
+fn member(id: u64, address: CStrPtr, role: u64) -> Result<Member, Error> {
     let role = match role {
         0 => Role::Voter,
         1 => Role::Standby,
@@ -57,7 +57,7 @@ fn member(id: u64, address: Text, role: u64) -> Result<Member, Error> {
 fn recover(node: *mut Opaque, members: impl FnOnce() -> Result<Vec<Member>, Error>) -> c_int {
     with(node, |node| {
         let members = members()?;
-        node.look_after(|identity| {
+        node.with_directory(|identity| {
             recovery::reconfigure(&identity.files(), &members)?;
             Ok(())
         })
@@ -66,14 +66,14 @@ fn recover(node: *mut Opaque, members: impl FnOnce() -> Result<Vec<Member>, Erro
 
 pub(crate) fn node_describe_last_entry(
     node: *mut Opaque,
-    index: Place<u64>,
-    term: Place<u64>,
+    index: OutPtr<u64>,
+    term: OutPtr<u64>,
 ) -> c_int {
     with(node, |node| {
         let (Some(index), Some(term)) = (index, term) else {
             return Err(Error::misuse("there is no place for the index or the term"));
         };
-        let last = node.look_after(last_entry)?;
+        let last = node.with_directory(last_entry)?;
         MaybeUninit::write(index, last.0);
         MaybeUninit::write(term, last.1);
         Ok(())

@@ -4,10 +4,10 @@ use std::ffi::{c_int, c_uint, c_ulonglong, c_void};
 
 use crate::connect::Connect;
 use crate::error::{self, Error};
-use crate::foreign::{Array, ConnectFunction, Connector, Flag, Opaque, Place, Text};
+use crate::ffi::{Array, CStrPtr, ConnectFunction, Connector, Flag, Opaque, OutPtr};
 use crate::handles::Handles;
 use crate::logging;
-use crate::server::{Plan, Server};
+use crate::server::{Server, ServerConfig};
 
 static SERVERS: Handles<Server> = Handles::new();
 
@@ -25,11 +25,11 @@ fn with(server: *mut Opaque, work: impl FnOnce(&Server) -> Result<(), Error>) ->
     }
 }
 
-fn plan(server: *mut Opaque, change: impl FnOnce(&mut Plan)) -> c_int {
+fn plan(server: *mut Opaque, change: impl FnOnce(&mut ServerConfig)) -> c_int {
     with(server, |server| server.plan(change))
 }
 
-pub(crate) fn server_create(path: Text, server: Place<*mut Opaque>) -> c_int {
+pub(crate) fn server_create(path: CStrPtr, server: OutPtr<*mut Opaque>) -> c_int {
     let Some(server) = server else {
         return error::MISUSE;
     };
@@ -46,7 +46,7 @@ pub(crate) fn server_create(path: Text, server: Place<*mut Opaque>) -> c_int {
     }
 }
 
-pub(crate) fn server_set_address(server: *mut Opaque, address: Text) -> c_int {
+pub(crate) fn server_set_address(server: *mut Opaque, address: CStrPtr) -> c_int {
     with(server, |server| {
         let address = address.read("address")?;
         server.plan(|plan| plan.address = Some(address))
@@ -54,12 +54,12 @@ pub(crate) fn server_set_address(server: *mut Opaque, address: Text) -> c_int {
 }
 
 pub(crate) fn server_set_auto_bootstrap(server: *mut Opaque, on: Flag) -> c_int {
-    plan(server, |plan| plan.founds = on != 0)
+    plan(server, |plan| plan.bootstrap = on != 0)
 }
 
 pub(crate) fn server_set_auto_join(
     server: *mut Opaque,
-    addresses: Array<Text>,
+    addresses: Array<CStrPtr>,
     count: c_uint,
 ) -> c_int {
     with(server, |server| {
@@ -70,7 +70,7 @@ pub(crate) fn server_set_auto_join(
     })
 }
 
-pub(crate) fn server_set_bind_address(server: *mut Opaque, address: Text) -> c_int {
+pub(crate) fn server_set_bind_address(server: *mut Opaque, address: CStrPtr) -> c_int {
     with(server, |server| {
         let address = address.read("bind address")?;
         server.plan(|plan| plan.bind_address = Some(address))

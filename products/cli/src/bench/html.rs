@@ -1,6 +1,6 @@
 //! The results as one HTML file with plots: no script, nothing loaded from elsewhere, and XML at the same time.
 
-use super::Setting;
+use super::RunSettings;
 use super::measure::{Outcome, Tally};
 use super::phase::Phase;
 use super::plot::{self, Scale, Series};
@@ -28,7 +28,7 @@ polyline{fill:none;stroke-width:2;stroke-linejoin:round}
 ";
 
 /// The whole page.
-pub fn page(setting: &Setting, outcomes: &[Outcome], interrupted: bool) -> String {
+pub fn page(setting: &RunSettings, outcomes: &[Outcome], interrupted: bool) -> String {
     let mut page = String::from(
         "<!DOCTYPE html>\n<html lang=\"en\" xmlns=\"http://www.w3.org/1999/xhtml\">\n<head>\n",
     );
@@ -93,7 +93,7 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-fn settings(page: &mut String, setting: &Setting) {
+fn settings(page: &mut String, setting: &RunSettings) {
     let facts = [
         ("Begun", utc(setting.begun_unix_s)),
         ("Servers", setting.servers.join(", ")),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use super::measure::Glance;
+use super::measure::Snapshot;
 use super::report::{latency, rate};
 
 /// A line that is written over and over.
@@ -46,7 +46,12 @@ impl Drop for Line {
 }
 
 /// What a phase has come to, in one line. It lasts for `whole`, or has ended.
-pub fn describe(name: &str, elapsed: Duration, whole: Option<Duration>, glance: Glance) -> String {
+pub fn describe(
+    name: &str,
+    elapsed: Duration,
+    whole: Option<Duration>,
+    snapshot: Snapshot,
+) -> String {
     let seconds = elapsed.as_secs_f64();
     let time = match whole.map(|whole| whole.as_secs_f64()) {
         Some(whole) => format!("{:.1} of {whole:.1} s", seconds.min(whole)),
@@ -54,15 +59,15 @@ pub fn describe(name: &str, elapsed: Duration, whole: Option<Duration>, glance: 
     };
     let mut text = format!(
         "{name}: {time}, {}/s, p50 {} ms, p99 {} ms",
-        rate(glance.completed as f64 / seconds.max(1e-9)),
-        latency(glance.p50_ms),
-        latency(glance.p99_ms),
+        rate(snapshot.completed as f64 / seconds.max(1e-9)),
+        latency(snapshot.p50_ms),
+        latency(snapshot.p99_ms),
     );
-    if glance.retries > 0 {
-        text.push_str(&format!(", {} retries", glance.retries));
+    if snapshot.retries > 0 {
+        text.push_str(&format!(", {} retries", snapshot.retries));
     }
-    if glance.errors > 0 {
-        text.push_str(&format!(", {} errors", glance.errors));
+    if snapshot.errors > 0 {
+        text.push_str(&format!(", {} errors", snapshot.errors));
     }
     text
 }

@@ -13,15 +13,15 @@ use super::phase::{Operation, Phase};
 use crate::error::{Error, Result};
 
 /// The longest latency that is told apart, in nanoseconds: an hour.
-const LONGEST_NS: u64 = 3_600_000_000_000;
+const MAX_LATENCY_NS: u64 = 3_600_000_000_000;
 /// Significant decimal digits of a latency.
 const DIGITS: u8 = 3;
 /// Into how many intervals a phase is cut, at most.
 const INTERVALS: u32 = 60;
 /// How many are shown, of a phase that took longer than it should.
-const MOST_INTERVALS: usize = 10_000;
+const MAX_INTERVALS: usize = 10_000;
 /// The shortest such interval.
-const SHORTEST_INTERVAL: Duration = Duration::from_millis(100);
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What the operations of one kind have come to.
 #[derive(Debug, Clone)]
@@ -46,7 +46,7 @@ pub struct Tally {
 
 impl Tally {
     fn new(operation: Operation) -> Result<Self> {
-        let latencies = Histogram::new_with_bounds(1, LONGEST_NS, DIGITS)
+        let latencies = Histogram::new_with_bounds(1, MAX_LATENCY_NS, DIGITS)
             .map_err(|error| Error::input(format!("cannot measure latencies: {error}")))?;
         Ok(Self {
             operation,
@@ -61,7 +61,7 @@ impl Tally {
     }
 
     fn latency(&mut self, latency: Duration) {
-        let ns = u64::try_from(latency.as_nanos()).unwrap_or(LONGEST_NS);
+        let ns = u64::try_from(latency.as_nanos()).unwrap_or(MAX_LATENCY_NS);
         self.latencies.saturating_record(ns);
     }
 
@@ -157,14 +157,14 @@ pub struct Recorder {
 }
 
 /// How many different messages are kept.
-const MOST_MESSAGES: usize = 5;
+const MAX_MESSAGES: usize = 5;
 
 impl Recorder {
     /// A recorder for a phase of this length.
     pub fn new(phase: Phase, duration: Duration) -> Result<Self> {
         let kinds = phase.operations().iter();
         Ok(Self {
-            interval: (duration / INTERVALS).max(SHORTEST_INTERVAL),
+            interval: (duration / INTERVALS).max(MIN_INTERVAL),
             tallies: kinds.map(|&kind| Tally::new(kind)).collect::<Result<_>>()?,
             last_failure: None,
             messages: Vec::new(),
@@ -206,7 +206,7 @@ impl Recorder {
     /// An operation failed.
     pub fn failed(&mut self, operation: Operation, why: Failure) {
         let message = why.to_string();
-        if self.messages.len() < MOST_MESSAGES && !self.messages.contains(&message) {
+        if self.messages.len() < MAX_MESSAGES && !self.messages.contains(&message) {
             self.messages.push(message);
         }
         self.last_failure = Some(why);
@@ -224,13 +224,13 @@ impl Recorder {
     }
 
     /// What there is so far, of all kinds together.
-    pub fn glance(&self) -> Glance {
+    pub fn snapshot(&self) -> Snapshot {
         let sum = |of: fn(&Tally) -> u64| self.tallies.iter().map(of).sum();
         let slowest = |quantile| {
             let each = self.tallies.iter().map(|tally| tally.quantile_ms(quantile));
             each.fold(0.0, f64::max)
         };
-        Glance {
+        Snapshot {
             completed: sum(|tally| tally.completed),
             retries: sum(|tally| tally.retries),
             errors: sum(|tally| tally.errors),
@@ -256,7 +256,7 @@ impl Recorder {
 
 /// A phase at a glance, all kinds of operations together.
 #[derive(Debug, Clone, Copy)]
-pub struct Glance {
+pub struct Snapshot {
     /// Operations that succeeded.
     pub completed: u64,
     /// Attempts that were made again.
@@ -301,7 +301,7 @@ impl Outcome {
         let whole = self.elapsed.as_nanos() / self.interval.as_nanos().max(1);
         let whole = usize::try_from(whole)
             .unwrap_or(usize::MAX)
-            .min(MOST_INTERVALS);
+            .min(MAX_INTERVALS);
         let at = |index: usize| {
             let counts = self
                 .tallies
@@ -313,7 +313,7 @@ impl Outcome {
     }
 
     /// An error if no operation succeeded, and something went wrong.
-    pub fn judge(&mut self) -> Result<()> {
+    pub fn check_success(&mut self) -> Result<()> {
         if self.tallies.iter().any(|tally| tally.completed > 0) {
             return Ok(());
         }
@@ -427,12 +427,17 @@ mod tests {
         let mut outcome = recorder.finish(Phase::Insert, 16, SECOND);
         assert_eq!(outcome.messages, ["the query returned no row"]);
         assert_eq!(outcome.tallies[0].errors, 3);
-        let error = outcome.judge().unwrap_err();
+        let error = outcome.check_success().unwrap_err();
         assert_eq!(
             error.to_string(),
             "no operation of the phase insert with 16 clients succeeded: the query returned no row"
         );
         let mut empty = Recorder::new(Phase::Insert, SECOND).unwrap();
-        assert!(empty.finish(Phase::Insert, 1, SECOND).judge().is_err());
+        assert!(
+            empty
+                .finish(Phase::Insert, 1, SECOND)
+                .check_success()
+                .is_err()
+        );
     }
 }

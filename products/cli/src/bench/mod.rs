@@ -50,7 +50,7 @@ use measure::Outcome;
 use tables::Tables;
 
 /// The most clients of one phase: each is a connection, and a task.
-const MOST_CLIENTS: u64 = 1024;
+const MAX_CLIENTS: u64 = 1024;
 
 /// The arguments of `ferrolite bench`.
 #[derive(Debug, Clone, Args)]
@@ -102,7 +102,7 @@ pub struct BenchArgs {
     pub duration: Duration,
     /// With how many clients at once to run each phase, 1024 at most
     #[arg(long, value_name = "N,…", value_delimiter = ',', default_value = "1,16,64",
-          value_parser = clap::value_parser!(u64).range(1..=MOST_CLIENTS))]
+          value_parser = clap::value_parser!(u64).range(1..=MAX_CLIENTS))]
     pub clients: Vec<u64>,
     /// What to measure, in this order
     #[arg(
@@ -151,7 +151,7 @@ pub enum BenchFormat {
 
 /// What a report says of the run as a whole.
 #[derive(Debug, Clone)]
-struct Setting {
+struct RunSettings {
     /// When it began, in seconds since 1970.
     begun_unix_s: u64,
     servers: Vec<String>,
@@ -191,13 +191,13 @@ pub async fn run(args: BenchArgs) -> Result<()> {
     }
     dropped?;
     measured?;
-    outcomes.iter_mut().try_for_each(Outcome::judge)
+    outcomes.iter_mut().try_for_each(Outcome::check_success)
 }
 
 /// Runs each phase with each number of clients.
 async fn measure_all(
     args: &BenchArgs,
-    setting: &Setting,
+    setting: &RunSettings,
     tables: &mut Tables,
     interrupts: &mut Interrupts,
     outcomes: &mut Vec<Outcome>,
@@ -231,9 +231,9 @@ async fn connect(args: &BenchArgs) -> Result<Client> {
         .map_err(Error::client("cannot connect"))
 }
 
-async fn setting(args: &BenchArgs, client: &Client) -> Result<Setting> {
+async fn setting(args: &BenchArgs, client: &Client) -> Result<RunSettings> {
     let leader = crate::cluster::leader(client).await?;
-    Ok(Setting {
+    Ok(RunSettings {
         begun_unix_s: SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .map_or(0, |since| since.as_secs()),

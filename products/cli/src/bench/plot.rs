@@ -15,7 +15,7 @@ const BOTTOM: f64 = 44.0;
 /// How many colours there are.
 pub const COLOURS: usize = 6;
 /// Up to which quantile an axis of percentiles reaches at most: eight nines.
-const MOST_NINES: f64 = 8.0;
+const MAX_NINES: f64 = 8.0;
 
 /// What an axis shows, and how.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Scale {
         let scaled = match self {
             Self::Linear => value,
             Self::Logarithmic => value.log10(),
-            Self::Percentiles => (-(1.0 - value).log10()).clamp(0.0, MOST_NINES),
+            Self::Percentiles => (-(1.0 - value).log10()).clamp(0.0, MAX_NINES),
         };
         scaled.is_finite().then_some(scaled)
     }
@@ -147,7 +147,7 @@ fn trimmed(value: f64) -> String {
 }
 
 fn percentiles(high: f64) -> Axis {
-    let last = high.ceil().clamp(2.0, MOST_NINES);
+    let last = high.ceil().clamp(2.0, MAX_NINES);
     let mut ticks = vec![
         (0.0, "0 %".to_owned()),
         (0.5f64.log10().abs(), "50 %".to_owned()),
@@ -304,7 +304,7 @@ mod tests {
 
     /// Protects: the right way up, and to scale.
     #[test]
-    fn points_stand_where_they_belong() {
+    fn points_are_positioned_to_scale() {
         let line = Series {
             name: "a".to_owned(),
             points: vec![(0.0, 0.0), (10.0, 100.0)],

@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 
 use super::measure::{Outcome, Tally};
-use super::{BenchFormat, Setting};
+use super::{BenchFormat, RunSettings};
 use crate::error::Result;
 use crate::report::{Report, ReportFormat};
 use crate::shell::output::Output;
@@ -69,7 +69,7 @@ fn grouped(number: f64) -> String {
 /// When that cannot be written.
 pub fn print(
     format: BenchFormat,
-    setting: &Setting,
+    setting: &RunSettings,
     outcomes: &[Outcome],
     interrupted: bool,
 ) -> Result<()> {
@@ -99,18 +99,18 @@ pub fn print(
 }
 
 /// A column of what went wrong.
-type Trouble = (&'static str, fn(&Tally) -> u64);
+type FailureColumn = (&'static str, fn(&Tally) -> u64);
 
 /// The table: a row for each kind of operation of each phase with each number of clients. It has to fit a terminal,
 /// so what went wrong has columns only where something did.
 fn table(outcomes: &[Outcome]) -> Report {
-    let troubles: [Trouble; 3] = [
+    let failure_columns: [FailureColumn; 3] = [
         ("retries", |tally| tally.retries),
         ("errors", |tally| tally.errors),
         ("unfinished", |tally| tally.unfinished),
     ];
-    let met = |trouble: &Trouble| each(outcomes).any(|(_, tally)| (trouble.1)(tally) > 0);
-    let troubles: Vec<_> = troubles.into_iter().filter(met).collect();
+    let met = |column: &FailureColumn| each(outcomes).any(|(_, tally)| (column.1)(tally) > 0);
+    let failure_columns: Vec<_> = failure_columns.into_iter().filter(met).collect();
     let mut columns = vec![
         "phase",
         "clients",
@@ -120,7 +120,7 @@ fn table(outcomes: &[Outcome]) -> Report {
         "p99.9_ms",
         "max_ms",
     ];
-    columns.extend(troubles.iter().map(|(name, _)| name));
+    columns.extend(failure_columns.iter().map(|(name, _)| name));
     let mut report = Report::new(&columns);
     for (outcome, tally) in each(outcomes) {
         let mut row = vec![
@@ -132,7 +132,7 @@ fn table(outcomes: &[Outcome]) -> Report {
             json!(latency(tally.quantile_ms(0.999))),
             json!(latency(tally.max_ms())),
         ];
-        row.extend(troubles.iter().map(|(_, count)| json!(count(tally))));
+        row.extend(failure_columns.iter().map(|(_, count)| json!(count(tally))));
         report.push(row);
     }
     report
@@ -146,7 +146,7 @@ pub fn each(outcomes: &[Outcome]) -> impl Iterator<Item = (&Outcome, &Tally)> {
 }
 
 /// The whole, for programs.
-fn to_json(setting: &Setting, outcomes: &[Outcome], interrupted: bool) -> Json {
+fn to_json(setting: &RunSettings, outcomes: &[Outcome], interrupted: bool) -> Json {
     json!({
         "version": JSON_VERSION,
         "program": concat!("ferrolite ", env!("CARGO_PKG_VERSION")),
@@ -216,8 +216,8 @@ pub mod tests {
     use std::time::Duration;
 
     /// A run of two phases, the second of which had an error.
-    pub fn example() -> (Setting, Vec<Outcome>) {
-        let setting = Setting {
+    pub fn example() -> (RunSettings, Vec<Outcome>) {
+        let setting = RunSettings {
             begun_unix_s: 1_709_251_199,
             servers: vec!["127.0.0.1:9001".to_owned()],
             leader: "127.0.0.1:9001".to_owned(),

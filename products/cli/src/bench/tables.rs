@@ -12,16 +12,16 @@ use tokio::time::{Instant, sleep};
 
 use super::phase::{Phase, SCAN_ROWS, STATEMENT_ROWS};
 use super::worker::{self, Values};
-use super::{Setting, live};
+use super::{RunSettings, live};
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
 
 /// What the names of all tables of all runs begin with.
 const PREFIX: &str = "ferrolite_bench_";
 /// How long making or dropping a table is tried.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The tables of a run.
 #[derive(Debug)]
@@ -102,13 +102,13 @@ impl Tables {
     ///
     /// # Errors
     /// When that fails for good.
-    pub async fn fill_rows(&mut self, setting: &Setting) -> Result<()> {
+    pub async fn fill_rows(&mut self, setting: &RunSettings) -> Result<()> {
         let line = live::Line::new();
         line.show("making the table to read from");
         let table = self.make("rows").await?;
         let mut values = Values::new(setting.seed, 0, setting.value_bytes);
         let mut session: Option<Session> = None;
-        let deadline_of_batch = || Instant::now() + PATIENCE;
+        let deadline_of_batch = || Instant::now() + RETRY_TIMEOUT;
         let mut deadline = deadline_of_batch();
         while self.filled_rows < setting.rows {
             let first = self.filled_rows.saturating_add(1);
@@ -130,11 +130,11 @@ impl Tables {
                     ));
                     deadline = deadline_of_batch();
                 }
-                Err(error) if passes(&error) && Instant::now() < deadline => {
+                Err(error) if is_transient(&error) && Instant::now() < deadline => {
                     session = None;
                     // A batch whose outcome is unknown is deleted before it is made again.
                     let clear = format!("DELETE FROM {table} WHERE id >= {first}");
-                    patiently(&self.client, &clear)
+                    execute_with_retry(&self.client, &clear)
                         .await
                         .map_err(Error::client("cannot fill the table to read from"))?;
                 }
@@ -155,7 +155,7 @@ impl Tables {
             return Ok(());
         }
         let drop = format!("DROP TABLE IF EXISTS {}", self.name("inserts"));
-        patiently(&self.client, &drop)
+        execute_with_retry(&self.client, &drop)
             .await
             .map_err(Error::client("cannot drop the table of the phase before"))?;
         self.make("inserts").await.map(|_| ())
@@ -167,7 +167,7 @@ impl Tables {
             self.made.push(name.clone());
         }
         let sql = format!("CREATE TABLE IF NOT EXISTS {name} (id INTEGER PRIMARY KEY, value TEXT)");
-        patiently(&self.client, &sql)
+        execute_with_retry(&self.client, &sql)
             .await
             .map_err(Error::client("cannot make a table"))?;
         Ok(name)
@@ -188,7 +188,7 @@ impl Tables {
                 )
             };
             tokio::select! {
-                dropped = patiently(&self.client, &sql) => {
+                dropped = execute_with_retry(&self.client, &sql) => {
                     dropped.map_err(Error::client(format!(
                         "cannot drop the bench's tables, drop them when the cluster serves again: {}",
                         left()
@@ -206,18 +206,20 @@ impl Tables {
 }
 
 /// Runs a statement that may be run twice, until it succeeds or fails for good.
-async fn patiently(client: &Client, sql: &str) -> ferrolite_client::Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+async fn execute_with_retry(client: &Client, sql: &str) -> ferrolite_client::Result<()> {
+    let deadline = Instant::now() + RETRY_TIMEOUT;
     loop {
         match client.execute(sql, ()).await {
             Ok(_) => return Ok(()),
-            Err(error) if passes(&error) && Instant::now() < deadline => sleep(PAUSE).await,
+            Err(error) if is_transient(&error) && Instant::now() < deadline => {
+                sleep(RETRY_INTERVAL).await
+            }
             Err(error) => return Err(error),
         }
     }
 }
 
-fn passes(error: &ferrolite_client::Error) -> bool {
+fn is_transient(error: &ferrolite_client::Error) -> bool {
     error.is_retryable() || error.is_outcome_unknown()
 }
 

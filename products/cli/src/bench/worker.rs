@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::measure::{Failure, Outcome, Recorder};
 use super::phase::{MIXED_PERIOD, Operation, Phase, SCAN_ROWS, STATEMENT_ROWS, TRANSACTION_ROWS};
 use super::tables::{Tables, Target, insert_rows_sql};
-use super::{Setting, live};
+use super::{RunSettings, live};
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
 
@@ -58,10 +58,10 @@ impl Backoff {
     }
 
     /// The pause before an attempt is made again for the `nth` time, from 0.
-    fn pause(self, nth: u32, chance: &mut fastrand::Rng) -> Duration {
+    fn pause(self, nth: u32, jitter: &mut fastrand::Rng) -> Duration {
         let factor = 1u32.checked_shl(nth).unwrap_or(u32::MAX);
         let whole = self.first.saturating_mul(factor).min(self.longest);
-        whole.mul_f64(1.0 - 0.2 * chance.f64())
+        whole.mul_f64(1.0 - 0.2 * jitter.f64())
     }
 }
 
@@ -99,7 +99,7 @@ impl Values {
 /// What the clients of a phase share.
 struct Shared {
     phase: Phase,
-    setting: Setting,
+    setting: RunSettings,
     target: Target,
     recorder: Mutex<Recorder>,
     /// How many transactions of the bulk load have been begun.
@@ -123,7 +123,7 @@ impl Shared {
 pub async fn run_phase(
     phase: Phase,
     clients: u64,
-    setting: &Setting,
+    setting: &RunSettings,
     tables: &Tables,
     interrupts: &mut Interrupts,
 ) -> Result<Outcome> {
@@ -150,7 +150,7 @@ pub async fn run_phase(
             shared: Arc::clone(&shared),
             session: Some(session),
             values,
-            chance: fastrand::Rng::with_seed(setting.seed ^ number),
+            jitter: fastrand::Rng::with_seed(setting.seed ^ number),
             waiting: None,
         };
         working.spawn(worker.run_until_given_up());
@@ -165,8 +165,8 @@ pub async fn run_phase(
                 None => break false,
             },
             _ = refresh.tick() => {
-                let glance = shared.recorder().glance();
-                line.show(&live::describe(&name, begun.elapsed(), Some(setting.duration), glance));
+                let snapshot = shared.recorder().snapshot();
+                line.show(&live::describe(&name, begun.elapsed(), Some(setting.duration), snapshot));
             }
             () = interrupts.next() => break true,
         }
@@ -174,8 +174,8 @@ pub async fn run_phase(
     let elapsed = begun.elapsed();
     // Connections are closed with their workers; the servers roll back what they had begun.
     working.shutdown().await;
-    let glance = shared.recorder().glance();
-    line.keep(&live::describe(&name, elapsed, None, glance));
+    let snapshot = shared.recorder().snapshot();
+    line.keep(&live::describe(&name, elapsed, None, snapshot));
     let mut outcome = shared.recorder().finish(phase, clients, elapsed);
     outcome.interrupted = interrupted;
     Ok(outcome)
@@ -208,7 +208,7 @@ struct Worker {
     session: Option<Session>,
     values: Values,
     /// For the pauses: the keys and values do not depend on how many there were.
-    chance: fastrand::Rng,
+    jitter: fastrand::Rng,
     /// What it waits for, and since when.
     waiting: Option<(Operation, Instant)>,
 }
@@ -279,7 +279,7 @@ impl Worker {
                 Err(failure) => failure,
             };
             self.reconnect_after(&failure);
-            let pause = shared.setting.backoff.pause(nth, &mut self.chance);
+            let pause = shared.setting.backoff.pause(nth, &mut self.jitter);
             let next_attempt = Instant::now() + pause;
             if failure.is_retryable() {
                 shared.recorder().retried(operation, failure);
@@ -422,16 +422,16 @@ mod tests {
     #[test]
     fn pauses_double_up_to_the_limit() {
         let backoff = Backoff::new(200, 1000);
-        let mut chance = fastrand::Rng::with_seed(1);
+        let mut jitter = fastrand::Rng::with_seed(1);
         for nth in 0..1000 {
             let whole = [200, 400, 800].get(nth).copied().unwrap_or(1000);
             let nth = u32::try_from(nth).unwrap();
-            let pause = backoff.pause(nth, &mut chance);
+            let pause = backoff.pause(nth, &mut jitter);
             let whole = Duration::from_millis(whole);
             assert!(pause <= whole && pause >= whole * 4 / 5, "{nth}: {pause:?}");
         }
-        assert!(backoff.pause(u32::MAX, &mut chance) >= Duration::from_millis(800));
-        assert_eq!(Backoff::new(0, 1000).pause(7, &mut chance), Duration::ZERO);
+        assert!(backoff.pause(u32::MAX, &mut jitter) >= Duration::from_millis(800));
+        assert_eq!(Backoff::new(0, 1000).pause(7, &mut jitter), Duration::ZERO);
     }
 
     /// Protects: a run can be repeated; no two clients write the same.

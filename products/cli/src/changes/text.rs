@@ -17,14 +17,14 @@ pub(super) fn line(event: &ChangeEvent) -> String {
     format!(
         "{}  {time}  {}",
         event.full_position(),
-        told(event.user.as_deref(), &what)
+        with_user(event.user.as_deref(), &what)
     )
 }
 
 /// On one line: no name and no value may pass for another change.
-fn told(user: Option<&str>, what: &str) -> String {
-    let told = user.map_or_else(|| what.to_owned(), |user| format!("{user}  {what}"));
-    cell::escape_controls(told.into(), false).into_owned()
+fn with_user(user: Option<&str>, what: &str) -> String {
+    let with_user = user.map_or_else(|| what.to_owned(), |user| format!("{user}  {what}"));
+    cell::escape_controls(with_user.into(), false).into_owned()
 }
 
 fn of_row(change: &RowChange) -> String {
@@ -82,10 +82,10 @@ mod tests {
 
     /// Protects: who has changed what is told apart from what, and no name or value passes for another line.
     #[test]
-    fn who_has_done_it() {
-        assert_eq!(told(None, "insert"), "insert");
-        assert_eq!(told(Some("ada"), "insert"), "ada  insert");
-        assert_eq!(told(Some("eve\n1205"), "insert"), "eve\\n1205  insert");
-        assert_eq!(told(None, "a='x\n1206'"), "a='x\\n1206'");
+    fn the_user_is_shown() {
+        assert_eq!(with_user(None, "insert"), "insert");
+        assert_eq!(with_user(Some("ada"), "insert"), "ada  insert");
+        assert_eq!(with_user(Some("eve\n1205"), "insert"), "eve\\n1205  insert");
+        assert_eq!(with_user(None, "a='x\n1206'"), "a='x\\n1206'");
     }
 }

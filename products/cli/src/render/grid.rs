@@ -17,7 +17,7 @@ const HELD_ROWS: usize = 1_000;
 /// Bytes of text held back to learn the widths.
 const HELD_BYTES: usize = 4 << 20;
 /// A column of text is not cut narrower than this for a terminal's sake: nobody could read it.
-const LEAST_COLUMNS: usize = 8;
+const MIN_COLUMNS: usize = 8;
 
 /// The characters that a grid is drawn with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -225,8 +225,8 @@ impl Grid {
                 .filter(|s| !s.right)
                 .map(|s| s.width)
                 .collect();
-            let room = window.saturating_sub(frame).saturating_sub(numbers);
-            let limit = column_limit(&texts, room);
+            let available = window.saturating_sub(frame).saturating_sub(numbers);
+            let limit = column_limit(&texts, available);
             for shape in &mut shapes {
                 shape.limit = Some(limit);
                 if !shape.right {
@@ -314,17 +314,17 @@ fn cell_of(text: std::borrow::Cow<'_, str>, is_number: bool, style: GridStyle) -
 }
 
 /// The largest limit with which columns of these widths fit into `room` when none is wider than it.
-fn column_limit(widths: &[usize], room: usize) -> usize {
+fn column_limit(widths: &[usize], available: usize) -> usize {
     let needed = |limit: usize| widths.iter().map(|width| *width.min(&limit)).sum::<usize>();
-    let mut low = LEAST_COLUMNS;
+    let mut low = MIN_COLUMNS;
     let mut high = widths.iter().copied().max().unwrap_or(0);
-    let left_over = room.saturating_sub(needed(high));
-    if needed(high) <= room {
+    let left_over = available.saturating_sub(needed(high));
+    if needed(high) <= available {
         return high.saturating_add(left_over).max(low);
     }
     while low < high {
         let middle = low.saturating_add(high).saturating_add(1) / 2;
-        if needed(middle) <= room {
+        if needed(middle) <= available {
             low = middle;
         } else {
             high = middle.saturating_sub(1);

@@ -21,7 +21,7 @@ const BEFORE_NAMES: [&str; 7] = [
 ];
 
 /// What other shells understand, by its first words, and what does it here.
-const ELSEWHERE: [(&[&str], &str); 9] = [
+const FOREIGN_COMMANDS: [(&[&str], &str); 9] = [
     (&["use"], ".use NAME goes to another database"),
     (&["connect"], ".use NAME goes to another database"),
     (
@@ -43,7 +43,7 @@ const ELSEWHERE: [(&[&str], &str); 9] = [
 ];
 
 /// What to do instead, for who knows another shell.
-pub(super) fn instead(sql: &str) -> Option<&'static str> {
+pub(super) fn suggestion(sql: &str) -> Option<&'static str> {
     let words: Vec<_> = tokens(sql).take(2).collect();
     let begins = |known: &[&str]| {
         let pairs = known.iter().zip(&words);
@@ -52,8 +52,8 @@ pub(super) fn instead(sql: &str) -> Option<&'static str> {
                 .into_iter()
                 .all(|(word, token)| token.is_keyword(sql, word))
     };
-    let found = ELSEWHERE.iter().find(|(known, _)| begins(known));
-    found.map(|(_, instead)| *instead)
+    let found = FOREIGN_COMMANDS.iter().find(|(known, _)| begins(known));
+    found.map(|(_, suggestion)| *suggestion)
 }
 
 /// Two lines: the one of the statement that the message is about, and a pointer.
@@ -118,13 +118,13 @@ mod tests {
             ("drop database x;", ".drop"),
         ] {
             assert!(
-                instead(sql).is_some_and(|text| text.contains(word)),
+                suggestion(sql).is_some_and(|text| text.contains(word)),
                 "{sql}"
             );
         }
-        assert_eq!(instead("drop table t;"), None);
-        assert_eq!(instead("drop"), None);
-        assert_eq!(instead(""), None);
+        assert_eq!(suggestion("drop table t;"), None);
+        assert_eq!(suggestion("drop"), None);
+        assert_eq!(suggestion(""), None);
     }
 
     /// Protects: the pointer is below what the message names, in lines of any length and alphabet, or there is none.

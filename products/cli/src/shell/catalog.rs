@@ -4,7 +4,7 @@ use ferrolite_wire::Value;
 use serde_json::json;
 
 use super::complete::TableNames;
-use super::follow::Following;
+use super::reconnect::ReconnectingSession;
 use crate::error::Result;
 use crate::render::cell;
 use crate::report::Report;
@@ -12,12 +12,12 @@ use crate::sql::lexer::closed;
 use crate::sql::literal;
 
 /// Tables whose columns are fetched one table at a time, where one statement cannot fetch all.
-const MOST_TABLES_ONE_BY_ONE: usize = 100;
+const MAX_TABLES_ONE_BY_ONE: usize = 100;
 /// Names that are fetched for completion.
-const MOST_NAMES: usize = 20_000;
+const MAX_NAMES: usize = 20_000;
 
 /// Leaves out what belongs to SQLite and to the engine themselves: names that no user can choose.
-const USERS: &str = "tbl_name NOT LIKE 'sqlite\\_%' ESCAPE '\\' \
+const USER_OBJECTS: &str = "tbl_name NOT LIKE 'sqlite\\_%' ESCAPE '\\' \
                      AND tbl_name NOT LIKE '\\_\\_turso\\_internal\\_%' ESCAPE '\\'";
 
 /// `AND column LIKE 'pattern'`, or nothing.
@@ -31,37 +31,43 @@ fn and_like(column: &str, pattern: Option<&str>) -> String {
 ///
 /// # Errors
 /// As [`Following::run`].
-pub async fn tables(following: &mut Following, pattern: Option<&str>) -> Result<Vec<String>> {
+pub async fn tables(
+    connection: &mut ReconnectingSession,
+    pattern: Option<&str>,
+) -> Result<Vec<String>> {
     let sql = format!(
-        "SELECT name FROM sqlite_schema WHERE type IN ('table','view') AND {USERS}{} \
+        "SELECT name FROM sqlite_schema WHERE type IN ('table','view') AND {USER_OBJECTS}{} \
          ORDER BY name",
         and_like("name", pattern)
     );
-    texts(following, &sql).await
+    texts(connection, &sql).await
 }
 
 /// The names of indexes.
 ///
 /// # Errors
 /// As [`Following::run`].
-pub async fn indexes(following: &mut Following, table: Option<&str>) -> Result<Vec<String>> {
+pub async fn indexes(
+    connection: &mut ReconnectingSession,
+    table: Option<&str>,
+) -> Result<Vec<String>> {
     let sql = format!(
-        "SELECT name FROM sqlite_schema WHERE type = 'index' AND {USERS}{} ORDER BY name",
+        "SELECT name FROM sqlite_schema WHERE type = 'index' AND {USER_OBJECTS}{} ORDER BY name",
         and_like("tbl_name", table)
     );
-    texts(following, &sql).await
+    texts(connection, &sql).await
 }
 
 /// The CREATE statements, in the order in which they were made.
 ///
 /// # Errors
 /// As [`Following::run`].
-pub async fn schema(following: &mut Following, table: Option<&str>) -> Result<String> {
+pub async fn schema(connection: &mut ReconnectingSession, table: Option<&str>) -> Result<String> {
     let sql = format!(
-        "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL AND {USERS}{} ORDER BY rowid",
+        "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL AND {USER_OBJECTS}{} ORDER BY rowid",
         and_like("tbl_name", table)
     );
-    let statements = texts(following, &sql).await?;
+    let statements = texts(connection, &sql).await?;
     Ok(statements
         .iter()
         .map(|statement| format!("{};\n", closed(statement)))
@@ -72,8 +78,8 @@ pub async fn schema(following: &mut Following, table: Option<&str>) -> Result<St
 ///
 /// # Errors
 /// As [`Following::databases`].
-pub async fn databases(following: &Following) -> Result<Report> {
-    let listed = following.databases().await?;
+pub async fn databases(connection: &ReconnectingSession) -> Result<Report> {
+    let listed = connection.databases().await?;
     let mut report = Report::new(&["database", "bytes"]);
     for database in listed {
         report.push(vec![json!(database.name), json!(database.size_bytes)]);
@@ -86,22 +92,22 @@ pub async fn databases(following: &Following) -> Result<Report> {
 ///
 /// # Errors
 /// As [`Following::run`].
-pub async fn table_names(following: &mut Following) -> Result<TableNames> {
+pub async fn table_names(connection: &mut ReconnectingSession) -> Result<TableNames> {
     let mut names = TableNames::new();
     let all = format!(
         "SELECT m.name, c.name FROM sqlite_schema AS m, pragma_table_info(m.name) AS c \
-         WHERE m.type IN ('table','view') AND m.{USERS} LIMIT {MOST_NAMES}"
+         WHERE m.type IN ('table','view') AND m.{USER_OBJECTS} LIMIT {MAX_NAMES}"
     );
-    if let Ok(rows) = following.fetch(&all).await {
+    if let Ok(rows) = connection.fetch(&all).await {
         for row in rows {
             if let [Value::Text(table), Value::Text(column)] = row.as_slice() {
                 names.entry(table.clone()).or_default().push(column.clone());
             }
         }
     } else {
-        for (index, table) in tables(following, None).await?.into_iter().enumerate() {
-            let columns = if index < MOST_TABLES_ONE_BY_ONE {
-                columns(following, &table).await?
+        for (index, table) in tables(connection, None).await?.into_iter().enumerate() {
+            let columns = if index < MAX_TABLES_ONE_BY_ONE {
+                columns(connection, &table).await?
             } else {
                 Vec::new()
             };
@@ -115,8 +121,8 @@ pub async fn table_names(following: &mut Following) -> Result<TableNames> {
 ///
 /// # Errors
 /// As [`Following::run`].
-pub async fn columns(following: &mut Following, table: &str) -> Result<Vec<String>> {
-    let rows = following
+pub async fn columns(connection: &mut ReconnectingSession, table: &str) -> Result<Vec<String>> {
+    let rows = connection
         .fetch(&format!(
             "PRAGMA table_info({})",
             literal::identifier(table)
@@ -130,8 +136,8 @@ pub async fn columns(following: &mut Following, table: &str) -> Result<Vec<Strin
 }
 
 /// The first column of a result, as far as it is text.
-async fn texts(following: &mut Following, sql: &str) -> Result<Vec<String>> {
-    let rows = following.fetch(sql).await?;
+async fn texts(connection: &mut ReconnectingSession, sql: &str) -> Result<Vec<String>> {
+    let rows = connection.fetch(sql).await?;
     let first = |row: Vec<Value>| match row.into_iter().next() {
         Some(Value::Text(text)) => Some(text),
         _ => None,

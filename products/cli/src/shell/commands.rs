@@ -9,7 +9,7 @@ pub(super) struct Entry {
     /// More for `.help NAME`.
     details: &'static str,
     /// It is there for those who know it from sqlite3. Where a short name could be several, it means another.
-    is_habit: bool,
+    is_sqlite3_compat: bool,
 }
 
 const fn entry(
@@ -23,13 +23,13 @@ const fn entry(
         arguments,
         about,
         details,
-        is_habit: false,
+        is_sqlite3_compat: false,
     }
 }
 
-const fn habit(name: &'static str, arguments: &'static str, about: &'static str) -> Entry {
+const fn sqlite3_compat(name: &'static str, arguments: &'static str, about: &'static str) -> Entry {
     Entry {
-        is_habit: true,
+        is_sqlite3_compat: true,
         ..entry(name, arguments, about, "")
     }
 }
@@ -128,50 +128,50 @@ const ENTRIES: &[Entry] = &[
         "Go to the database NAME, a new one if there is none",
         "",
     ),
-    habit(
+    sqlite3_compat(
         "backup",
         "FILE",
         "Write the database to an SQLite file, which must be new",
     ),
-    habit(
+    sqlite3_compat(
         "bail",
         "on|off",
         "Whether a script ends at its first error; it does",
     ),
-    habit("cd", "DIRECTORY", "Look for files there"),
-    habit(
+    sqlite3_compat("cd", "DIRECTORY", "Look for files there"),
+    sqlite3_compat(
         "changes",
         "on|off",
         "Show how many rows each statement changed",
     ),
-    habit("echo", "on|off", "Show each statement before it is run"),
-    habit("eqp", "on|off", "Show the query plan of each statement"),
-    habit("indices", "[TABLE]", "The same as .indexes"),
-    habit(
+    sqlite3_compat("echo", "on|off", "Show each statement before it is run"),
+    sqlite3_compat("eqp", "on|off", "Show the query plan of each statement"),
+    sqlite3_compat("indices", "[TABLE]", "The same as .indexes"),
+    sqlite3_compat(
         "once",
         "FILE",
         "Write the next result to FILE, and no other",
     ),
-    habit("pager", "on|off", "Show long results page by page"),
+    sqlite3_compat("pager", "on|off", "Show long results page by page"),
     Entry {
         details: "set NAME VALUE gives the parameter NAME a value, an SQL expression or else a text; NAME is\n\
                   as in the statement (:name, @name, $name, ?1). unset NAME and clear take them away, list shows them.",
-        ..habit(
+        ..sqlite3_compat(
             "parameter",
             "set …",
             "Give a parameter of statements a value",
         )
     },
-    habit("print", "TEXT…", "Write TEXT"),
-    habit("save", "FILE", "The same as .backup"),
-    habit(
+    sqlite3_compat("print", "TEXT…", "Write TEXT"),
+    sqlite3_compat("save", "FILE", "The same as .backup"),
+    sqlite3_compat(
         "separator",
         "TEXT [END]",
         "Write TEXT between values, and END after a row",
     ),
-    habit("timeout", "MS", "Wait so long for other writers"),
-    habit("version", "", "Show the versions of shell and SQL"),
-    habit(
+    sqlite3_compat("timeout", "MS", "Wait so long for other writers"),
+    sqlite3_compat("version", "", "Show the versions of shell and SQL"),
+    sqlite3_compat(
         "width",
         "N…",
         "Set widths of columns; -N aligns to the right",
@@ -179,7 +179,7 @@ const ENTRIES: &[Entry] = &[
 ];
 
 /// Commands of sqlite3 that a cluster has no use for, and what to do instead.
-const ELSEWHERE: &[(&str, &str)] = &[
+const UNSUPPORTED: &[(&str, &str)] = &[
     ("archive", "it is for files; tar does that"),
     ("auth", "users and their rights are those of ferrolite user"),
     ("binary", "text is written as it is, and blobs as X'…'"),
@@ -255,8 +255,10 @@ pub fn help(command: Option<&str>) -> Result<String, String> {
         };
         return Ok(format!("{}\n{}{details}\n", usage(entry), entry.about));
     }
-    let list = |habits: bool| -> String {
-        let entries = ENTRIES.iter().filter(|entry| entry.is_habit == habits);
+    let list = |sqlite3_compat: bool| -> String {
+        let entries = ENTRIES
+            .iter()
+            .filter(|entry| entry.is_sqlite3_compat == sqlite3_compat);
         entries
             .map(|entry| format!("{:22} {}\n", usage(entry), entry.about))
             .collect()
@@ -285,11 +287,13 @@ pub(super) fn lookup(name: &str) -> Result<&'static Entry, String> {
     if let Some(entry) = ENTRIES.iter().find(|entry| entry.name == name) {
         return Ok(entry);
     }
-    if let Some((_, instead)) = ELSEWHERE.iter().find(|(known, _)| *known == name) {
+    if let Some((_, instead)) = UNSUPPORTED.iter().find(|(known, _)| *known == name) {
         return Err(format!(".{name} is not in this shell: {instead}"));
     }
     let candidates = || ENTRIES.iter().filter(|entry| entry.name.starts_with(name));
-    let own: Vec<&Entry> = candidates().filter(|entry| !entry.is_habit).collect();
+    let own: Vec<&Entry> = candidates()
+        .filter(|entry| !entry.is_sqlite3_compat)
+        .collect();
     let all: Vec<&Entry> = candidates().collect();
     match (own.as_slice(), all.as_slice()) {
         ([entry], _) | (_, [entry]) => Ok(entry),

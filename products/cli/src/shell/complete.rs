@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::words::{BEFORE_TABLES, FUNCTIONS, KEYWORDS, PRAGMAS};
+use super::keywords::{BEFORE_TABLES, FUNCTIONS, KEYWORDS, PRAGMAS};
 use super::{commands, dot};
 use crate::sql::lexer::Lexer;
 
@@ -36,7 +36,7 @@ pub enum Completion {
 }
 
 /// More than anybody reads.
-const MOST_WORDS: usize = 200;
+const MAX_WORDS: usize = 200;
 
 impl Names {
     /// What the text `line` with the cursor at byte `cursor` may be completed to.
@@ -65,7 +65,7 @@ impl Names {
         let prefix = before.get(start..).unwrap_or("");
         let words = match before.get(..start).and_then(|text| text.strip_suffix('.')) {
             // Behind `name.`: the columns of that table, or of all if the name is an alias.
-            Some(qualifier) => self.columns_behind(qualifier, prefix),
+            Some(qualifier) => self.qualified_columns(qualifier, prefix),
             None if prefix.is_empty() => Vec::new(),
             None => {
                 let earlier = words.iter().rev().find(|range| range.end <= start);
@@ -89,7 +89,7 @@ impl Names {
 
     fn tables_like(&self, prefix: &str) -> Vec<String> {
         let tables = self.tables.keys().filter(|name| begins_with(name, prefix));
-        tables.map(|name| quoted(name)).take(MOST_WORDS).collect()
+        tables.map(|name| quoted(name)).take(MAX_WORDS).collect()
     }
 
     fn words(&self, prefix: &str) -> Vec<String> {
@@ -113,11 +113,11 @@ impl Names {
         }));
         let functions = FUNCTIONS.iter().filter(|name| begins_with(name, prefix));
         words.extend(functions.map(|&name| name.to_owned()));
-        words.truncate(MOST_WORDS);
+        words.truncate(MAX_WORDS);
         words
     }
 
-    fn columns_behind(&self, qualifier: &str, prefix: &str) -> Vec<String> {
+    fn qualified_columns(&self, qualifier: &str, prefix: &str) -> Vec<String> {
         let table = qualifier
             .rsplit(|c: char| !(c.is_alphanumeric() || c == '_' || c == '$'))
             .find(|word| !word.is_empty())
@@ -133,7 +133,7 @@ impl Names {
         words.retain(|name| begins_with(name, prefix));
         words.sort_unstable();
         words.dedup();
-        words.truncate(MOST_WORDS);
+        words.truncate(MAX_WORDS);
         words.iter().map(|name| quoted(name)).collect()
     }
 
@@ -171,7 +171,7 @@ impl Names {
         let words = words
             .into_iter()
             .filter(|word| begins_with(word, prefix))
-            .take(MOST_WORDS)
+            .take(MAX_WORDS)
             .collect();
         Completion::Words { start, words }
     }

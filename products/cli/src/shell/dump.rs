@@ -12,8 +12,8 @@
 use ferrolite_client::{RowStream, Transaction, TransactionMode};
 use ferrolite_wire::Value;
 
-use super::follow::Following;
 use super::output::Output;
+use super::reconnect::ReconnectingSession;
 use crate::error::{Error, Result};
 use crate::sql::dump::{BEGIN, COMMIT, Cell, Entry, Inserts, Step, plan};
 use crate::sql::literal;
@@ -23,11 +23,11 @@ use crate::sql::literal;
 /// # Errors
 /// When the database cannot be read or the output not be written.
 pub async fn dump(
-    following: &mut Following,
+    connection: &mut ReconnectingSession,
     table: Option<&str>,
     output: &mut Output,
 ) -> Result<()> {
-    dump_what(What::All, following, table, output).await
+    dump_scope(DumpScope::All, connection, table, output).await
 }
 
 /// Writes only the INSERT statements of all tables, or of those whose names are like `table`.
@@ -35,27 +35,27 @@ pub async fn dump(
 /// # Errors
 /// As [`dump`].
 pub async fn dump_rows(
-    following: &mut Following,
+    connection: &mut ReconnectingSession,
     table: Option<&str>,
     output: &mut Output,
 ) -> Result<()> {
-    dump_what(What::Rows, following, table, output).await
+    dump_scope(DumpScope::Rows, connection, table, output).await
 }
 
 /// What is wanted of a database.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum What {
+enum DumpScope {
     All,
     Rows,
 }
 
-async fn dump_what(
-    what: What,
-    following: &mut Following,
+async fn dump_scope(
+    scope: DumpScope,
+    connection: &mut ReconnectingSession,
     table: Option<&str>,
     output: &mut Output,
 ) -> Result<()> {
-    if following.in_transaction() {
+    if connection.in_transaction() {
         return Err(Error::Input {
             message: "a transaction is open".to_owned(),
             advice: Some(
@@ -63,10 +63,10 @@ async fn dump_what(
             ),
         });
     }
-    let session = following.session().await?;
+    let session = connection.session().await?;
     let begun = session.transaction_with(TransactionMode::Deferred).await;
     let mut transaction = begun.map_err(Error::Statement)?;
-    if what == What::Rows {
+    if scope == DumpScope::Rows {
         let entries = read_schema(&mut transaction, table).await?;
         for entry in entries.iter().filter(|entry| entry.is_user_table()) {
             write_rows(&mut transaction, &entry.name, output).await?;

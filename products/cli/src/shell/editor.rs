@@ -36,7 +36,7 @@ const HISTORY_ENTRIES: usize = 10_000;
 
 /// What came from the prompt.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Typed {
+pub enum PromptInput {
     /// An input, of one or several lines.
     Text(String),
     /// Ctrl-C while something was typed: it is thrown away.
@@ -55,7 +55,7 @@ pub struct Editor {
 
 struct Request {
     prompt: String,
-    answer: oneshot::Sender<Result<Typed>>,
+    answer: oneshot::Sender<Result<PromptInput>>,
 }
 
 impl Editor {
@@ -114,7 +114,7 @@ impl Editor {
     ///
     /// # Errors
     /// When the terminal fails.
-    pub async fn read(&self, prompt: &str) -> Result<Typed> {
+    pub async fn read(&self, prompt: &str) -> Result<PromptInput> {
         let (answer, typed) = oneshot::channel();
         let request = Request {
             prompt: prompt.to_owned(),
@@ -172,10 +172,10 @@ impl PromptLoop {
         std::mem::forget(self.line_editor);
     }
 
-    fn read(&mut self, prompt: &str) -> Result<Typed> {
+    fn read(&mut self, prompt: &str) -> Result<PromptInput> {
         let read = self.line_editor.readline(prompt);
-        let typed = judge(read, self.interrupted.swap(false, Ordering::Relaxed))?;
-        if let Typed::Text(text) = &typed {
+        let typed = interpret_input(read, self.interrupted.swap(false, Ordering::Relaxed))?;
+        if let PromptInput::Text(text) = &typed {
             self.remember(text)?;
         }
         Ok(typed)
@@ -200,17 +200,17 @@ impl PromptLoop {
 }
 
 /// What the line editor's answer means, where Ctrl-C may have ended the input.
-fn judge(read: rustyline::Result<String>, is_interrupted: bool) -> Result<Typed> {
+fn interpret_input(read: rustyline::Result<String>, is_interrupted: bool) -> Result<PromptInput> {
     match read {
-        Ok(text) if is_interrupted && text.is_empty() => Ok(Typed::Interrupted),
-        Ok(_) if is_interrupted => Ok(Typed::Cancelled),
-        Ok(text) => Ok(Typed::Text(text)),
-        Err(ReadlineError::Eof) => Ok(Typed::Leave),
-        Err(ReadlineError::Interrupted) => Ok(Typed::Cancelled),
+        Ok(text) if is_interrupted && text.is_empty() => Ok(PromptInput::Interrupted),
+        Ok(_) if is_interrupted => Ok(PromptInput::Cancelled),
+        Ok(text) => Ok(PromptInput::Text(text)),
+        Err(ReadlineError::Eof) => Ok(PromptInput::Leave),
+        Err(ReadlineError::Interrupted) => Ok(PromptInput::Cancelled),
         Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
             // No reason to leave, perhaps in the middle of a transaction.
             eprintln!("-- that was not all UTF-8: the input is dropped");
-            Ok(Typed::Cancelled)
+            Ok(PromptInput::Cancelled)
         }
         Err(error) => Err(terminal_error(error)),
     }
@@ -257,9 +257,9 @@ struct SqlHelper {
 impl Helper for SqlHelper {}
 
 /// Says what would finish the input, and cannot be taken over into it.
-struct GoesOn(String);
+struct ContinuationHint(String);
 
-impl Hint for GoesOn {
+impl Hint for ContinuationHint {
     fn display(&self) -> &str {
         &self.0
     }
@@ -270,12 +270,12 @@ impl Hint for GoesOn {
 }
 
 impl Hinter for SqlHelper {
-    type Hint = GoesOn;
+    type Hint = ContinuationHint;
 
-    fn hint(&self, line: &str, cursor: usize, _: &Context<'_>) -> Option<GoesOn> {
+    fn hint(&self, line: &str, cursor: usize, _: &Context<'_>) -> Option<ContinuationHint> {
         let begins_line = line.ends_with('\n') && cursor == line.len();
-        let next = begins_line.then(|| what_is_next(line)).flatten()?;
-        Some(GoesOn(format!("   ...> {next}, Ctrl-C drops it")))
+        let next = begins_line.then(|| continuation_hint(line)).flatten()?;
+        Some(ContinuationHint(format!("   ...> {next}, Ctrl-C drops it")))
     }
 }
 
@@ -349,7 +349,7 @@ fn is_finished(input: &str) -> bool {
 }
 
 /// What is to be typed after these lines.
-fn what_is_next(input: &str) -> Option<String> {
+fn continuation_hint(input: &str) -> Option<String> {
     if is_finished(input) {
         // They were pasted.
         return (!input.trim().is_empty()).then(|| "Enter runs this".to_owned());
@@ -360,6 +360,10 @@ fn what_is_next(input: &str) -> Option<String> {
     Some(format!("{missing} ends the statement"))
 }
 
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::PromptInput as Typed;
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -368,16 +372,16 @@ mod tests {
     /// Protects: a transaction from a stray byte and from Ctrl-C.
     #[test]
     fn only_ctrl_d_leaves() {
-        let typed = |read, is_interrupted| judge(read, is_interrupted).unwrap();
+        let typed = |read, is_interrupted| interpret_input(read, is_interrupted).unwrap();
         let text = |text: &str| Ok(text.to_owned());
-        assert_eq!(typed(text("a"), false), Typed::Text("a".to_owned()));
-        assert_eq!(typed(text("a"), true), Typed::Cancelled);
-        assert_eq!(typed(text(""), true), Typed::Interrupted);
+        assert_eq!(typed(text("a"), false), PromptInput::Text("a".to_owned()));
+        assert_eq!(typed(text("a"), true), PromptInput::Cancelled);
+        assert_eq!(typed(text(""), true), PromptInput::Interrupted);
         let stray = ReadlineError::from(io::ErrorKind::InvalidData);
-        assert_eq!(typed(Err(stray), false), Typed::Cancelled);
-        assert_eq!(typed(Err(ReadlineError::Eof), false), Typed::Leave);
+        assert_eq!(typed(Err(stray), false), PromptInput::Cancelled);
+        assert_eq!(typed(Err(ReadlineError::Eof), false), PromptInput::Leave);
         let gone = ReadlineError::from(io::ErrorKind::BrokenPipe);
-        assert!(judge(Err(gone), false).is_err());
+        assert!(interpret_input(Err(gone), false).is_err());
     }
 
     /// Protects: Enter neither sends half a statement nor holds back a whole one.
@@ -426,8 +430,12 @@ mod tests {
             ),
             ("SELECT 1;\nSELECT 2;\n", "Enter runs this"),
         ] {
-            assert_eq!(what_is_next(input).as_deref(), Some(missing), "{input:?}");
+            assert_eq!(
+                continuation_hint(input).as_deref(),
+                Some(missing),
+                "{input:?}"
+            );
         }
-        assert_eq!(what_is_next("\n"), None);
+        assert_eq!(continuation_hint("\n"), None);
     }
 }

@@ -16,7 +16,7 @@ use rustyline::{
 };
 
 /// Keys that follow each other so fast come from no fingers.
-const PASTED: Duration = Duration::from_millis(8);
+const PASTE_INTERVAL: Duration = Duration::from_millis(8);
 
 /// Sees all keys. See the [module](self).
 pub(super) struct Keys {
@@ -39,7 +39,7 @@ impl Keys {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .replace(now);
-        let is_pasted = before.is_some_and(|before| now.duration_since(before) < PASTED);
+        let is_pasted = before.is_some_and(|before| now.duration_since(before) < PASTE_INTERVAL);
         let is_tab = key == KeyEvent(KeyCode::Tab, Modifiers::NONE) || key == KeyEvent::ctrl('I');
         if key == KeyEvent::ctrl('C') {
             self.interrupted.store(true, Ordering::Relaxed);
@@ -62,7 +62,7 @@ mod tests {
 
     /// Protects: SQL that is indented with tabs, where the terminal does not say that it is pasted; and completion.
     #[test]
-    fn a_tab_completes_only_for_fingers() {
+    fn a_pasted_tab_does_not_complete() {
         let keys = Keys::new(Arc::default());
         let tab = KeyEvent(KeyCode::Tab, Modifiers::NONE);
         let letter = KeyEvent(KeyCode::Char('a'), Modifiers::NONE);

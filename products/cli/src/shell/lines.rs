@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use crate::error::{Error, Result};
 
 /// Blocks of lines read ahead.
-const AHEAD: usize = 4;
+const READ_AHEAD_BLOCKS: usize = 4;
 /// Lines that are together in so many bytes are one block.
 const BLOCK_BYTES: usize = 64 << 10;
 
@@ -56,7 +56,7 @@ impl Lines {
     }
 
     fn read_ahead(name: String, reader: impl io::Read + Send + 'static) -> Result<Self> {
-        let (sender, queue) = mpsc::channel(AHEAD);
+        let (sender, queue) = mpsc::channel(READ_AHEAD_BLOCKS);
         let mut reader = BufReader::with_capacity(BLOCK_BYTES, reader);
         let read_all = move || {
             loop {

@@ -13,6 +13,7 @@
 //!
 //! Another program opens the shell with [`run`].
 
+mod batch_inserts;
 mod caret;
 pub mod catalog;
 pub mod commands;
@@ -20,23 +21,22 @@ pub mod complete;
 pub mod dot;
 pub mod dump;
 pub mod editor;
-pub mod follow;
-mod gather;
 pub mod history;
 pub mod import;
 mod keys;
+mod keywords;
 pub mod lines;
-mod obey;
 pub mod output;
 mod pager;
 mod parameters;
-mod plan;
+mod query_plan;
+pub mod reconnect;
+mod run_dot_command;
 pub mod runner;
 mod script;
 mod settings;
 pub mod staleness;
 mod statement;
-mod words;
 
 use std::io::IsTerminal;
 
@@ -227,3 +227,7 @@ pub async fn run(options: ShellOptions) -> Result<()> {
     }
     Ok(())
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::reconnect as follow;

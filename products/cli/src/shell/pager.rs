@@ -43,7 +43,7 @@ pub(super) struct Paged<'o> {
     waiting: Option<(Pager, usize)>,
     held: Vec<u8>,
     running: Option<(Child, ChildStdin)>,
-    is_left: bool,
+    user_quit: bool,
 }
 
 impl<'o> Paged<'o> {
@@ -60,13 +60,13 @@ impl<'o> Paged<'o> {
             waiting: pager.zip(lines),
             held: Vec::new(),
             running: None,
-            is_left: false,
+            user_quit: false,
         }
     }
 
     /// Whether the user has left the pager before the end.
-    pub(super) fn is_left(&self) -> bool {
-        self.is_left
+    pub(super) fn user_quit(&self) -> bool {
+        self.user_quit
     }
 
     /// The output itself.
@@ -95,7 +95,7 @@ impl Write for Paged<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some((_, input)) = &mut self.running {
             let written = input.write(bytes);
-            self.is_left |=
+            self.user_quit |=
                 matches!(&written, Err(error) if error.kind() == io::ErrorKind::BrokenPipe);
             return written;
         }
@@ -147,7 +147,7 @@ mod tests {
             for line in 0..lines {
                 writeln!(paged, "{line}").unwrap();
             }
-            assert!(!paged.is_left());
+            assert!(!paged.user_quit());
             paged.finish().unwrap();
         };
         show(4, &mut output);

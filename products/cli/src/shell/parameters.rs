@@ -11,7 +11,7 @@ use crate::render::cell;
 use crate::sql::lexer::{TokenKind, tokens};
 
 /// SQLite's highest number of a parameter.
-const MOST: usize = 32_766;
+const MAX_PARAMETER_NUMBER: usize = 32_766;
 
 /// The values that were set, by the names of their parameters.
 #[derive(Debug, Clone, Default)]
@@ -73,7 +73,7 @@ fn names(sql: &str) -> Vec<String> {
             .next_if(|next| next.kind == TokenKind::Word && next.range.start == token.range.end);
         let word = behind.as_ref().map_or("", |word| word.text(sql));
         match (sign, word.parse::<usize>()) {
-            ('?', Ok(number @ 1..=MOST)) => {
+            ('?', Ok(number @ 1..=MAX_PARAMETER_NUMBER)) => {
                 while names.len() < number {
                     names.push(format!("?{}", names.len().saturating_add(1)));
                 }

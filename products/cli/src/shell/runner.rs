@@ -4,18 +4,18 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use super::editor::{Editor, Typed};
-use super::follow::{Following, Target};
-use super::gather::Gathered;
+use super::batch_inserts::InsertBatch;
+use super::editor::{Editor, PromptInput};
 use super::output::Output;
 use super::pager::Pager;
 use super::parameters::Parameters;
+use super::reconnect::{ReconnectingSession, Target};
 use super::settings::Settings;
 use super::{ShellOptions, catalog};
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
+use crate::probe;
 use crate::render::{Details, Mode};
-use crate::survey;
 
 /// Whether the shell goes on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub(super) enum Flow {
 
 /// A shell that is connected. See the [module](super).
 pub struct Shell {
-    pub(super) following: Following,
+    pub(super) connection: ReconnectingSession,
     pub(super) output: Output,
     /// Where results go again after the next one, since `.once`.
     pub(super) after_once: Option<Output>,
@@ -39,7 +39,7 @@ pub struct Shell {
     /// Files that are being read by `.read`, one from the other.
     pub(super) nested_reads: u32,
     pub(super) interrupts: Interrupts,
-    pub(super) gathered: Gathered,
+    pub(super) insert_batch: InsertBatch,
     /// Rows that the last change was about, and all, for `.changes`.
     pub(super) changed_rows: (u64, u64),
     /// Points at the place of the last error in its statement.
@@ -61,14 +61,14 @@ impl Shell {
             staleness: options.staleness,
         };
         let connecting = async {
-            let waiting = survey::say_who_is_silent(&options.servers, &options.access);
+            let waiting = probe::report_unreachable_nodes(&options.servers, &options.access);
             tokio::select! {
                 biased;
-                connected = Following::connect(target, notify) => connected,
+                connected = ReconnectingSession::connect(target, notify) => connected,
                 never = waiting => match never {},
             }
         };
-        let following = interrupts.or_interrupt(connecting).await?;
+        let connection = interrupts.or_interrupt(connecting).await?;
         let output = Output::standard();
         let default_mode = if output.is_terminal() {
             Mode::Box
@@ -87,7 +87,7 @@ impl Shell {
             pager: Pager::of_user().filter(|_| is_interactive),
         };
         let mut shell = Self {
-            following,
+            connection,
             output,
             after_once: None,
             settings,
@@ -97,7 +97,7 @@ impl Shell {
             failures: 0,
             nested_reads: 0,
             interrupts,
-            gathered: Gathered::default(),
+            insert_batch: InsertBatch::default(),
             changed_rows: (0, 0),
             pointer: None,
         };
@@ -107,13 +107,13 @@ impl Shell {
 
     /// Tells who opens a new database by the name of a file that he probably means.
     pub(super) async fn mention_file(&mut self) {
-        let name = self.following.database().to_owned();
+        let name = self.connection.database().to_owned();
         let is_file = is_sqlite_file(Path::new(&name));
         if !is_file && name != ":memory:" {
             return;
         }
         // Whatever is wrong shows with the first statement.
-        let tables = catalog::tables(&mut self.following, None).await;
+        let tables = catalog::tables(&mut self.connection, None).await;
         if !tables.is_ok_and(|tables| tables.is_empty()) {
             return;
         }
@@ -138,14 +138,14 @@ impl Shell {
     /// # Errors
     /// When the terminal fails.
     pub async fn prompt(&mut self, editor: Editor) -> Result<()> {
-        let from = match self.following.staleness() {
+        let from = match self.connection.staleness() {
             None => "leader",
             Some(_) => "stale reads from",
         };
         self.output.print(&format!(
             "Ferrolite shell. Database {}, {from} {}. Type .help for help.\n",
-            self.following.database(),
-            self.following.server()
+            self.connection.database(),
+            self.connection.server()
         ))?;
         self.output.flush()?;
         let mut names_are_stale = true;
@@ -156,45 +156,45 @@ impl Shell {
             if std::mem::take(&mut names_are_stale) {
                 let fetched = self
                     .interrupts
-                    .or_interrupt(catalog::table_names(&mut self.following))
+                    .or_interrupt(catalog::table_names(&mut self.connection))
                     .await;
                 // Without the names only completion knows less; whatever is wrong shows with the next statement.
                 editor.set_tables(fetched.unwrap_or_default());
-                if let Some(client) = self.following.known_client() {
+                if let Some(client) = self.connection.known_client() {
                     editor.fetch_databases(client);
                 }
             }
-            let mark = if self.following.in_transaction() {
+            let mark = if self.connection.in_transaction() {
                 "*"
             } else {
                 ""
             };
-            let prompt = format!("{}{mark}> ", self.following.database());
+            let prompt = format!("{}{mark}> ", self.connection.database());
             let text = match editor.read(&prompt).await? {
-                Typed::Text(text) => text,
-                Typed::Cancelled => continue,
-                Typed::Interrupted if self.following.in_transaction() => {
+                PromptInput::Text(text) => text,
+                PromptInput::Cancelled => continue,
+                PromptInput::Interrupted if self.connection.in_transaction() => {
                     eprintln!(
                         "-- a transaction is open: end it with COMMIT; or ROLLBACK; (Ctrl-D leaves, and rolls it back)"
                     );
                     continue;
                 }
-                Typed::Interrupted if has_stopped => {
+                PromptInput::Interrupted if has_stopped => {
                     eprintln!("-- Ctrl-D leaves");
                     continue;
                 }
-                Typed::Interrupted if !std::mem::replace(&mut was_interrupted, true) => {
+                PromptInput::Interrupted if !std::mem::replace(&mut was_interrupted, true) => {
                     eprintln!("-- Ctrl-C again leaves, as does Ctrl-D");
                     continue;
                 }
-                Typed::Interrupted | Typed::Leave => break,
+                PromptInput::Interrupted | PromptInput::Leave => break,
             };
             was_interrupted = false;
             self.interrupts.forget();
-            let database = self.following.database().to_owned();
+            let database = self.connection.database().to_owned();
             let flow = self.run_text("input", &text, &mut names_are_stale).await;
             self.output.flush()?;
-            names_are_stale |= database != self.following.database();
+            names_are_stale |= database != self.connection.database();
             has_stopped = matches!(&flow, Err(error) if error.is_interrupted());
             match flow {
                 Ok(Flow::Continue) => {}
@@ -204,7 +204,7 @@ impl Shell {
                 Err(error) => self.report(&error),
             }
         }
-        if self.following.in_transaction() {
+        if self.connection.in_transaction() {
             eprintln!("-- the open transaction is rolled back");
         }
         Ok(())
@@ -253,7 +253,7 @@ mod tests {
         let mut shell = Shell::connect(&options, true).await.unwrap();
         shell.nested_reads = 1;
         let text = "INSERT INTO t VALUES(1);".to_owned();
-        assert_eq!(shell.gathered.add(Statement { text, line: 1 }), None);
+        assert_eq!(shell.insert_batch.add(Statement { text, line: 1 }), None);
         let input = "UPDATE t SET a = 2;\nexit\n";
         let flow = shell.run_text("input", input, &mut false).await.unwrap();
         assert_eq!(flow, Flow::Quit);

@@ -1,8 +1,8 @@
 //! Runs what was typed or read: statements one by one, and commands between them.
 
+use super::batch_inserts::BatchTransaction;
 use super::dot::{self, DotCommand};
 use super::editor::plain_command;
-use super::gather::Bond;
 use super::lines::Lines;
 use super::output::Output;
 use super::runner::{Flow, Shell};
@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::sql::{Splitter, Statement, classify};
 
 /// A statement may not be longer: the server would refuse it anyway.
-const MOST_STATEMENT_BYTES: usize = 512 << 20;
+const MAX_STATEMENT_BYTES: usize = 512 << 20;
 
 impl Shell {
     /// Runs a script to its end.
@@ -30,7 +30,7 @@ impl Shell {
     pub(super) async fn run_lines(&mut self, lines: Lines) -> Result<Flow> {
         let ran = self.run_all(lines).await;
         // After an error nobody may want them any more.
-        self.gathered.take();
+        self.insert_batch.take();
         ran
     }
 
@@ -39,7 +39,7 @@ impl Shell {
         loop {
             if !lines.is_ahead() {
                 // Whoever writes the script may wait for what it has done.
-                self.send_gathered(&lines.name).await?;
+                self.flush_inserts(&lines.name).await?;
             }
             let Some((number, line)) = lines.next().await? else {
                 break;
@@ -51,10 +51,10 @@ impl Shell {
                 return Ok(Flow::Quit);
             }
         }
-        self.send_gathered(&lines.name).await?;
+        self.flush_inserts(&lines.name).await?;
         if let Some(last) = splitter.finish() {
             let ran = self.run_statement(&last.text).await;
-            self.judge(&lines.name, last.line, ran)?;
+            self.handle_result(&lines.name, last.line, ran)?;
         }
         Ok(Flow::Continue)
     }
@@ -68,7 +68,7 @@ impl Shell {
         changes_names: &mut bool,
     ) -> Result<Flow> {
         // Ctrl-C may have stopped a file in its middle. What it had not sent yet is not wanted, and this was typed.
-        self.gathered.take();
+        self.insert_batch.take();
         self.nested_reads = 0;
         let mut splitter = Splitter::new();
         for (number, line) in (1..).zip(text.split_inclusive('\n')) {
@@ -109,7 +109,7 @@ impl Shell {
             // The splitter counts lines too.
             splitter.push("\n");
             while splitter.next_statement().is_some() {}
-            self.send_gathered(name).await?;
+            self.flush_inserts(name).await?;
             if self.settings.echo {
                 self.output.print(&format!("{}\n", command.trim_end()))?;
             }
@@ -121,7 +121,7 @@ impl Shell {
             return match ran {
                 Ok(flow) => Ok(flow),
                 Err(error) => self
-                    .judge(name, number, Err(error))
+                    .handle_result(name, number, Err(error))
                     .map(|()| Flow::Continue),
             };
         }
@@ -129,23 +129,23 @@ impl Shell {
         while let Some(statement) = splitter.next_statement() {
             let mut statement = statement;
             if self.is_quiet() {
-                let Some(other) = self.gathered.add(statement) else {
-                    if self.gathered.is_full() {
-                        let statements = self.gathered.take_full();
+                let Some(other) = self.insert_batch.add(statement) else {
+                    if self.insert_batch.is_full() {
+                        let statements = self.insert_batch.take_full();
                         self.send_all(name, &statements, statements.len()).await?;
                     }
                     continue;
                 };
                 statement = other;
             }
-            self.send_gathered(name).await?;
+            self.flush_inserts(name).await?;
             *changes_names |= classify(&statement.text).changes_schema;
             let once = self.after_once.take();
             let ran = self.run_statement(&statement.text).await;
             self.end_once(once)?;
-            self.judge(name, statement.line, ran)?;
+            self.handle_result(name, statement.line, ran)?;
         }
-        if splitter.pending_bytes() > MOST_STATEMENT_BYTES {
+        if splitter.pending_bytes() > MAX_STATEMENT_BYTES {
             return Err(Error::input(format!(
                 "{name} line {number}: a statement is longer than 512 MiB"
             )));
@@ -155,16 +155,16 @@ impl Shell {
 
     /// Whether nothing is said of a statement that only inserts, and nothing put into it.
     fn is_quiet(&self) -> bool {
-        let says = self.says_results()
+        let prints = self.prints_summary()
             || self.settings.changes
             || self.settings.echo
             || self.settings.plans;
-        !says && self.parameters.is_empty() && self.after_once.is_none()
+        !prints && self.parameters.is_empty() && self.after_once.is_none()
     }
 
     /// Sends the statements that were gathered; the last goes alone.
-    async fn send_gathered(&mut self, name: &str) -> Result<()> {
-        let statements = self.gathered.take();
+    async fn flush_inserts(&mut self, name: &str) -> Result<()> {
+        let statements = self.insert_batch.take();
         let others = statements.len().saturating_sub(1);
         self.send_all(name, &statements, others).await
     }
@@ -172,32 +172,33 @@ impl Shell {
     /// Sends statements, the first `count` of them together if that goes well.
     async fn send_all(&mut self, name: &str, statements: &[Statement], count: usize) -> Result<()> {
         let (together, mut alone) = statements.split_at(count);
-        if together.len() < 2 || !self.send_together(name, together).await? {
+        if together.len() < 2 || !self.send_batch(name, together).await? {
             alone = statements;
         }
         for statement in alone {
             let ran = self.run_statement(&statement.text).await;
-            self.judge(name, statement.line, ran)?;
+            self.handle_result(name, statement.line, ran)?;
         }
         Ok(())
     }
 
     /// Whether that went well. If not, nothing of it is left.
-    async fn send_together(&mut self, name: &str, statements: &[Statement]) -> Result<bool> {
-        let in_transaction = self.following.in_transaction();
-        let bond = Bond::new(in_transaction);
-        let (Some(text), Some(first)) = (bond.together(statements), statements.first()) else {
+    async fn send_batch(&mut self, name: &str, statements: &[Statement]) -> Result<bool> {
+        let in_transaction = self.connection.in_transaction();
+        let transaction = BatchTransaction::new(in_transaction);
+        let (Some(text), Some(first)) = (transaction.together(statements), statements.first())
+        else {
             return Ok(false);
         };
-        let running = self.following.run_together(&text, bond.undo);
+        let running = self.connection.run_batch(&text, transaction.undo);
         let Err(error) = self.interrupts.or_interrupt(running).await else {
             return Ok(true);
         };
         if error.is_interrupted() {
             return Err(error);
         }
-        let is_lost = in_transaction && !self.following.in_transaction();
-        let undoing = self.following.take_back();
+        let is_lost = in_transaction && !self.connection.in_transaction();
+        let undoing = self.connection.undo_batch();
         let undone = self.interrupts.or_interrupt(undoing).await;
         // What failed may have ended the transaction; where there was none, that is as it should be.
         let is_over = is_lost || (in_transaction && undone.is_err());
@@ -212,7 +213,8 @@ impl Shell {
             error if is_over => error,
             _ => return Ok(false),
         };
-        self.judge(name, first.line, Err(error)).map(|()| true)
+        self.handle_result(name, first.line, Err(error))
+            .map(|()| true)
     }
 
     /// Goes back to the output that was there before `.once`, unless that was just said again.
@@ -232,7 +234,7 @@ impl Shell {
     }
 
     /// Decides whether an error ends a script.
-    fn judge(&mut self, name: &str, line: u64, ran: Result<()>) -> Result<()> {
+    fn handle_result(&mut self, name: &str, line: u64, ran: Result<()>) -> Result<()> {
         let Err(error) = ran else {
             return Ok(());
         };
@@ -268,7 +270,7 @@ impl Shell {
             return Ok(Flow::Quit);
         }
         let mut interrupts = self.interrupts.clone();
-        let running = Box::pin(self.obey(command));
+        let running = Box::pin(self.run_dot_command(command));
         let ran = interrupts.or_interrupt(running).await;
         self.interrupts.forget();
         ran

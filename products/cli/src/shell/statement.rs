@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use ferrolite_wire::Value;
 
-use super::follow::{Done, RowSink};
 use super::pager::Paged;
+use super::reconnect::{RowSink, StatementOutcome};
 use super::runner::{Shell, counted};
-use super::{caret, plan};
+use super::{caret, query_plan};
 use crate::error::{Error, Result};
 use crate::render::{Details, Format, Mode, Renderer, cell};
 use crate::sql::classify;
@@ -42,14 +42,14 @@ impl ToOutput<'_> {
     /// Ends the result, also one that an error cut short: its rows are shown, and JSON is closed.
     fn finish(mut self) -> Result<()> {
         let rendered = match self.renderer.take() {
-            Some(renderer) if !self.paged.is_left() => renderer.finish(&mut self.paged),
+            Some(renderer) if !self.paged.user_quit() => renderer.finish(&mut self.paged),
             _ => Ok(()),
         };
-        let is_left = self.paged.is_left();
+        let user_quit = self.paged.user_quit();
         let failed = |source| self.paged.output().error(source);
         let rendered = rendered.map_err(failed);
         let finished = self.paged.finish().map_err(Error::output);
-        if is_left {
+        if user_quit {
             finished
         } else {
             rendered.and(finished)
@@ -65,15 +65,16 @@ impl Shell {
         }
         let ran = self.run_and_show(sql).await;
         if let Err(Error::Statement(ferrolite_client::Error::Server { message, .. })) = &ran {
-            let instead = caret::instead(sql).map(|instead| format!("  hint: {instead}"));
-            self.pointer = instead.or_else(|| caret::point(sql, message));
+            let suggestion =
+                caret::suggestion(sql).map(|suggestion| format!("  hint: {suggestion}"));
+            self.pointer = suggestion.or_else(|| caret::point(sql, message));
         }
         ran
     }
 
     async fn run_and_show(&mut self, sql: &str) -> Result<()> {
         let values = self.parameters.values_for(sql);
-        if plan::is_asked_for(sql) && self.settings.draws_plans() {
+        if query_plan::is_query_plan(sql) && self.settings.draws_plans() {
             return self.show_plan(sql, &values).await;
         }
         let kind = classify(sql);
@@ -85,7 +86,7 @@ impl Shell {
         let started = Instant::now();
         let pager = self.settings.pager.clone().filter(|_| self.is_typed());
         let mut format = self.settings.format(self.output.terminal_columns());
-        if format.mode == Mode::List && plan::is_program(sql) {
+        if format.mode == Mode::List && query_plan::is_program(sql) {
             // As sqlite3 shows it.
             format.mode = Mode::Column;
             format.headers = true;
@@ -96,17 +97,17 @@ impl Shell {
             details: &self.settings.details,
             renderer: None,
         };
-        let running = self.following.run_with(sql, &values, &mut sink);
+        let running = self.connection.run_with(sql, &values, &mut sink);
         let ran = self.interrupts.or_interrupt(running).await;
         let elapsed = started.elapsed();
-        let is_left = sink.paged.is_left();
+        let user_quit = sink.paged.user_quit();
         let has_columns = sink.renderer.is_some();
         let finished = sink.finish();
-        if is_left {
+        if user_quit {
             return finished;
         }
         let done = match ran? {
-            Done::Rows(_) if !has_columns => Done::Nothing,
+            StatementOutcome::Rows(_) if !has_columns => StatementOutcome::Nothing,
             done => done,
         };
         finished?;
@@ -115,9 +116,9 @@ impl Shell {
 
     async fn show_plan(&mut self, sql: &str, values: &[Value]) -> Result<()> {
         let mut rows = Vec::new();
-        let running = self.following.run_with(sql, values, &mut rows);
+        let running = self.connection.run_with(sql, values, &mut rows);
         self.interrupts.or_interrupt(running).await?;
-        self.output.print(&plan::draw(&rows))
+        self.output.print(&query_plan::draw(&rows))
     }
 
     /// Writes a text of the shell's own, page by page if it is long.
@@ -129,10 +130,10 @@ impl Shell {
         };
         let mut paged = Paged::new(&mut self.output, pager);
         let written = paged.write_all(text.as_bytes());
-        let is_left = paged.is_left();
+        let user_quit = paged.user_quit();
         let failed = written.map_err(|source| paged.output().error(source));
         let finished = paged.finish().map_err(Error::output);
-        if is_left {
+        if user_quit {
             finished
         } else {
             failed.and(finished)
@@ -140,9 +141,11 @@ impl Shell {
     }
 
     /// The line below a result.
-    fn summarise(&mut self, sql: &str, done: Done, elapsed: Duration) -> Result<()> {
+    fn summarise(&mut self, sql: &str, done: StatementOutcome, elapsed: Duration) -> Result<()> {
         let changed = match done {
-            Done::Changed(result) if classify(sql).counts_changes => Some(result.rows_affected),
+            StatementOutcome::Changed(result) if classify(sql).counts_changes => {
+                Some(result.rows_affected)
+            }
             _ => None,
         };
         if let Some(changed) = changed {
@@ -154,11 +157,11 @@ impl Shell {
             let line = format!("changes: {last}   total_changes: {total}\n");
             self.output.print(&line)?;
         }
-        if !self.says_results() {
+        if !self.prints_summary() {
             return Ok(());
         }
         let what = match (done, changed) {
-            (Done::Rows(rows), _) => Some(counted(rows, "row")),
+            (StatementOutcome::Rows(rows), _) => Some(counted(rows, "row")),
             (_, Some(changed)) => Some(format!("{} changed", counted(changed, "row"))),
             _ => None,
         };
@@ -178,7 +181,7 @@ impl Shell {
     }
 
     /// Whether there is a line below each result.
-    pub(super) fn says_results(&self) -> bool {
+    pub(super) fn prints_summary(&self) -> bool {
         self.is_typed() || (self.settings.timer && !self.is_interactive)
     }
 }

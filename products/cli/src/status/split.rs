@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::error::Error;
-use crate::survey::Survey;
+use crate::probe::ClusterProbe;
 
 /// The error if the nodes report different cluster ids. A node that has not joined yet, or is of an older release, reports none.
-pub(super) fn clusters(survey: &Survey) -> Option<Error> {
+pub(super) fn clusters(probe: &ClusterProbe) -> Option<Error> {
     let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for answer in &survey.answers {
+    for answer in &probe.answers {
         let state = answer.result.as_ref().ok().and_then(|it| it.state.as_ref());
         if let Some(cluster) = state.and_then(|state| state.get("cluster")?.as_str()) {
             nodes.entry(cluster).or_default().push(&answer.address);
@@ -20,11 +20,11 @@ pub(super) fn clusters(survey: &Survey) -> Option<Error> {
 }
 
 /// The error if several nodes report that they lead. One node that is asked under two names counts once.
-pub(super) fn leaders(survey: &Survey) -> Option<Error> {
-    let leaders = survey.answers.iter().filter_map(|answer| {
-        let heard = answer.result.as_ref().ok()?;
-        let leader = heard.leader.as_ref()?;
-        heard.leads(&answer.address).then_some(&*leader.address)
+pub(super) fn leaders(probe: &ClusterProbe) -> Option<Error> {
+    let leaders = probe.answers.iter().filter_map(|answer| {
+        let reported = answer.result.as_ref().ok()?;
+        let leader = reported.leader.as_ref()?;
+        reported.leads(&answer.address).then_some(&*leader.address)
     });
     let leaders = Vec::from_iter(leaders.collect::<BTreeSet<_>>());
     (leaders.len() > 1).then(|| Error::SeveralLeaders(leaders.join(", ")))
@@ -36,27 +36,27 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::survey::{Answer, Heard};
+    use crate::probe::{NodeProbe, NodeReport};
 
     /// The errors for nodes 1, 2, … that name these leaders and clusters.
     fn errors(nodes: &[(u64, Option<&str>)]) -> [Option<String>; 2] {
-        let answers = (1..).zip(nodes).map(|(id, (leader, cluster))| Answer {
+        let answers = (1..).zip(nodes).map(|(id, (leader, cluster))| NodeProbe {
             address: format!("h:{id}"),
             member: None,
-            result: Ok(Heard {
+            result: Ok(NodeReport {
                 leader: Some(Leader {
                     id: *leader,
                     address: format!("h:{leader}"),
                 }),
                 state: Some(json!({ "id": id, "cluster": cluster })),
-                ..Heard::default()
+                ..NodeReport::default()
             }),
         });
-        let survey = Survey {
+        let probe = ClusterProbe {
             leader: None,
             answers: answers.collect(),
         };
-        [clusters(&survey), leaders(&survey)].map(|error| error.map(|error| error.to_string()))
+        [clusters(&probe), leaders(&probe)].map(|error| error.map(|error| error.to_string()))
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anstream::println;
 use clap::Args;
-use ferrolite_client::{Client, Concessions};
+use ferrolite_client::{Client, ConversionOptions};
 use ferrolite_dqlite_files::{self as dqlite, Database, Directory};
 use ferrolite_pager::file_name;
 use tempfile::TempDir;
@@ -64,17 +64,17 @@ pub async fn run(args: ImportDqliteArgs) -> Result<()> {
 
 async fn import(args: ImportDqliteArgs) -> Result<()> {
     let directory = args.directory.clone();
-    let directory = off(move || open(&directory)).await?;
+    let directory = run_blocking(move || open(&directory)).await?;
     if let Some(place) = directory.cut_off() {
         eprintln!(
             "note: {place}: a crash has cut off the last write, which was acknowledged to nobody"
         );
     }
     if args.list {
-        return off(move || list(&directory)).await;
+        return run_blocking(move || list(&directory)).await;
     }
     if let Some(new) = &args.extract {
-        let place = beside(new)?;
+        let place = temporary_beside(new)?;
         let written = write(directory, &place, &args.database).await?;
         return name(&written, place.path(), new);
     }
@@ -88,7 +88,7 @@ async fn import(args: ImportDqliteArgs) -> Result<()> {
 /// Writes the databases that were asked for into a directory, in files with any names.
 async fn write(directory: Directory, place: &TempDir, names: &[String]) -> Result<Vec<Database>> {
     let into = place.path().to_owned();
-    let written = off(move || directory.write_databases(&into).map_err(explain)).await?;
+    let written = run_blocking(move || directory.write_databases(&into).map_err(explain)).await?;
     chosen(written, names)
 }
 
@@ -99,7 +99,7 @@ fn temporary(parent: &Path) -> Result<TempDir> {
 }
 
 /// One that can become `new` when everything is in it.
-fn beside(new: &Path) -> Result<TempDir> {
+fn temporary_beside(new: &Path) -> Result<TempDir> {
     if new.symlink_metadata().is_ok() {
         return Err(Error::input(format!("{} exists already", new.display())));
     }
@@ -111,7 +111,7 @@ fn beside(new: &Path) -> Result<TempDir> {
 async fn send(client: &Client, databases: &[Database], args: &ImportDqliteArgs) -> Result<()> {
     let options = Options {
         replace: args.replace,
-        concessions: Concessions {
+        conversion: ConversionOptions {
             lossy: args.lossy,
             without: args.without.clone(),
         },
@@ -209,7 +209,9 @@ fn chosen(mut databases: Vec<Database>, names: &[String]) -> Result<Vec<Database
 }
 
 /// Runs what reads and writes files.
-async fn off<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))
 }

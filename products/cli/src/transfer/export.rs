@@ -9,7 +9,7 @@ use anstream::println;
 use clap::Args;
 use ferrolite_client::{Client, Export};
 
-use super::kind::shell_word;
+use super::file_type::shell_word;
 use super::rate;
 use crate::cluster;
 use crate::error::{Error, Result};
@@ -78,7 +78,7 @@ pub async fn back_up(args: BackupArgs) -> Result<()> {
 }
 
 async fn export(args: ExportArgs, from_follower: bool) -> Result<()> {
-    let target = Unfinished::create(&args.file, args.force)?;
+    let target = PartialFile::create(&args.file, args.force)?;
     let client = cluster::connect(&args.servers).await?;
     refuse_unknown(&client, &args.database).await?;
     let started = Instant::now();
@@ -137,7 +137,7 @@ async fn begin(
     client.stale(Duration::ZERO).export().await
 }
 
-async fn write_pages(export: &mut Export, database: &str, target: &Unfinished) -> Result<u64> {
+async fn write_pages(export: &mut Export, database: &str, target: &PartialFile) -> Result<u64> {
     let failed = || Error::client(format!("cannot export {database}"));
     let bar = progress::bytes_bar(0, "exporting");
     let mut written_bytes = 0;
@@ -156,14 +156,14 @@ async fn write_pages(export: &mut Export, database: &str, target: &Unfinished) -
 }
 
 /// A file that has its name only when it is finished. Dropped before that, it is removed.
-struct Unfinished {
+struct PartialFile {
     file: File,
     path: PathBuf,
     target: PathBuf,
     is_finished: bool,
 }
 
-impl Unfinished {
+impl PartialFile {
     /// Begins a file beside its target.
     fn create(target: &Path, force: bool) -> Result<Self> {
         if !force && target.symlink_metadata().is_ok() {
@@ -240,7 +240,7 @@ impl Unfinished {
     }
 }
 
-impl Drop for Unfinished {
+impl Drop for PartialFile {
     fn drop(&mut self) {
         if !self.is_finished
             && let Err(error) = fs::remove_file(&self.path)
@@ -300,11 +300,11 @@ mod tests {
     fn a_file_appears_whole_or_not_at_all() {
         let directory = tempfile::tempdir().unwrap();
         let target = directory.path().join("a.db");
-        drop(Unfinished::create(&target, false).unwrap());
+        drop(PartialFile::create(&target, false).unwrap());
         assert_eq!(names(directory.path()), [""; 0]);
 
         for (force, content) in [(false, "one"), (true, "two")] {
-            let unfinished = Unfinished::create(&target, force).unwrap();
+            let unfinished = PartialFile::create(&target, force).unwrap();
             (&unfinished.file).write_all(content.as_bytes()).unwrap();
             assert_eq!(target.exists(), force);
             unfinished.finish(force).unwrap();
@@ -312,10 +312,10 @@ mod tests {
             assert_eq!(names(directory.path()), ["a.db"]);
         }
         assert!(
-            Unfinished::create(&target, false).is_err_and(|e| e.to_string().contains("exists"))
+            PartialFile::create(&target, false).is_err_and(|e| e.to_string().contains("exists"))
         );
         let nowhere = directory.path().join("new folder/a.db");
-        let error = Unfinished::create(&nowhere, false).err().unwrap();
+        let error = PartialFile::create(&nowhere, false).err().unwrap();
         assert!(
             error.advice().unwrap().starts_with("mkdir -p '/"),
             "{error}"
@@ -323,7 +323,7 @@ mod tests {
 
         // It appears between the check and the end.
         let late = directory.path().join("b.db");
-        let unfinished = Unfinished::create(&late, false).unwrap();
+        let unfinished = PartialFile::create(&late, false).unwrap();
         fs::write(&late, "theirs").unwrap();
         assert!(unfinished.finish(false).is_err());
         assert_eq!(fs::read_to_string(&late).unwrap(), "theirs");
@@ -337,7 +337,7 @@ mod tests {
         let target = directory.path().join("a.db");
         fs::write(directory.path().join("a.db-wal"), "old").unwrap();
         assert!(
-            Unfinished::create(&target, true)
+            PartialFile::create(&target, true)
                 .is_err_and(|e| e.advice().unwrap().contains("damage"))
         );
     }

@@ -9,7 +9,7 @@ use std::fs::File;
 use std::io::{ErrorKind, Read, Seek};
 use std::path::{Path, PathBuf};
 
-use super::kind::{self, Kind, Wanted};
+use super::file_type::{self, ExpectedType, FileType};
 use crate::error::{Error, Result};
 
 /// The length of the database header in bytes.
@@ -38,14 +38,14 @@ impl DatabaseHeader {
     ///
     /// # Errors
     /// What is wrong, and what to do, for the user.
-    pub fn parse(bytes: &[u8; HEADER_BYTES], file_bytes: u64) -> Result<Self, Flaw> {
+    pub fn parse(bytes: &[u8; HEADER_BYTES], file_bytes: u64) -> Result<Self, HeaderError> {
         let number = |at: usize| {
             let field = bytes.get(at..).and_then(|rest| rest.first_chunk::<4>());
             field.map_or(0, |field| u32::from_be_bytes(*field))
         };
         let byte = |at: usize| bytes.get(at).copied().unwrap_or(0);
         if bytes.get(..MAGIC.len()) != Some(MAGIC) {
-            return Err(Flaw::NotADatabase);
+            return Err(HeaderError::NotADatabase);
         }
         // The field is 16 bits wide, so that the largest size, 65,536, is written as 1.
         let page_size = match u32::from(byte(16)) << 8 | u32::from(byte(17)) {
@@ -53,13 +53,13 @@ impl DatabaseHeader {
             size => size,
         };
         if !page_size.is_power_of_two() || !(512..=65_536).contains(&page_size) {
-            return Err(Flaw::PageSize(page_size));
+            return Err(HeaderError::PageSize(page_size));
         }
         if byte(18) > 2 || byte(19) > 2 {
-            return Err(Flaw::NewerFormat);
+            return Err(HeaderError::NewerFormat);
         }
         if (byte(21), byte(22), byte(23)) != (64, 32, 32) {
-            return Err(Flaw::NotADatabase);
+            return Err(HeaderError::NotADatabase);
         }
         let change_counter = number(24);
         let file_pages = file_bytes / u64::from(page_size);
@@ -67,13 +67,13 @@ impl DatabaseHeader {
         // old versions of SQLite did not.
         let pages = match number(28) {
             pages if pages != 0 && change_counter == number(92) => pages,
-            _ => u32::try_from(file_pages).map_err(|_| Flaw::TooLarge)?,
+            _ => u32::try_from(file_pages).map_err(|_| HeaderError::TooLarge)?,
         };
         if u64::from(pages) > file_pages {
-            return Err(Flaw::Truncated { pages, file_pages });
+            return Err(HeaderError::Truncated { pages, file_pages });
         }
         if pages == 0 {
-            return Err(Flaw::NotADatabase);
+            return Err(HeaderError::NotADatabase);
         }
         Ok(Self {
             page_size,
@@ -86,7 +86,7 @@ impl DatabaseHeader {
 /// What is wrong with a file that should be a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Flaw {
+pub enum HeaderError {
     /// There is nothing in it.
     Empty,
     /// It does not begin as SQLite files do.
@@ -106,7 +106,7 @@ pub enum Flaw {
     TooLarge,
 }
 
-impl Flaw {
+impl HeaderError {
     fn into_error(self, path: &Path) -> Error {
         let file = path.display();
         let (message, advice) = match self {
@@ -157,11 +157,11 @@ pub fn open(path: &Path) -> Result<(File, DatabaseHeader)> {
             path.display()
         )));
     }
-    let start = kind::start(&mut file).map_err(Error::file("cannot read", path))?;
-    match Kind::of(&start) {
-        Kind::Database => {}
-        _ if start.is_empty() => return Err(Flaw::Empty.into_error(path)),
-        other => return Err(other.refuse(path, Wanted::Database)),
+    let start = file_type::start(&mut file).map_err(Error::file("cannot read", path))?;
+    match FileType::of(&start) {
+        FileType::Database => {}
+        _ if start.is_empty() => return Err(HeaderError::Empty.into_error(path)),
+        other => return Err(other.refuse(path, ExpectedType::Database)),
     }
     file.rewind().map_err(Error::file("cannot read", path))?;
     refuse_leftover(path, "-wal", "PRAGMA wal_checkpoint(TRUNCATE)")?;
@@ -180,8 +180,8 @@ pub fn read_header(file: &mut File, file_bytes: u64, path: &Path) -> Result<Data
         Ok(()) => DatabaseHeader::parse(&bytes, file_bytes).map_err(|flaw| flaw.into_error(path)),
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
             let flaw = match file_bytes {
-                0 => Flaw::Empty,
-                _ => Flaw::NotADatabase,
+                0 => HeaderError::Empty,
+                _ => HeaderError::NotADatabase,
             };
             Err(flaw.into_error(path))
         }
@@ -219,6 +219,10 @@ fn first_byte(path: &Path) -> std::io::Result<Option<u8>> {
     Ok(first.get(..read).and_then(|read| read.first().copied()))
 }
 
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::HeaderError as Flaw;
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
@@ -253,13 +257,13 @@ mod tests {
             bytes[at] = byte;
             DatabaseHeader::parse(&bytes, 3 * 4096)
         };
-        assert_eq!(with(0, b'X'), Err(Flaw::NotADatabase));
-        assert_eq!(with(21, 0), Err(Flaw::NotADatabase));
-        assert_eq!(with(17, 1), Err(Flaw::PageSize(4097)));
-        assert_eq!(with(19, 3), Err(Flaw::NewerFormat));
+        assert_eq!(with(0, b'X'), Err(HeaderError::NotADatabase));
+        assert_eq!(with(21, 0), Err(HeaderError::NotADatabase));
+        assert_eq!(with(17, 1), Err(HeaderError::PageSize(4097)));
+        assert_eq!(with(19, 3), Err(HeaderError::NewerFormat));
         assert_eq!(
             with(31, 9),
-            Err(Flaw::Truncated {
+            Err(HeaderError::Truncated {
                 pages: 9,
                 file_pages: 3
             })

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use anstream::println;
 use clap::Args;
-use ferrolite_client::{Client, Concessions, ImportOptions, ImportProgress};
+use ferrolite_client::{Client, ConversionOptions, ImportOptions, ImportProgress};
 use tokio::io::{AsyncRead, AsyncSeekExt, ReadBuf};
 
 use super::{header, rate};
@@ -70,7 +70,7 @@ pub async fn run_as(done: &str, args: ImportArgs) -> Result<()> {
     let client = cluster::connect(&args.servers).await?;
     let options = Options {
         replace: args.replace,
-        concessions: Concessions {
+        conversion: ConversionOptions {
             lossy: args.lossy,
             without: args.without,
         },
@@ -86,7 +86,7 @@ pub async fn run_as(done: &str, args: ImportArgs) -> Result<()> {
 #[derive(Debug, Clone)]
 pub(super) struct Options {
     pub replace: bool,
-    pub concessions: Concessions,
+    pub conversion: ConversionOptions,
 }
 
 /// A database of one page has no tables: somebody has only opened it, or has tried an import that was refused.
@@ -131,7 +131,7 @@ pub(super) async fn load(
     file.rewind()
         .await
         .map_err(Error::file("cannot read", path))?;
-    let pages = Unchanging {
+    let pages = StableFile {
         file,
         path,
         header: found,
@@ -155,7 +155,7 @@ pub(super) async fn load(
         _ => {}
     };
     let imported = client
-        .import_with(&import, &options.concessions, pages, advance)
+        .import_with(&import, &options.conversion, pages, advance)
         .await;
     drop((bar, converting));
     imported.map_err(|error| match error {
@@ -170,14 +170,14 @@ pub(super) async fn load(
 
 /// A database file that fails to be read to its end if somebody wrote to it meanwhile: its pages would not
 /// belong together.
-struct Unchanging<'p> {
+struct StableFile<'p> {
     file: tokio::fs::File,
     path: &'p Path,
     header: header::DatabaseHeader,
     left_bytes: u64,
 }
 
-impl AsyncRead for Unchanging<'_> {
+impl AsyncRead for StableFile<'_> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -221,7 +221,7 @@ mod tests {
         let (file, found) = header::open(path).unwrap();
         let mut file = tokio::fs::File::from_std(file);
         file.rewind().await.unwrap();
-        let mut source = Unchanging {
+        let mut source = StableFile {
             file,
             path,
             header: found,

@@ -6,9 +6,9 @@
 
 pub mod dqlite;
 pub mod export;
+pub mod file_type;
 pub mod header;
 pub mod import;
-pub mod kind;
 
 use std::time::Duration;
 
@@ -25,6 +25,10 @@ fn rate(amount_bytes: u64, elapsed: Duration) -> String {
     let seconds = elapsed.as_secs_f64();
     format!("{amount} in {seconds:.1} s ({}/s)", bytes(per_second))
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::file_type as kind;
 
 #[cfg(test)]
 mod tests {

@@ -189,7 +189,7 @@ async fn the_clients_follow_the_leader() {
 
 /// Protects: a run whose report could not be written is not begun.
 #[tokio::test]
-async fn a_report_without_a_place_is_noticed_first() {
+async fn an_unwritable_report_is_noticed_first() {
     let directory = tempfile::tempdir().unwrap();
     let server = Server::start(&Leadership::default(), |_, _| None).await;
     let error = bench(&server, &directory.path().join("none/report.html"))

@@ -67,7 +67,7 @@ async fn a_script_stops_at_the_first_error() {
 
 /// Protects: `--continue-on-error` runs all, and still fails.
 #[tokio::test]
-async fn a_script_may_go_on_after_errors() {
+async fn a_script_may_continue_after_errors() {
     let server = Server::start(&Leadership::default(), fails_bad).await;
     let script = "DELETE FROM bad; DELETE FROM a;\n.nonsense\nDELETE FROM b";
     let mut options = options(&server, &[script]);

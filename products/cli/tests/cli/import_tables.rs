@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex};
 
 use ferrolite_cli::progress;
 use ferrolite_cli::servers::Access;
-use ferrolite_cli::shell::follow::{Following, Target};
-use ferrolite_cli::shell::import::load::{self, Prepared, Underway};
+use ferrolite_cli::shell::import::load::{self, ImportProgress, Prepared};
 use ferrolite_cli::shell::import::source::Source;
 use ferrolite_cli::shell::import::{ImportOptions, plan};
+use ferrolite_cli::shell::reconnect::{ReconnectingSession, Target};
 use ferrolite_cli::shell::{self, Input, ShellOptions};
 use ferrolite_client::{ErrorCode, Value};
 use ferrolite_wire::Request;
@@ -89,7 +89,7 @@ async fn a_file_is_imported_whole_or_not_at_all() {
 
 /// Protects: a large file, whose parts are committed once each although the leader is lost within one of them.
 #[tokio::test]
-async fn a_large_file_goes_on_where_it_was() {
+async fn a_large_import_resumes_after_failover() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("f.csv");
     let rows: Vec<String> = (0..12_000).map(|n| format!("{n}")).collect();
@@ -131,12 +131,12 @@ async fn a_large_file_goes_on_where_it_was() {
         database: "main".to_owned(),
         staleness: None,
     };
-    let mut following = Following::connect(target, |_| {}).await.unwrap();
-    let mut underway = Underway {
+    let mut connection = ReconnectingSession::connect(target, |_| {}).await.unwrap();
+    let mut underway = ImportProgress {
         bar: progress::bytes_bar(0, ""),
         rows: 0,
     };
-    load::load(&mut following, &prepared, "t", &mut underway)
+    load::load(&mut connection, &prepared, "t", &mut underway)
         .await
         .unwrap();
     assert_eq!(underway.rows, 12_000);

@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use ferrolite_cli::servers::Access;
-use ferrolite_cli::shell::follow::{Following, Target};
+use ferrolite_cli::shell::reconnect::{ReconnectingSession, Target};
 use ferrolite_cli::shell::{self, Input, ShellOptions};
 use ferrolite_client::{ErrorCode, Value};
 use ferrolite_wire::{Request, Response, RowsBatch};
@@ -102,7 +102,7 @@ async fn a_wrong_row_of_a_dump_has_a_line() {
 
 /// Protects: the prompt after Ctrl-C in a file that is read. A transaction that nobody knows of would take all that follows with it.
 #[tokio::test]
-async fn what_was_dropped_is_taken_back_first() {
+async fn a_cancelled_batch_is_undone_first() {
     let hangs = |_: usize, request: &Request| {
         let begins = text_of(request).starts_with("BEGIN");
         begins.then(|| vec![Act::HangUntilInterrupt])
@@ -114,7 +114,7 @@ async fn what_was_dropped_is_taken_back_first() {
         database: "main".to_owned(),
         staleness: None,
     };
-    let mut following = Following::connect(target, |_| {}).await.unwrap();
+    let mut connection = ReconnectingSession::connect(target, |_| {}).await.unwrap();
     let has_begun = async {
         while !statements(&server)
             .iter()
@@ -124,12 +124,12 @@ async fn what_was_dropped_is_taken_back_first() {
         }
     };
     tokio::select! {
-        ran = following.run_together("BEGIN; DELETE FROM t; COMMIT;", "ROLLBACK;") => panic!("{ran:?}"),
+        ran = connection.run_batch("BEGIN; DELETE FROM t; COMMIT;", "ROLLBACK;") => panic!("{ran:?}"),
         () = has_begun => {}
     }
-    following.run("SELECT 5;", &mut Vec::new()).await.unwrap();
+    connection.run("SELECT 5;", &mut Vec::new()).await.unwrap();
     assert!(statements(&server).ends_with(&["ROLLBACK;".to_owned(), "SELECT 5;".to_owned()]));
-    assert!(!following.in_transaction());
+    assert!(!connection.in_transaction());
 }
 
 /// Protects: who has to find out what is there after a failover in the middle of a dump.

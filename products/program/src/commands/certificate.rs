@@ -80,7 +80,7 @@ pub(crate) fn run(args: &CertificateArgs) -> ExitCode {
 fn make(args: &CertificateArgs) -> Result<()> {
     let lifetime = DAY * args.days;
     if let Some(names) = &args.shared {
-        return hand_out(args, names, || {
+        return write_holder_files(args, names, || {
             let issued = shared(&names.0, lifetime)?;
             let trusted = issued.certificate.clone();
             Ok((issued, trusted))
@@ -90,7 +90,7 @@ fn make(args: &CertificateArgs) -> Result<()> {
     let nodes = args.nodes.iter().map(|names| (names, Purpose::Node));
     let clients = args.clients.iter().map(|names| (names, Purpose::Client));
     for (names, purpose) in nodes.chain(clients) {
-        hand_out(args, names, || {
+        write_holder_files(args, names, || {
             let issued = authority.issue(&names.0, purpose, lifetime)?;
             Ok((issued, trusted.clone()))
         })?;
@@ -124,7 +124,7 @@ fn read(path: &Path) -> Result<String> {
 }
 
 /// Makes the directory of one holder. `issue` returns its certificate, and whom it is to trust.
-fn hand_out(
+fn write_holder_files(
     args: &CertificateArgs,
     names: &Names,
     issue: impl FnOnce() -> Result<(Issued, String)>,

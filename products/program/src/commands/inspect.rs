@@ -11,7 +11,7 @@ use ferrolite_cli::report::{Report, ReportFormat};
 use ferrolite_node::inspection::{self, Inspection, Verified};
 use serde_json::{Value as Json, json};
 
-use super::backup::{self, Chosen};
+use super::backup::{self, BackupSelector};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -44,7 +44,7 @@ pub(crate) struct VerifyArgs {
     #[arg(value_name = "DIR|BACKUP")]
     directory: PathBuf,
     #[command(flatten)]
-    chosen: Chosen,
+    selector: BackupSelector,
     /// How to write the answer
     #[arg(long, value_enum, default_value_t)]
     format: ReportFormat,
@@ -59,20 +59,20 @@ pub(crate) fn inspect(args: &InspectArgs) -> ExitCode {
         }
     };
     let out = &mut io::stdout().lock();
-    let said = match args.format {
+    let written = match args.format {
         ReportFormat::Table => describe(&found, out),
         ReportFormat::Json => writeln!(out, "{:#}", to_json(&found)),
     };
-    after_saying(
+    exit_after_output(
         "inspect",
-        said.and_then(|()| out.flush()),
+        written.and_then(|()| out.flush()),
         ExitCode::SUCCESS,
     )
 }
 
 /// The exit status of a command, once it has said what it had to say to whoever is still there to read it.
-fn after_saying(command: &str, said: io::Result<()>, status: ExitCode) -> ExitCode {
-    match said {
+fn exit_after_output(command: &str, written: io::Result<()>, status: ExitCode) -> ExitCode {
+    match written {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             eprintln!("ferrolite {command}: writing to standard output: {error}");
             ExitCode::FAILURE
@@ -273,26 +273,26 @@ fn to_json(found: &Inspection) -> Json {
 }
 
 /// The exit status of `ferrolite verify` when it cannot look.
-pub(super) const CANNOT_LOOK: u8 = 2;
+pub(super) const EXIT_UNREADABLE: u8 = 2;
 
 pub(crate) async fn verify(args: &VerifyArgs) -> ExitCode {
     if let Some(place) = args
         .directory
         .to_str()
-        .filter(|place| backup::is_one(place))
+        .filter(|place| backup::is_backup(place))
     {
-        return backup::verify::verify(place, &args.chosen, args.format).await;
+        return backup::verify::verify(place, &args.selector, args.format).await;
     }
     verify_directory(args)
 }
 
 fn verify_directory(args: &VerifyArgs) -> ExitCode {
     let out = &mut io::stdout().lock();
-    let mut said = Ok(());
+    let mut written = Ok(());
     let mut list = Vec::new();
     let verified = inspection::verify(&args.directory, |damage| match args.format {
         // A directory that is nothing but damage must not take memory before it says so.
-        ReportFormat::Table if said.is_ok() => said = writeln!(out, "{damage}"),
+        ReportFormat::Table if written.is_ok() => written = writeln!(out, "{damage}"),
         ReportFormat::Table => {}
         ReportFormat::Json => list.push(json!(damage.to_string())),
     });
@@ -300,10 +300,10 @@ fn verify_directory(args: &VerifyArgs) -> ExitCode {
         Ok(verified) => verified,
         Err(error) => {
             eprintln!("ferrolite verify: {error}");
-            return ExitCode::from(CANNOT_LOOK);
+            return ExitCode::from(EXIT_UNREADABLE);
         }
     };
-    let said = said.and_then(|()| match args.format {
+    let written = written.and_then(|()| match args.format {
         ReportFormat::Table => summarise(&verified, out),
         ReportFormat::Json => {
             let whole = json!({
@@ -319,7 +319,7 @@ fn verify_directory(args: &VerifyArgs) -> ExitCode {
         }
     });
     let status = ExitCode::from(u8::from(verified.damaged > 0));
-    after_saying("verify", said.and_then(|()| out.flush()), status)
+    exit_after_output("verify", written.and_then(|()| out.flush()), status)
 }
 
 fn summarise(verified: &Verified, out: &mut dyn Write) -> io::Result<()> {

@@ -131,7 +131,7 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
 }
 
 /// What removes the directory once nobody holds the other end of its standard input.
-const REMOVES_LATER: &str = "trap '' HUP INT TERM; cat; exec rm -rf -- \"$0\"";
+const CLEANUP_SCRIPT: &str = "trap '' HUP INT TERM; cat; exec rm -rf -- \"$0\"";
 
 /// A directory for a cluster that nobody wants to keep. It goes when this is dropped, and when the process is killed.
 struct Temporary {
@@ -165,7 +165,7 @@ impl Temporary {
         let remover = Command::new("/bin/sh")
             .args([
                 OsStr::new("-c"),
-                REMOVES_LATER.as_ref(),
+                CLEANUP_SCRIPT.as_ref(),
                 directory.path().as_ref(),
             ])
             .stdin(Stdio::piped())

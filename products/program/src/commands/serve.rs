@@ -44,10 +44,10 @@ pub(crate) struct ServeArgs {
     /// Listen here instead of on the node's address, which then is only a name by which others find it: for NAT, containers and
     /// tunnels. May be given several times. @NAME is an abstract Unix socket; unix:PATH one in the file system, to which its owner
     /// and group may connect (mode 0660); systemd takes the sockets that systemd has opened for this service
-    #[arg(long, value_name = "HOST:PORT|unix:PATH|@NAME|systemd", value_parser = place)]
+    #[arg(long, value_name = "HOST:PORT|unix:PATH|@NAME|systemd", value_parser = listen_address)]
     listen: Vec<String>,
     /// Listen here for HTTP, beside the ports above, where it is spoken as well. May be given several times
-    #[arg(long, value_name = "HOST:PORT|unix:PATH|@NAME", value_parser = place)]
+    #[arg(long, value_name = "HOST:PORT|unix:PATH|@NAME", value_parser = listen_address)]
     http: Vec<String>,
     /// The node's certificate, as PEM (`ferrolite certificate` makes one). With --tls-key and --tls-ca the node speaks TLS, and no clear
     /// text but on unix:PATH. The files are read again when they change
@@ -253,10 +253,10 @@ impl ServeArgs {
     }
 
     fn backup(&self) -> Result<Option<backup::Config>, Error> {
-        let Some(place) = &self.backup else {
+        let Some(listen_address) = &self.backup else {
             return Ok(None);
         };
-        let mut config = backup::Config::read(place)?;
+        let mut config = backup::Config::read(listen_address)?;
         if let Some(ms) = self.backup_delay_ms {
             config.delay = Duration::from_millis(ms);
         }
@@ -272,7 +272,7 @@ impl ServeArgs {
 const SYSTEMD: &str = "systemd";
 
 /// Checks an argument that says where to listen.
-fn place(text: &str) -> Result<String, String> {
+fn listen_address(text: &str) -> Result<String, String> {
     let is_unix = text.starts_with('@')
         || text
             .strip_prefix("unix:")
@@ -283,11 +283,11 @@ fn place(text: &str) -> Result<String, String> {
     super::address(text).map_err(|expected| format!("{expected}; or unix:PATH, @NAME or systemd"))
 }
 
-fn listeners_of(places: &[String]) -> Result<Vec<Listener>, Error> {
+fn listeners_of(listen_addresses: &[String]) -> Result<Vec<Listener>, Error> {
     let mut listeners = Vec::new();
-    for place in places {
-        if place != SYSTEMD {
-            listeners.push(Listener::bind(place)?);
+    for listen_address in listen_addresses {
+        if listen_address != SYSTEMD {
+            listeners.push(Listener::bind(listen_address)?);
             continue;
         }
         let given = Listener::systemd()?;
@@ -318,10 +318,10 @@ pub(crate) async fn run(args: ServeArgs) -> ExitCode {
 }
 
 /// Where nodes have no certificates, and the cluster has users, one joins as the user that the variables name.
-fn logged_in(builder: NodeBuilder) -> NodeBuilder {
-    let said = |name| std::env::var(name).ok().filter(|text| !text.is_empty());
-    let user = (said("FERROLITE_USER"), said("FERROLITE_PASSWORD"));
-    match (user, said("FERROLITE_TOKEN")) {
+fn with_login(builder: NodeBuilder) -> NodeBuilder {
+    let variable = |name| std::env::var(name).ok().filter(|text| !text.is_empty());
+    let user = (variable("FERROLITE_USER"), variable("FERROLITE_PASSWORD"));
+    match (user, variable("FERROLITE_TOKEN")) {
         ((Some(name), Some(password)), _) => builder.user(name, password),
         (_, Some(token)) => builder.token(token),
         _ => builder,
@@ -347,7 +347,8 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     super::temporary::make_private();
     let temporary = Temporary::replace_missing(&args.data_dir).map_err(no_temporary)?;
     let listeners = listeners_of(&args.listen)?;
-    let places: Vec<String> = listeners.iter().map(|on| on.address().to_owned()).collect();
+    let listen_addresses: Vec<String> =
+        listeners.iter().map(|on| on.address().to_owned()).collect();
     let mut builder = Node::builder(args.id, args.address.clone(), args.data_dir.clone());
     builder = builder.options(args.options()?).join(args.join.clone());
     builder = builder.listen(listeners).http(listeners_of(&args.http)?);
@@ -360,7 +361,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     if let Some(config) = &args.cdc_config {
         builder = builder.post_changes(Posts::read(config)?);
     }
-    builder = logged_in(builder);
+    builder = with_login(builder);
     if args.bootstrap {
         builder = builder.bootstrap();
     }
@@ -374,7 +375,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     {
         log::warn!(error:%; "temporary files of an earlier run stay");
     }
-    let state = state_of(&node, &places);
+    let state = state_of(&node, &listen_addresses);
     say_ready(&state).map_err(|source| Error::Io {
         what: "writing to standard output".to_owned(),
         source,
@@ -403,15 +404,15 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
 }
 
 /// What the node is, now that it can be talked to.
-fn state_of(node: &Node, places: &[String]) -> String {
+fn state_of(node: &Node, listen_addresses: &[String]) -> String {
     let mut state = match node.leader() {
         Some((id, _)) if id == node.id() => "leads".to_owned(),
         Some((id, address)) if node.is_member() => format!("follows node {id} at {address}"),
         None if node.is_member() => "waits for a leader".to_owned(),
         _ => "waits to be added to a cluster".to_owned(),
     };
-    if !places.is_empty() {
-        state = format!("{state}, and listens on {}", places.join(" and "));
+    if !listen_addresses.is_empty() {
+        state = format!("{state}, and listens on {}", listen_addresses.join(" and "));
     }
     format!("node {} on {} {state}", node.id(), node.address())
 }

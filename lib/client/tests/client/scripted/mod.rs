@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 /// What the server takes of one request; it refuses those that are longer, and closes the connection.
-pub const MOST_BYTES: u64 = 16 << 20;
+pub const MAX_REQUEST_BYTES: u64 = 16 << 20;
 
 /// What the server does about a request.
 #[derive(Debug, Clone)]
@@ -257,7 +257,7 @@ async fn read_requests(
     let mut buffer = BytesMut::new();
     loop {
         loop {
-            match take_message(&mut buffer, MOST_BYTES) {
+            match take_message(&mut buffer, MAX_REQUEST_BYTES) {
                 Ok(Progress::Message(header, body)) => {
                     let request = decode_request(header, body).unwrap();
                     log.lock().unwrap().push((number, request.clone()));

@@ -39,7 +39,7 @@ struct Localized {
 
 /// What the values of a column have been so far.
 #[derive(Debug, Clone, Default)]
-pub struct Values {
+pub struct ColumnStats {
     integers: u64,
     reals: u64,
     codes: u64,
@@ -61,7 +61,7 @@ pub struct Values {
     sum: f64,
 }
 
-impl Values {
+impl ColumnStats {
     /// Takes an empty value.
     pub fn add_empty(&mut self, line: u64) {
         self.empty.get_or_insert(line);
@@ -231,13 +231,17 @@ impl Values {
     }
 }
 
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::ColumnStats as Values;
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
     use super::*;
 
-    fn values(texts: &[&str]) -> Values {
-        let mut values = Values::default();
+    fn values(texts: &[&str]) -> ColumnStats {
+        let mut values = ColumnStats::default();
         for (line, text) in (2..).zip(texts) {
             values.add(text, line);
         }

@@ -303,9 +303,9 @@ mod tests {
     use super::*;
 
     /// Hands out a byte at a time.
-    struct Slowly<'b>(&'b [u8]);
+    struct OneByteReader<'b>(&'b [u8]);
 
-    impl Read for Slowly<'_> {
+    impl Read for OneByteReader<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             let most = buffer.len().min(1);
             self.0.read(&mut buffer[..most])
@@ -317,7 +317,7 @@ mod tests {
         Decoder::new(bytes, encoding)
             .read_to_end(&mut fast)
             .unwrap();
-        Decoder::new(Slowly(bytes), encoding)
+        Decoder::new(OneByteReader(bytes), encoding)
             .read_to_end(&mut slow)
             .unwrap();
         assert_eq!(fast, slow);

@@ -15,7 +15,7 @@ use super::plan::{Plan, Row};
 use super::source::Source;
 use crate::error::{Error, Result};
 use crate::progress::Bar;
-use crate::shell::follow::Following;
+use crate::shell::reconnect::ReconnectingSession;
 use crate::sql::literal;
 
 /// Rows that are read ahead at once.
@@ -25,7 +25,7 @@ const BATCH_BYTES: usize = 4 << 20;
 /// Parameters in a statement: what every version of the protocol can carry.
 const STATEMENT_PARAMS: usize = 255;
 /// How often a transaction is run again after it failed for a reason that passes.
-const MOST_ATTEMPTS: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
 
 /// A file, and what is to become of it.
 #[derive(Debug)]
@@ -39,14 +39,14 @@ pub struct Prepared {
 }
 
 /// How far an import is.
-pub struct Underway {
+pub struct ImportProgress {
     /// Shows it, in bytes.
     pub bar: Bar,
     /// Rows that are in the table for good.
     pub rows: u64,
 }
 
-impl Underway {
+impl ImportProgress {
     /// Shows that so many rows have been sent.
     fn show(&self, rows: u64, prepared: &Prepared) {
         let done = u128::from(prepared.source.bytes) * u128::from(rows)
@@ -90,32 +90,32 @@ struct Batch {
 /// # Errors
 /// When the file has changed, the cluster cannot be reached, or a row is refused.
 pub async fn load(
-    following: &mut Following,
+    connection: &mut ReconnectingSession,
     prepared: &Arc<Prepared>,
     table: &str,
-    underway: &mut Underway,
+    import_progress: &mut ImportProgress,
 ) -> Result<(), Failure> {
     let insert = Insert::new(table, &prepared.plan.columns);
     let mut attempt = 1;
     loop {
-        let before = underway.rows;
+        let before = import_progress.rows;
         let mut queue = read_ahead(Arc::clone(prepared), before).map_err(Failure::Other)?;
         let ended = loop {
-            let session = following.session().await.map_err(Failure::Other)?;
-            let ran = transaction(session, &mut queue, &insert, prepared, underway).await;
+            let session = connection.session().await.map_err(Failure::Other)?;
+            let ran = transaction(session, &mut queue, &insert, prepared, import_progress).await;
             match ran {
                 Ok(true) => {}
                 Ok(false) => return Ok(()),
                 Err(failure) => break failure,
             }
         };
-        if underway.rows > before {
+        if import_progress.rows > before {
             attempt = 1;
         }
         match ended {
             Failure::Client(error) => {
-                following.note(&error);
-                if !error.is_retryable() || attempt >= MOST_ATTEMPTS {
+                connection.note(&error);
+                if !error.is_retryable() || attempt >= MAX_ATTEMPTS {
                     return Err(Failure::Client(error));
                 }
                 attempt += 1;
@@ -131,35 +131,35 @@ async fn transaction(
     queue: &mut mpsc::Receiver<Result<Batch>>,
     insert: &Insert,
     prepared: &Prepared,
-    underway: &mut Underway,
+    import_progress: &mut ImportProgress,
 ) -> Result<bool, Failure> {
     let mut transaction = session.transaction().await?;
-    if let (Some(create), 0) = (&prepared.plan.create, underway.rows) {
+    if let (Some(create), 0) = (&prepared.plan.create, import_progress.rows) {
         transaction.execute(create, ()).await?;
     }
-    let mut rows = underway.rows;
+    let mut rows = import_progress.rows;
     let mut bytes = 0usize;
-    let mut goes_on = true;
-    while goes_on && bytes < prepared.transaction_bytes {
+    let mut has_more = true;
+    while has_more && bytes < prepared.transaction_bytes {
         match queue.recv().await {
             Some(batch) => {
                 let batch = batch.map_err(Failure::Other)?;
                 insert.run(&mut transaction, &batch.rows).await?;
                 rows = rows.saturating_add(u64::try_from(batch.rows.len()).unwrap_or(u64::MAX));
                 bytes = bytes.saturating_add(batch.bytes);
-                underway.show(rows, prepared);
+                import_progress.show(rows, prepared);
             }
-            None => goes_on = false,
+            None => has_more = false,
         }
     }
-    if !goes_on && rows != prepared.plan.rows {
+    if !has_more && rows != prepared.plan.rows {
         return Err(Failure::Other(Error::input(
             "the file was changed while it was read",
         )));
     }
     transaction.commit().await?;
-    underway.rows = rows;
-    Ok(goes_on)
+    import_progress.rows = rows;
+    Ok(has_more)
 }
 
 /// The INSERT statements of an import.
@@ -274,6 +274,10 @@ fn read(prepared: &Prepared, without: u64, mut send: impl FnMut(Batch) -> bool) 
     }
     Ok(())
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::ImportProgress as Underway;
 
 #[cfg(test)]
 mod tests {

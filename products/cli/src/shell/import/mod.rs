@@ -9,7 +9,7 @@
 
 pub mod columns;
 pub mod encoding;
-pub mod head;
+pub mod header_row;
 pub mod load;
 pub mod numbers;
 pub mod options;
@@ -24,14 +24,14 @@ use std::thread;
 use ferrolite_wire::Value;
 use tokio::sync::oneshot;
 
-use super::follow::Following;
+use super::reconnect::ReconnectingSession;
 use super::runner::counted;
 use crate::error::{Error, Result};
 use crate::progress;
 use crate::render::cell;
 use crate::sql::literal;
-use head::Existing;
-use load::{Failure, Prepared, Underway};
+use header_row::ExistingColumn;
+use load::{Failure, ImportProgress, Prepared};
 pub use options::ImportOptions;
 use source::Source;
 
@@ -52,25 +52,34 @@ pub struct Imported {
 /// # Errors
 /// When the file cannot be read or is no table, or a row is refused. Of a large file some rows may stay in the
 /// table, and the message says how many.
-pub async fn import(following: &mut Following, options: &ImportOptions) -> Result<Imported> {
-    let existing = columns_of(following, &options.table).await?;
+pub async fn import(
+    connection: &mut ReconnectingSession,
+    options: &ImportOptions,
+) -> Result<Imported> {
+    let existing = columns_of(connection, &options.table).await?;
     let prepared = Arc::new(prepare(options.clone(), existing).await?);
     let plan = &prepared.plan;
     for note in &plan.notes {
         eprintln!("-- {}", cell::escape_controls(note.into(), false));
     }
-    let mut underway = Interruptible {
+    let mut import_progress = Interruptible {
         table: &options.table,
-        underway: Underway {
+        import_progress: ImportProgress {
             bar: progress::bytes_bar(prepared.source.bytes, "importing"),
             rows: 0,
         },
         is_over: false,
     };
     let table = options.table.as_str();
-    let loaded = load::load(following, &prepared, table, &mut underway.underway).await;
-    underway.is_over = true;
-    let rows = underway.underway.rows;
+    let loaded = load::load(
+        connection,
+        &prepared,
+        table,
+        &mut import_progress.import_progress,
+    )
+    .await;
+    import_progress.is_over = true;
+    let rows = import_progress.import_progress.rows;
     loaded.map_err(|failure| explain(failure, rows, options))?;
     Ok(Imported {
         rows,
@@ -79,9 +88,12 @@ pub async fn import(following: &mut Following, options: &ImportOptions) -> Resul
 }
 
 /// The columns of a table that can be written, in order; none if there is no such table.
-async fn columns_of(following: &mut Following, table: &str) -> Result<Vec<Existing>> {
+async fn columns_of(
+    connection: &mut ReconnectingSession,
+    table: &str,
+) -> Result<Vec<ExistingColumn>> {
     let table = literal::identifier(table);
-    let rows = following
+    let rows = connection
         .fetch(&format!("PRAGMA table_info({table})"))
         .await?;
     let column = |row: Vec<Value>| {
@@ -92,7 +104,7 @@ async fn columns_of(following: &mut Following, table: &str) -> Result<Vec<Existi
         let name = texts.next()??;
         let declared = texts.next().flatten().unwrap_or_default();
         let is_for_numbers = is_for_numbers(&declared);
-        Some(Existing {
+        Some(ExistingColumn {
             name,
             is_for_numbers,
         })
@@ -108,7 +120,7 @@ fn is_for_numbers(declared: &str) -> bool {
 }
 
 /// Looks through the file on a thread, so that Ctrl-C is heard.
-async fn prepare(options: ImportOptions, existing: Vec<Existing>) -> Result<Prepared> {
+async fn prepare(options: ImportOptions, existing: Vec<ExistingColumn>) -> Result<Prepared> {
     let (answer, answered) = oneshot::channel();
     spawn(move || {
         let is_awaited = || !answer.is_closed();
@@ -139,21 +151,23 @@ fn spawn(work: impl FnOnce() + Send + 'static) -> Result<()> {
 /// An import that has begun. When Ctrl-C drops it, it says what is in the table already.
 struct Interruptible<'o> {
     table: &'o str,
-    underway: Underway,
+    import_progress: ImportProgress,
     is_over: bool,
 }
 
 impl Drop for Interruptible<'_> {
     fn drop(&mut self) {
         if !self.is_over {
-            let there = there(self.underway.rows, self.table);
-            self.underway.bar.note(&format!("-- {there}"));
+            let partial_import_note = partial_import_note(self.import_progress.rows, self.table);
+            self.import_progress
+                .bar
+                .note(&format!("-- {partial_import_note}"));
         }
     }
 }
 
 /// What became of an import that did not end well.
-fn there(rows: u64, table: &str) -> String {
+fn partial_import_note(rows: u64, table: &str) -> String {
     match rows {
         0 => format!("nothing was imported into {table}"),
         _ => format!(
@@ -165,28 +179,36 @@ fn there(rows: u64, table: &str) -> String {
 
 fn explain(failure: Failure, rows: u64, options: &ImportOptions) -> Error {
     let ImportOptions { file, table, .. } = options;
-    let there = there(rows, table);
+    let partial_import_note = partial_import_note(rows, table);
     let (message, advice) = match failure {
         Failure::Other(Error::Interrupted) => return Error::Interrupted,
         Failure::Other(error) => {
             let advice = match error.advice() {
-                Some(advice) => format!("{advice}; {there}"),
-                None => there,
+                Some(advice) => format!("{advice}; {partial_import_note}"),
+                None => partial_import_note,
             };
             (format!("{file}: {error}"), advice)
         }
-        Failure::Refused { line, source } => (format!("{file} line {line}: {source}"), there),
+        Failure::Refused { line, source } => {
+            (format!("{file} line {line}: {source}"), partial_import_note)
+        }
         Failure::Client(source) if source.is_outcome_unknown() => (
             format!("{file}: {source}"),
-            format!("{there}; whether those after them are too, is not known: count the rows"),
+            format!(
+                "{partial_import_note}; whether those after them are too, is not known: count the rows"
+            ),
         ),
-        Failure::Client(source) => (format!("{file}: {source}"), there),
+        Failure::Client(source) => (format!("{file}: {source}"), partial_import_note),
     };
     Error::Input {
         message,
         advice: Some(advice),
     }
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::header_row as head;
 
 #[cfg(test)]
 mod tests {

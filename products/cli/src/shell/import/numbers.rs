@@ -4,9 +4,9 @@
 //! whatever has more than 15 digits are codes as often as numbers, and stay texts.
 
 /// Digits that a floating-point number certainly keeps.
-const MOST_DIGITS: usize = 15;
+const MAX_DIGITS: usize = 15;
 /// Zeros behind the point before a number is written with an exponent.
-const MOST_LEADING_ZEROS: usize = 3;
+const MAX_LEADING_ZEROS: usize = 3;
 
 /// What a value is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl Kind {
             };
         }
         let fraction_digits = fraction.map_or(0, str::len);
-        let too_long = whole.len().saturating_add(fraction_digits) > MOST_DIGITS;
+        let too_long = whole.len().saturating_add(fraction_digits) > MAX_DIGITS;
         let leading_zero = whole.len() > 1 && whole.starts_with('0');
         if too_long || leading_zero {
             return Self::Code;
@@ -48,7 +48,7 @@ impl Kind {
             None => Self::Integer,
             Some(fraction) => {
                 let zeros = fraction.bytes().take_while(|&byte| byte == b'0').count();
-                let tiny = whole == "0" && zeros > MOST_LEADING_ZEROS;
+                let tiny = whole == "0" && zeros > MAX_LEADING_ZEROS;
                 match fraction.ends_with('0') || tiny {
                     true => Self::Code,
                     false => Self::Real,
@@ -89,7 +89,7 @@ pub fn localized(text: &str, decimal: u8) -> Option<String> {
     };
     let is_code = whole.len() > 1 && whole.starts_with('0');
     let length = whole.len().saturating_add(fraction.map_or(0, str::len));
-    if is_code || length > MOST_DIGITS || !all_digits(&whole) || !fraction.is_none_or(all_digits) {
+    if is_code || length > MAX_DIGITS || !all_digits(&whole) || !fraction.is_none_or(all_digits) {
         return None;
     }
     Some(match fraction {

@@ -10,8 +10,8 @@ use std::io::BufRead;
 
 use ferrolite_wire::Value;
 
-use super::columns::Values;
-use super::head::{self, Existing};
+use super::columns::ColumnStats;
+use super::header_row::{self, ExistingColumn};
 use super::numbers::localized;
 use super::options::ImportOptions;
 use super::records::{Format, Record, Records};
@@ -24,7 +24,7 @@ use crate::sql::literal;
 /// Text in which separator and names are looked for.
 const SAMPLE_BYTES: u64 = 256 << 10;
 /// Columns of which something is said.
-pub const MOST_NOTES: usize = 5;
+pub const MAX_NOTES: usize = 5;
 
 /// How a file goes into a table.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ pub struct Row {
 pub fn make(
     source: &Source,
     options: &ImportOptions,
-    existing: &[Existing],
+    existing: &[ExistingColumn],
     is_awaited: &dyn Fn() -> bool,
 ) -> Result<Plan> {
     let start = source.start(SAMPLE_BYTES)?;
@@ -104,10 +104,10 @@ pub fn make(
 
     let mut records = Records::new(start.as_slice(), format, &source.name);
     records.skip_to(first_line)?;
-    let sample = head::sample(&mut records, is_cut)?;
+    let sample = header_row::sample(&mut records, is_cut)?;
     let head = match existing {
-        [] => head::new_head(&sample, options, source)?,
-        _ => head::existing_head(&sample, options, source, existing)?,
+        [] => header_row::new_head(&sample, options, source)?,
+        _ => header_row::existing_head(&sample, options, source, existing)?,
     };
     let mut plan = Plan {
         create: None,
@@ -138,7 +138,7 @@ pub fn make(
                     "{} line {row}: this seems to be a line with names, and {} has others: {name} is for numbers",
                     source.name, options.table
                 ),
-                advice: Some(head::order_advice(row)),
+                advice: Some(header_row::order_advice(row)),
             });
         }
     }
@@ -167,7 +167,7 @@ pub fn make(
     Ok(plan)
 }
 
-fn is_for_numbers(existing: &[Existing], name: &str) -> bool {
+fn is_for_numbers(existing: &[ExistingColumn], name: &str) -> bool {
     let mut columns = existing.iter();
     columns.any(|column| column.name == name && column.is_for_numbers)
 }
@@ -175,12 +175,12 @@ fn is_for_numbers(existing: &[Existing], name: &str) -> bool {
 /// What there is to say about the values of some columns.
 fn remarks(
     plan: &Plan,
-    values: &[Values],
-    existing: &[Existing],
+    values: &[ColumnStats],
+    existing: &[ExistingColumn],
     options: &ImportOptions,
 ) -> Vec<String> {
-    let has_commas = plan.format.separator == b';' || values.iter().any(Values::have_commas);
-    let remark = |(name, values): (&String, &Values)| {
+    let has_commas = plan.format.separator == b';' || values.iter().any(ColumnStats::have_commas);
+    let remark = |(name, values): (&String, &ColumnStats)| {
         if !existing.is_empty() && !is_for_numbers(existing, name) {
             return None;
         }
@@ -197,7 +197,7 @@ fn remarks(
         }
     };
     let named = plan.columns.iter().zip(values);
-    named.filter_map(remark).take(MOST_NOTES).collect()
+    named.filter_map(remark).take(MAX_NOTES).collect()
 }
 
 impl Plan {
@@ -217,8 +217,12 @@ impl Plan {
     }
 
     /// Reads all rows, counts them, and learns what the values are.
-    fn survey(&mut self, source: &Source, is_awaited: &dyn Fn() -> bool) -> Result<Vec<Values>> {
-        let mut values = vec![Values::default(); self.columns.len()];
+    fn survey(
+        &mut self,
+        source: &Source,
+        is_awaited: &dyn Fn() -> bool,
+    ) -> Result<Vec<ColumnStats>> {
+        let mut values = vec![ColumnStats::default(); self.columns.len()];
         let (mut count, mut short) = (0u64, 0u64);
         let mut first_short = None;
         let mut first_trimmed = None;
@@ -356,7 +360,7 @@ impl Rows<'_> {
     }
 }
 
-fn create(table: &str, columns: &[String], values: &[Values], decimal: Option<u8>) -> String {
+fn create(table: &str, columns: &[String], values: &[ColumnStats], decimal: Option<u8>) -> String {
     let definitions: Vec<String> = columns
         .iter()
         .zip(values)
@@ -375,6 +379,10 @@ fn create(table: &str, columns: &[String], values: &[Values], decimal: Option<u8
     )
 }
 
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::MAX_NOTES as MOST_NOTES;
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
@@ -391,11 +399,11 @@ mod tests {
         let options = super::super::options::parse(&words).unwrap();
         let mut source = Source::open(&options)?;
         source.name = "f.csv".to_owned();
-        let column = |&name: &&str| Existing {
+        let column = |&name: &&str| ExistingColumn {
             name: name.to_owned(),
             is_for_numbers: name == "b",
         };
-        let existing: Vec<Existing> = existing.iter().map(column).collect();
+        let existing: Vec<ExistingColumn> = existing.iter().map(column).collect();
         let plan = make(&source, &options, &existing, &|| true)?;
         let mut all = Vec::new();
         let mut rows = plan.rows(&source)?;
@@ -651,7 +659,7 @@ mod tests {
                 file: file.path().display().to_string(),
                 ..ImportOptions::default()
             };
-            let column = |name: &str| Existing { name: name.to_owned(), is_for_numbers: name == "b" };
+            let column = |name: &str| ExistingColumn { name: name.to_owned(), is_for_numbers: name == "b" };
             let existing = if exists { vec![column("a"), column("b")] } else { Vec::new() };
             let planned = Source::open(&options)
                 .and_then(|source| Ok((make(&source, &options, &existing, &|| true)?, source)));

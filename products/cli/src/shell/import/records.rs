@@ -9,7 +9,7 @@ use std::io::BufRead;
 use crate::error::{Error, Result};
 
 /// A record may not be longer: whatever is, has an open quote or no line ends.
-const MOST_RECORD_BYTES: usize = 256 << 20;
+const MAX_RECORD_BYTES: usize = 256 << 20;
 
 /// How fields are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,7 +90,7 @@ enum State {
     /// Behind a quote, which closes the field unless another one follows.
     Closed,
     /// Behind a closed field and blanks.
-    Behind,
+    AfterQuoted,
 }
 
 /// Reads records.
@@ -203,8 +203,8 @@ impl<R: BufRead> Records<R> {
                         record.text.push(byte);
                         State::Quoted
                     }
-                    (State::Closed | State::Behind, b' ' | b'\t') => State::Behind,
-                    (State::Closed | State::Behind, _) => {
+                    (State::Closed | State::AfterQuoted, b' ' | b'\t') => State::AfterQuoted,
+                    (State::Closed | State::AfterQuoted, _) => {
                         let field = record.fields.len().saturating_add(1);
                         return Err(self.quote_error(
                             self.line,
@@ -226,7 +226,7 @@ impl<R: BufRead> Records<R> {
             if ended {
                 return Ok(true);
             }
-            if record.text.len() > MOST_RECORD_BYTES {
+            if record.text.len() > MAX_RECORD_BYTES {
                 let field = record.fields.len().saturating_add(1);
                 return Err(self.quote_error(opened, field, "is longer than 256 MiB"));
             }
@@ -265,7 +265,7 @@ fn count(byte: u8, line: &mut u64, after_return: &mut bool) {
 }
 
 fn end_field(record: &mut Record, format: Format, start: usize, state: State) {
-    let quoted = matches!(state, State::Closed | State::Behind);
+    let quoted = matches!(state, State::Closed | State::AfterQuoted);
     let end = record.text.len();
     let mut field = Field { start, end, quoted };
     if !quoted && !format.keep_blanks {

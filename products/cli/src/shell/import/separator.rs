@@ -16,11 +16,11 @@ const UNUSUAL: [u8; 3] = [b':', b'^', b'~'];
 /// Separates nothing, as no text has it: each line is one value.
 pub const NONE: u8 = 0x1f;
 /// Records that are looked at.
-const MOST_RECORDS: usize = 1_000;
+const MAX_RECORDS: usize = 1_000;
 
 /// What was found out.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Found {
+pub enum Detection {
     /// This is it.
     Certain(u8),
     /// One of these, most likely.
@@ -81,14 +81,14 @@ pub fn said(start: &[u8]) -> Option<u8> {
 /// # Errors
 /// The question.
 pub fn choose(
-    found: Found,
+    found: Detection,
     start: &[u8],
     file: &str,
     tabs: bool,
     notes: &mut Vec<String>,
 ) -> Result<u8> {
     match found {
-        Found::None => {
+        Detection::None => {
             if let Some(separator) = USUAL.iter().find(|byte| start.contains(byte)) {
                 let option = option(*separator);
                 notes.push(format!(
@@ -97,14 +97,14 @@ pub fn choose(
             }
             Ok(NONE)
         }
-        Found::Certain(separator) => {
+        Detection::Certain(separator) => {
             if separator != b',' && !(tabs && separator == b'\t') {
                 let name = name(separator);
                 notes.push(format!("fields are separated by {name}"));
             }
             Ok(separator)
         }
-        Found::Either(candidates) => {
+        Detection::Either(candidates) => {
             let names: Vec<&str> = candidates.iter().map(|s| name(*s)).collect();
             let mut options: Vec<String> = candidates.iter().map(|s| option(*s)).collect();
             let one_column = candidates.len() == 1;
@@ -125,11 +125,17 @@ pub fn choose(
 
 /// Looks at the beginning of a file. `columns` is how many there should be, if that is known, and `is_cut` whether the
 /// file goes on.
-pub fn find(start: &[u8], is_cut: bool, quotes: bool, columns: Option<usize>, tabs: bool) -> Found {
+pub fn find(
+    start: &[u8],
+    is_cut: bool,
+    quotes: bool,
+    columns: Option<usize>,
+    tabs: bool,
+) -> Detection {
     let fit = |separator| fit(start, is_cut, quotes, separator);
     let mut fits: Vec<Fit> = USUAL.into_iter().filter_map(fit).collect();
     if tabs && fits.iter().any(|fit| fit.separator == b'\t') {
-        return Found::Certain(b'\t');
+        return Detection::Certain(b'\t');
     }
     if fits.iter().any(|fit| Some(fit.fields) == columns) {
         fits.retain(|fit| Some(fit.fields) == columns);
@@ -142,7 +148,7 @@ pub fn find(start: &[u8], is_cut: bool, quotes: bool, columns: Option<usize>, ta
             .map(|fit| fit.separator)
             .collect();
         if !perfect.is_empty() && columns != Some(1) {
-            return Found::Either(perfect);
+            return Detection::Either(perfect);
         }
         // The names may have what most rows go without.
         let line = start.split(|byte| matches!(byte, b'\r' | b'\n'));
@@ -150,10 +156,10 @@ pub fn find(start: &[u8], is_cut: bool, quotes: bool, columns: Option<usize>, ta
         let names = USUAL
             .iter()
             .find(|byte| names.is_some_and(|names| names.contains(byte)));
-        return names.map_or(Found::None, |byte| Found::Certain(*byte));
+        return names.map_or(Detection::None, |byte| Detection::Certain(*byte));
     };
     if best.is_like_prose {
-        return Found::Either(vec![best.separator]);
+        return Detection::Either(vec![best.separator]);
     }
     let mut equal: Vec<u8> = fits
         .iter()
@@ -164,8 +170,8 @@ pub fn find(start: &[u8], is_cut: bool, quotes: bool, columns: Option<usize>, ta
         equal.retain(|byte| *byte != b',');
     }
     match equal.as_slice() {
-        [one] => Found::Certain(*one),
-        _ => Found::Either(equal),
+        [one] => Detection::Certain(*one),
+        _ => Detection::Either(equal),
     }
 }
 
@@ -187,7 +193,7 @@ fn fit(start: &[u8], is_cut: bool, quotes: bool, separator: u8) -> Option<Fit> {
     let mut lengths = Vec::new();
     let (mut broken, mut stray_quotes) = (false, 0usize);
     let mut always_blanks = true;
-    while lengths.len() < MOST_RECORDS {
+    while lengths.len() < MAX_RECORDS {
         match records.read(&mut record) {
             Ok(true) if record.is_blank() => {}
             Ok(true) => {
@@ -204,7 +210,7 @@ fn fit(start: &[u8], is_cut: bool, quotes: bool, separator: u8) -> Option<Fit> {
             }
         }
     }
-    if is_cut && lengths.len() > 1 && lengths.len() < MOST_RECORDS {
+    if is_cut && lengths.len() > 1 && lengths.len() < MAX_RECORDS {
         lengths.pop();
     }
     let fields = most_frequent(&lengths);
@@ -254,11 +260,15 @@ pub fn option(separator: u8) -> String {
     }
 }
 
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::Detection as Found;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn found(text: &str, columns: Option<usize>) -> Found {
+    fn found(text: &str, columns: Option<usize>) -> Detection {
         find(text.as_bytes(), false, true, columns, false)
     }
 
@@ -282,23 +292,23 @@ mod tests {
             ("0,\"t;0\"\n1,\"t;1\"\n", b','),
             ("\"a\";\"b\"\n\"1,5\";\"2,5\"\n", b';'),
         ] {
-            assert_eq!(found(text, None), Found::Certain(expected), "{text}");
+            assert_eq!(found(text, None), Detection::Certain(expected), "{text}");
         }
-        assert_eq!(found("word\none\ntwo words\n", None), Found::None);
-        assert_eq!(found("", None), Found::None);
+        assert_eq!(found("word\none\ntwo words\n", None), Detection::None);
+        assert_eq!(found("", None), Detection::None);
     }
 
     /// Protects: a guess where there are two answers.
     #[test]
-    fn doubt_is_said() {
+    fn ambiguity_is_reported() {
         let both = "a,b;c,d\nx,y;z,w\n";
-        assert_eq!(found(both, None), Found::Either(vec![b',', b';']));
-        assert_eq!(found(both, Some(2)), Found::Certain(b';'));
+        assert_eq!(found(both, None), Detection::Either(vec![b',', b';']));
+        assert_eq!(found(both, Some(2)), Detection::Certain(b';'));
         let names = "name\nMuster, Erika\nMeier, Hans\n";
-        assert_eq!(found(names, None), Found::Either(vec![b',']));
-        assert_eq!(found("a:b:c\n1:2:3\n", None), Found::Either(vec![b':']));
-        assert_eq!(found("a:b\n1:2\n", Some(1)), Found::None);
+        assert_eq!(found(names, None), Detection::Either(vec![b',']));
+        assert_eq!(found("a:b:c\n1:2:3\n", None), Detection::Either(vec![b':']));
+        assert_eq!(found("a:b\n1:2\n", Some(1)), Detection::None);
         let tabs = find(b"a,x\tb\n1,y\t2\n", false, true, None, true);
-        assert_eq!(tabs, Found::Certain(b'\t'));
+        assert_eq!(tabs, Detection::Certain(b'\t'));
     }
 }

@@ -9,7 +9,7 @@ use tempfile::NamedTempFile;
 use super::encoding::{Decoder, Encoding};
 use super::options::ImportOptions;
 use crate::error::{Error, Result};
-use crate::transfer::kind::{self, Kind, Wanted};
+use crate::transfer::file_type::{self, ExpectedType, FileType};
 
 /// Bytes that are read at once.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -61,17 +61,18 @@ impl Source {
         };
         let mut file = File::open(&path).map_err(unable())?;
         let bytes = file.metadata().map_err(unable())?.len();
-        let start = kind::start(&mut file).map_err(unable())?;
+        let start = file_type::start(&mut file).map_err(unable())?;
         if start.is_empty() {
             return Err(Error::input(format!("{} is empty", options.file)));
         }
-        let is_told = options.encoding.is_some() || options.separator.is_some();
-        match Kind::of(&start) {
-            Kind::Text => {}
+        let is_explicit = options.encoding.is_some() || options.separator.is_some();
+        match FileType::of(&start) {
+            FileType::Text => {}
             // A table can begin as these do, and the user knows more.
-            Kind::Dump | Kind::ForeignDump(_) | Kind::Json | Kind::Markup if is_told => {}
-            Kind::Unknown if options.encoding.is_some() => {}
-            other => return Err(other.refuse(given, Wanted::Table)),
+            FileType::Dump | FileType::ForeignDump(_) | FileType::Json | FileType::Markup
+                if is_explicit => {}
+            FileType::Unknown if options.encoding.is_some() => {}
+            other => return Err(other.refuse(given, ExpectedType::Table)),
         }
         let (detected, mark) = Encoding::detect(&start);
         let encoding = match options.encoding {

@@ -10,8 +10,8 @@ use ferrolite_cli::interrupt::Interrupts;
 use ferrolite_cli::{Error, Result};
 use ferrolite_node::backup::{Archive, Cluster, History};
 
-use super::chosen::{choices, title};
-use super::{Chosen, describe, failed};
+use super::selector::{choices, title};
+use super::{BackupSelector, describe, failed};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -39,13 +39,13 @@ pub(crate) struct ForgetArgs {
 
 pub(crate) async fn run(args: ForgetArgs) -> Result<()> {
     let mut interrupts = Interrupts::listen();
-    let chosen = Chosen {
+    let selector = BackupSelector {
         cluster: Some(args.cluster),
         history: args.history,
         key: None,
     };
-    let backup = interrupts.or_interrupt(chosen.open(&args.place)).await?;
-    let matching = chosen.matching(&backup)?;
+    let backup = interrupts.or_interrupt(selector.open(&args.place)).await?;
+    let matching = selector.matching(&backup)?;
     let &[archive] = matching.as_slice() else {
         return Err(Error::Input {
             message: format!(

@@ -1,9 +1,9 @@
 //! Commands for backups that nodes make by themselves (`ferrolite serve --backup`). They need no node.
 
-mod chosen;
 pub(crate) mod forget;
-pub(crate) mod moment;
+pub(crate) mod local_time;
 pub(crate) mod restore;
+mod selector;
 pub(crate) mod verify;
 
 use std::io::Read;
@@ -13,7 +13,7 @@ use ferrolite_cli::Error;
 use ferrolite_node::backup::{Archive, Cluster, Span};
 use serde_json::{Value as Json, json};
 
-pub(crate) use self::chosen::Chosen;
+pub(crate) use self::selector::BackupSelector;
 
 /// Reads a cluster's number.
 pub(crate) fn number(text: &str) -> Result<Cluster, String> {
@@ -22,7 +22,7 @@ pub(crate) fn number(text: &str) -> Result<Cluster, String> {
 }
 
 /// Whether this names a backup, and neither an SQLite file nor a node's directory.
-pub(crate) fn is_one(text: &str) -> bool {
+pub(crate) fn is_backup(text: &str) -> bool {
     let path = Path::new(text);
     if let Ok(inside) = path.read_dir() {
         let names = inside.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
@@ -40,7 +40,7 @@ pub(crate) fn is_one(text: &str) -> bool {
 }
 
 /// Why a backup cannot be read.
-pub(crate) fn unread(error: &ferrolite_node::Error) -> Error {
+pub(crate) fn read_error(error: &ferrolite_node::Error) -> Error {
     let advice = "name the file with the key: --key FILE".to_owned();
     Error::Input {
         message: error.to_string(),
@@ -65,8 +65,8 @@ pub(crate) fn describe(spans: &[Span]) -> String {
         let (from, to) = (span.from, span.to);
         format!(
             "  {} to {} (log index {} to {})",
-            moment::local(from.time),
-            moment::local(to.time),
+            local_time::local(from.time),
+            local_time::local(to.time),
             from.index,
             to.index
         )

@@ -14,8 +14,8 @@ use ferrolite_node::backup::{
 };
 use serde_json::json;
 
-use super::chosen::{choices, title};
-use super::{Chosen, describe, failed, is_one, moment, spans_to_json, unread};
+use super::selector::{choices, title};
+use super::{BackupSelector, describe, failed, is_backup, local_time, read_error, spans_to_json};
 
 /// The database with the users of a cluster.
 const USERS: &str = "ferrolite.users";
@@ -47,7 +47,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, short = 'd', value_name = "NAME")]
     database: Option<String>,
     /// As it was after the last transaction before this moment: '2026-12-17 14:03:05', which is local time, or with a zone
-    #[arg(long, value_name = "TIME", value_parser = moment::read)]
+    #[arg(long, value_name = "TIME", value_parser = local_time::read)]
     at: Option<Time>,
     /// As it was after this entry of the log
     #[arg(long, value_name = "INDEX", conflicts_with = "at")]
@@ -65,7 +65,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "NAME", num_args = 0..=1, conflicts_with = "file")]
     into: Option<Option<String>>,
     #[command(flatten)]
-    chosen: Chosen,
+    selector: BackupSelector,
     /// Replace a file, or a database of the cluster, that has the name
     #[arg(long)]
     replace: bool,
@@ -107,7 +107,7 @@ pub(crate) async fn run(args: RestoreArgs) -> Result<()> {
         return Interrupts::listen().or_interrupt(list(&args)).await;
     }
     let is_file = args.file.is_none() && args.into.is_none();
-    if is_file && !is_one(&args.source) && !Path::new(&args.source).is_dir() {
+    if is_file && !is_backup(&args.source) && !Path::new(&args.source).is_dir() {
         let database = args.database.clone().ok_or_else(|| Error::Input {
             message: format!("which database is {} to be?", args.source),
             advice: Some("say its name with --database".to_owned()),
@@ -118,10 +118,10 @@ pub(crate) async fn run(args: RestoreArgs) -> Result<()> {
 }
 
 async fn list(args: &RestoreArgs) -> Result<()> {
-    let backup = args.chosen.open(&args.source).await?;
+    let backup = args.selector.open(&args.source).await?;
     let archives = match backup.catalogue().archives().is_empty() {
         true => Vec::new(),
-        false => args.chosen.matching(&backup)?,
+        false => args.selector.matching(&backup)?,
     };
     if args.format == ReportFormat::Json {
         let all = archives.iter().map(|archive| {
@@ -161,15 +161,15 @@ async fn list(args: &RestoreArgs) -> Result<()> {
 fn clock_step(step: ClockStep) -> String {
     format!(
         "the clock was stepped between {} and {}, near log index {}",
-        moment::local(step.earlier),
-        moment::local(step.later),
+        local_time::local(step.earlier),
+        local_time::local(step.later),
         step.index
     )
 }
 
 /// The history to restore from. Of several, it is the last written one that reaches back to the requested moment, and the choice is reported.
 fn choose<'b>(backup: &'b Backup, args: &RestoreArgs) -> Result<&'b Archive> {
-    let mut histories = args.chosen.of_one_cluster(backup)?;
+    let mut histories = args.selector.of_one_cluster(backup)?;
     let reaches_back = |archive: &&Archive| {
         !matches!(
             archive.plan(args.target(archive)),
@@ -190,7 +190,7 @@ fn choose<'b>(backup: &'b Backup, args: &RestoreArgs) -> Result<&'b Archive> {
 
 /// Where databases go.
 #[derive(Clone, Copy)]
-enum To<'a> {
+enum Destination<'a> {
     /// The only one.
     File(&'a Path),
     /// Each into a file with its name.
@@ -199,7 +199,7 @@ enum To<'a> {
     Cluster(Option<&'a str>),
 }
 
-impl<'a> To<'a> {
+impl<'a> Destination<'a> {
     fn read(args: &'a RestoreArgs) -> Result<Self> {
         let wrong = |message: &str, advice: String| Error::Input {
             message: message.to_owned(),
@@ -234,7 +234,7 @@ impl<'a> To<'a> {
     }
 
     /// A directory for the work: where the files are to be, so that they need not be copied.
-    fn aside(self) -> Result<tempfile::TempDir> {
+    fn staging(self) -> Result<tempfile::TempDir> {
         let above = |path: &Path| match path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent.to_owned(),
             _ => PathBuf::from("."),
@@ -255,8 +255,8 @@ impl<'a> To<'a> {
 }
 
 async fn restore(args: RestoreArgs) -> Result<()> {
-    let to = To::read(&args)?;
-    let backup = args.chosen.open(&args.source).await?;
+    let to = Destination::read(&args)?;
+    let backup = args.selector.open(&args.source).await?;
     let archive = choose(&backup, &args)?;
     let target = args.target(archive);
     let spans_time = |step: &ClockStep| {
@@ -271,8 +271,8 @@ async fn restore(args: RestoreArgs) -> Result<()> {
     }
     // It loses what turns out to be damaged.
     let mut left = archive.clone();
-    let aside = to.aside()?;
-    let tell = &mut |event: Event<'_>| {
+    let staging = to.staging()?;
+    let on_event = &mut |event: Event<'_>| {
         if let Event::Lost(error) = event {
             eprintln!("-- {error}; looking for another way");
             if let Some(object) = error.lost() {
@@ -282,10 +282,10 @@ async fn restore(args: RestoreArgs) -> Result<()> {
     };
     let only = args.database.as_deref();
     let rebuilt = backup
-        .restore_history(archive, only, target, aside.path(), tell)
+        .restore_history(archive, only, target, staging.path(), on_event)
         .await;
     let rebuilt = rebuilt.map_err(|error| match error.is_full() {
-        true => full(to, aside.path(), &error),
+        true => full(to, staging.path(), &error),
         false => refused(&left, &error),
     })?;
     let wanted = rebuilt.databases.iter();
@@ -302,16 +302,16 @@ async fn restore(args: RestoreArgs) -> Result<()> {
         Ok::<_, Error>(())
     };
     let mut files = Vec::new();
-    if let To::Directory(directory) = to {
+    if let Destination::Directory(directory) = to {
         files = targets(&rebuilt, &wanted, directory, args.replace)?;
     }
     let mut files = files.iter();
     for found in wanted {
-        println!("{}", said(found, &rebuilt));
+        println!("{}", describe_restored(found, &rebuilt));
         match to {
-            To::File(file) => put(found, file)?,
-            To::Directory(_) => files.next().map_or(Ok(()), |file| put(found, file))?,
-            To::Cluster(name) => {
+            Destination::File(file) => put(found, file)?,
+            Destination::Directory(_) => files.next().map_or(Ok(()), |file| put(found, file))?,
+            Destination::Cluster(name) => {
                 let file = rebuilt.file(&found.name).map_err(failed)?;
                 let import = args.import(file, name.unwrap_or(&found.name).to_owned());
                 import::run_as(&format!("{} restored", found.name), import).await?;
@@ -348,11 +348,11 @@ fn targets(
 }
 
 /// Says which disk it is that is full.
-fn full(to: To<'_>, aside: &Path, error: &ferrolite_node::Error) -> Error {
-    let place = aside.parent().unwrap_or(aside).display();
+fn full(to: Destination<'_>, staging: &Path, error: &ferrolite_node::Error) -> Error {
+    let place = staging.parent().unwrap_or(staging).display();
     let elsewhere = match to {
-        To::Cluster(_) => "name a directory with more of it in the variable TMPDIR",
-        To::File(_) | To::Directory(_) => "name a place with more of it",
+        Destination::Cluster(_) => "name a directory with more of it in the variable TMPDIR",
+        Destination::File(_) | Destination::Directory(_) => "name a place with more of it",
     };
     Error::Input {
         message: format!("there is not enough room in {place}: {error}"),
@@ -365,7 +365,7 @@ fn full(to: To<'_>, aside: &Path, error: &ferrolite_node::Error) -> Error {
 /// Why it cannot be restored, and what can be.
 fn refused(left: &Archive, error: &ferrolite_node::Error) -> Error {
     if error.is_locked() {
-        return unread(error);
+        return read_error(error);
     }
     if let ferrolite_node::Error::BackupConflict(conflict) = error {
         return Error::Input {
@@ -405,16 +405,16 @@ fn unknown(database: Option<&str>, rebuilt: &Rebuilt) -> Error {
 }
 
 /// Which transaction it is that the database ends with.
-fn said(found: &Database, rebuilt: &Rebuilt) -> String {
+fn describe_restored(found: &Database, rebuilt: &Rebuilt) -> String {
     let name = &found.name;
     match (found.commit, rebuilt.last) {
         (Some((index, time)), _) => format!(
             "{name} as it was after the transaction of {} (log index {index})",
-            moment::local(time)
+            local_time::local(time)
         ),
         (None, Some((index, time))) => format!(
             "{name} as it was at {} (log index {index}); it had not changed for a while",
-            moment::local(time)
+            local_time::local(time)
         ),
         (None, None) => format!("{name} as the last snapshot has it"),
     }

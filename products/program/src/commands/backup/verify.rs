@@ -9,9 +9,9 @@ use ferrolite_cli::report::ReportFormat;
 use ferrolite_node::backup::{Archive, Backup, Checked, Event};
 use serde_json::{Value as Json, json};
 
-use super::chosen::title;
-use super::{Chosen, describe, failed, spans_to_json, unread};
-use crate::commands::inspect::CANNOT_LOOK;
+use super::selector::title;
+use super::{BackupSelector, describe, failed, read_error, spans_to_json};
+use crate::commands::inspect::EXIT_UNREADABLE;
 
 /// The result for one history.
 struct Report {
@@ -20,26 +20,34 @@ struct Report {
 }
 
 /// Reads every object of every selected cluster and history, and reports what can be restored.
-pub(crate) async fn verify(place: &str, chosen: &Chosen, format: ReportFormat) -> ExitCode {
-    let status = verify_all(place, chosen, format).await;
+pub(crate) async fn verify(
+    place: &str,
+    selector: &BackupSelector,
+    format: ReportFormat,
+) -> ExitCode {
+    let status = verify_all(place, selector, format).await;
     ExitCode::from(status.unwrap_or_else(|error| {
         eprintln!("{}", error.report());
-        CANNOT_LOOK
+        EXIT_UNREADABLE
     }))
 }
 
-async fn verify_all(place: &str, chosen: &Chosen, format: ReportFormat) -> Result<u8, Error> {
-    let backup = chosen.open(place).await?;
+async fn verify_all(
+    place: &str,
+    selector: &BackupSelector,
+    format: ReportFormat,
+) -> Result<u8, Error> {
+    let backup = selector.open(place).await?;
     let mut status = 0;
     let mut reports = Vec::new();
-    for archive in chosen.matching(&backup)? {
+    for archive in selector.matching(&backup)? {
         let title = title(&backup, archive);
         // Another cluster may have another key, which does not prevent checking the rest.
         let report = match check(&backup, archive).await {
             Ok(report) => report,
             Err(error) => {
                 eprintln!("cannot verify {title}\n{}", error.report());
-                status = CANNOT_LOOK;
+                status = EXIT_UNREADABLE;
                 continue;
             }
         };
@@ -70,7 +78,7 @@ async fn check(backup: &Backup, archive: &Archive) -> Result<Report, Error> {
         }
     };
     let checked = backup.check_history(archive, &mut tell).await;
-    let checked = checked.map_err(|error| unread(&error))?;
+    let checked = checked.map_err(|error| read_error(&error))?;
     damage.extend(checked.archive.troubles().iter().map(ToString::to_string));
     damage.extend(checked.conflicts.iter().map(ToString::to_string));
     Ok(Report { checked, damage })

@@ -13,15 +13,15 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(crate) struct Patience {
+pub(crate) struct ReusableTimeout {
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 /// What was waited for did not come in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct OutOfPatience;
+pub(crate) struct Elapsed;
 
-impl Patience {
+impl ReusableTimeout {
     /// Waits for `future`, for `limit` at most.
     ///
     /// # Errors
@@ -30,7 +30,7 @@ impl Patience {
         &mut self,
         limit: Duration,
         future: impl Future<Output = T>,
-    ) -> Result<T, OutOfPatience> {
+    ) -> Result<T, Elapsed> {
         let mut future = pin!(future);
         let mut ends = None;
         poll_fn(|context| {
@@ -46,7 +46,7 @@ impl Patience {
             }
             while timer.as_mut().poll(context).is_ready() {
                 if ends <= Instant::now() {
-                    return Poll::Ready(Err(OutOfPatience));
+                    return Poll::Ready(Err(Elapsed));
                 }
                 timer.as_mut().reset(ends);
             }
@@ -67,7 +67,7 @@ mod tests {
     /// Protects: however the waits before it went, and however long they were to be, each wait lasts as long as it says.
     #[tokio::test(start_paused = true)]
     async fn each_wait_has_its_own_limit() {
-        let mut patience = Patience::default();
+        let mut timeout = ReusableTimeout::default();
         for (limit, answer) in [
             (9, 2),
             (9, 5),
@@ -79,16 +79,13 @@ mod tests {
             (7, 9),
         ] {
             let begun = Instant::now();
-            let answered = patience.wait(limit * SECOND, sleep(answer * SECOND)).await;
+            let answered = timeout.wait(limit * SECOND, sleep(answer * SECOND)).await;
             assert_eq!(answered.is_ok(), answer < limit);
             // The runtime's timers go by milliseconds.
             let late = begun.elapsed().abs_diff(limit.min(answer) * SECOND);
             assert!(late < Duration::from_millis(3), "{late:?} for {limit}");
         }
-        assert_eq!(patience.wait(SECOND, async { 7 }).await, Ok(7));
-        assert_eq!(
-            patience.wait(SECOND, pending::<()>()).await,
-            Err(OutOfPatience)
-        );
+        assert_eq!(timeout.wait(SECOND, async { 7 }).await, Ok(7));
+        assert_eq!(timeout.wait(SECOND, pending::<()>()).await, Err(Elapsed));
     }
 }

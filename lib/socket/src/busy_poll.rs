@@ -4,25 +4,25 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Somebody who looks out.
-pub(crate) struct Lookout;
+pub(crate) struct BusyPollPermit;
 
-static LOOKOUTS: AtomicUsize = AtomicUsize::new(0);
-static MOST_LOOKOUTS: LazyLock<usize> = LazyLock::new(|| {
+static POLLERS: AtomicUsize = AtomicUsize::new(0);
+static MAX_POLLERS: LazyLock<usize> = LazyLock::new(|| {
     let processors = std::thread::available_parallelism();
     (processors.map_or(1, usize::from) / 2).max(1)
 });
 
-impl Lookout {
+impl BusyPollPermit {
     pub(crate) fn begin() -> Option<Self> {
         let relaxed = Ordering::Relaxed;
-        let one_more = |others: usize| (others < *MOST_LOOKOUTS).then_some(others + 1);
-        let begun = LOOKOUTS.fetch_update(relaxed, relaxed, one_more);
+        let one_more = |others: usize| (others < *MAX_POLLERS).then_some(others + 1);
+        let begun = POLLERS.fetch_update(relaxed, relaxed, one_more);
         begun.ok().map(|_| Self)
     }
 }
 
-impl Drop for Lookout {
+impl Drop for BusyPollPermit {
     fn drop(&mut self) {
-        LOOKOUTS.fetch_sub(1, Ordering::Relaxed);
+        POLLERS.fetch_sub(1, Ordering::Relaxed);
     }
 }

@@ -6,11 +6,11 @@ use clap::Args;
 use ferrolite_cli::Error;
 use ferrolite_node::backup::{Archive, Backup, Cluster, Config, History};
 
-use super::{failed, moment, number};
+use super::{failed, local_time, number};
 
 /// Which backup in a location is meant.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Chosen {
+pub(crate) struct BackupSelector {
     /// The cluster, if the location has backups of several
     #[arg(long, value_name = "NUMBER", value_parser = number)]
     pub(super) cluster: Option<Cluster>,
@@ -22,7 +22,7 @@ pub(crate) struct Chosen {
     pub(super) key: Option<PathBuf>,
 }
 
-impl Chosen {
+impl BackupSelector {
     pub(crate) async fn open(&self, place: &str) -> Result<Backup, Error> {
         let mut config = Config::read(place).map_err(failed)?;
         if self.key.is_some() {
@@ -98,7 +98,7 @@ pub(super) fn choices(backup: &Backup, archives: &[&Archive]) -> String {
             "  --cluster {}{}  (last write {})",
             archive.cluster(),
             history.unwrap_or_default(),
-            moment::local(archive.latest())
+            local_time::local(archive.latest())
         )
     });
     lines.collect::<Vec<_>>().join("\n")

@@ -16,18 +16,18 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::servers::{Access, Servers};
 
 /// How long the nodes have to answer, whatever they are asked.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// So long the nodes are asked again if none of them leads: they may be electing one.
-const ELECTION: Duration = Duration::from_millis(1000);
-const PAUSE: Duration = Duration::from_millis(100);
+const ELECTION_WAIT: Duration = Duration::from_millis(1000);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A node that knows how to tell its state does so within this, and as many of its other answers as there are.
-const STATE: (Duration, u32) = (Duration::from_millis(300), 5);
+const STATUS_TIMEOUT: (Duration, u32) = (Duration::from_millis(300), 5);
 /// Who waits for a cluster is told after this why.
-const SILENCE: Duration = Duration::from_secs(1);
+const NOTICE_DELAY: Duration = Duration::from_secs(1);
 
 /// What a node answered.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Heard {
+pub(crate) struct NodeReport {
     pub(crate) round_trip: Duration,
     /// Who leads, by this node's word.
     pub(crate) leader: Option<Leader>,
@@ -39,15 +39,15 @@ pub(crate) struct Heard {
 
 /// One node, and what became of asking it.
 #[derive(Debug, Clone)]
-pub(crate) struct Answer {
+pub(crate) struct NodeProbe {
     /// Where it was found, or expected.
     pub(crate) address: String,
     /// Its entry in the list of the members, if it is in one.
     pub(crate) member: Option<NodeInfo>,
-    pub(crate) result: Result<Heard, String>,
+    pub(crate) result: Result<NodeReport, String>,
 }
 
-impl Answer {
+impl NodeProbe {
     /// The node's number, from whoever tells it.
     pub(crate) fn id(&self) -> Option<u64> {
         let known = self.member.as_ref().map(|member| member.id);
@@ -55,7 +55,7 @@ impl Answer {
     }
 }
 
-impl Heard {
+impl NodeReport {
     /// The number that the node has by its own word.
     fn id(&self) -> Option<u64> {
         self.state.as_ref()?.get("id")?.as_u64()
@@ -77,70 +77,71 @@ impl Heard {
 }
 
 /// The number that a node has by its own word.
-fn own_id(result: &Result<Heard, String>) -> Option<u64> {
+fn own_id(result: &Result<NodeReport, String>) -> Option<u64> {
     result.as_ref().ok()?.id()
 }
 
 /// What all nodes say together.
 #[derive(Debug, Clone)]
-pub(crate) struct Survey {
+pub(crate) struct ClusterProbe {
     /// The node that says of itself that it leads, and that most others name.
     pub(crate) leader: Option<Leader>,
     /// By their numbers; those without one come last.
-    pub(crate) answers: Vec<Answer>,
+    pub(crate) answers: Vec<NodeProbe>,
 }
 
 /// Asks all nodes, and for a moment again if none of them leads. It takes less than two seconds.
 ///
 /// # Errors
 /// When it is not clear who asks.
-pub(crate) async fn take(servers: &Servers, wants_state: bool) -> crate::Result<Survey> {
+pub(crate) async fn run(servers: &Servers, wants_state: bool) -> crate::Result<ClusterProbe> {
     let builder = servers.access.builder()?;
     let started = Instant::now();
-    let end = started + PATIENCE;
+    let end = started + PROBE_TIMEOUT;
     loop {
-        let survey = conclude(ask_all(&builder, &servers.addresses, wants_state, end).await);
-        if survey.leader.is_some() || started.elapsed() > ELECTION {
-            return Ok(survey);
+        let probe = merge_reports(probe_all(&builder, &servers.addresses, wants_state, end).await);
+        if probe.leader.is_some() || started.elapsed() > ELECTION_WAIT {
+            return Ok(probe);
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
 /// For who waits until there is a leader: tells after a second why that takes so long, and then nothing more.
-pub(crate) async fn say_who_is_silent(addresses: &[String], access: &Access) -> Infallible {
-    sleep(SILENCE).await;
+pub(crate) async fn report_unreachable_nodes(addresses: &[String], access: &Access) -> Infallible {
+    sleep(NOTICE_DELAY).await;
     if let Ok(builder) = access.builder() {
-        let heard = ask_all(&builder, addresses, false, Instant::now() + SILENCE).await;
+        let reported = probe_all(&builder, addresses, false, Instant::now() + NOTICE_DELAY).await;
         eprintln!(
             "-- {}; trying for 20 s, Ctrl-C ends",
-            why_nobody_leads(&heard)
+            no_leader_reason(&reported)
         );
     }
     std::future::pending().await
 }
 
-fn why_nobody_leads(heard: &BTreeMap<String, Result<Heard, String>>) -> String {
+fn no_leader_reason(reported: &BTreeMap<String, Result<NodeReport, String>>) -> String {
     let mut told: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (address, result) in heard {
-        let says = result.as_ref().err().map_or("runs", String::as_str);
-        told.entry(says).or_default().push(address);
+    for (address, result) in reported {
+        let node_report = result.as_ref().err().map_or("runs", String::as_str);
+        told.entry(node_report).or_default().push(address);
     }
     let told = told.into_iter();
-    let told = told.map(|(says, addresses)| format!("{}: {says}", addresses.join(", ")));
+    let told =
+        told.map(|(node_report, addresses)| format!("{}: {node_report}", addresses.join(", ")));
     let told = told.collect::<Vec<_>>().join("; ");
-    match heard.values().any(Result::is_ok) {
+    match reported.values().any(Result::is_ok) {
         true => format!("no node leads yet ({told})"),
         false => format!("no node answers ({told})"),
     }
 }
 
-async fn ask_all(
+async fn probe_all(
     builder: &Builder,
     servers: &[String],
     wants_state: bool,
     end: Instant,
-) -> BTreeMap<String, Result<Heard, String>> {
+) -> BTreeMap<String, Result<NodeReport, String>> {
     let mut asked: BTreeSet<String> = servers.iter().cloned().collect();
     let mut asking = JoinSet::new();
     for address in &asked {
@@ -151,7 +152,10 @@ async fn ask_all(
         let Ok((address, result)) = joined else {
             continue;
         };
-        for member in result.iter().flat_map(|heard: &Heard| &heard.members) {
+        for member in result
+            .iter()
+            .flat_map(|reported: &NodeReport| &reported.members)
+        {
             if asked.insert(member.address.clone()) {
                 asking.spawn(ask(
                     builder.clone(),
@@ -171,7 +175,7 @@ async fn ask(
     address: String,
     wants_state: bool,
     end: Instant,
-) -> (String, Result<Heard, String>) {
+) -> (String, Result<NodeReport, String>) {
     let started = Instant::now();
     let greeting = async {
         let mut node = builder.node(&address).await?;
@@ -180,33 +184,36 @@ async fn ask(
     };
     let (mut node, leader) = match timeout_at(end, greeting).await {
         Ok(Ok(greeted)) => greeted,
-        Ok(Err(error)) => return (address, Err(in_short(&error))),
+        Ok(Err(error)) => return (address, Err(short_reason(&error))),
         Err(_) => return (address, Err("no answer".to_owned())),
     };
     let round_trip = started.elapsed();
-    let mut heard = Heard {
+    let mut reported = NodeReport {
         round_trip,
         leader,
-        ..Heard::default()
+        ..NodeReport::default()
     };
     // A leader without a quorum does not answer this; that it has answered the first is enough.
     let members = timeout_at(end, node.cluster()).await;
     let is_in_order = members.is_ok();
-    heard.members = members.ok().and_then(Result::ok).unwrap_or_default();
-    let is_member = heard.members.iter().any(|member| member.address == address);
+    reported.members = members.ok().and_then(Result::ok).unwrap_or_default();
+    let is_member = reported
+        .members
+        .iter()
+        .any(|member| member.address == address);
     if is_in_order && (wants_state || !is_member) {
         // Nor does a dqlite node answer this.
-        let (least, times) = STATE;
-        let patience = round_trip.saturating_mul(times).max(least);
-        let state = timeout_at(end.min(Instant::now() + patience), node.status()).await;
+        let (least, times) = STATUS_TIMEOUT;
+        let time_limit = round_trip.saturating_mul(times).max(least);
+        let state = timeout_at(end.min(Instant::now() + time_limit), node.status()).await;
         let text = state.ok().and_then(Result::ok);
-        heard.state = text.and_then(|text| serde_json::from_str(&text).ok());
+        reported.state = text.and_then(|text| serde_json::from_str(&text).ok());
     }
-    (address, Ok(heard))
+    (address, Ok(reported))
 }
 
 /// Why a node does not answer, for a line in which its address stands already. The error's code would not help.
-fn in_short(error: &ferrolite_client::Error) -> String {
+fn short_reason(error: &ferrolite_client::Error) -> String {
     let reason = reason(error);
     let (words, code) = reason.rsplit_once(" [").unwrap_or((&reason, ""));
     let words = if code.ends_with(")]") { words } else { &reason };
@@ -227,34 +234,34 @@ fn reason(error: &ferrolite_client::Error) -> String {
 }
 
 /// Puts together what was heard.
-fn conclude(heard: BTreeMap<String, Result<Heard, String>>) -> Survey {
+fn merge_reports(reported: BTreeMap<String, Result<NodeReport, String>>) -> ClusterProbe {
     let all = || {
-        heard
+        reported
             .iter()
             .filter_map(|(address, result)| Some((address, result.as_ref().ok()?)))
     };
     let followers = |leader: &Leader| {
         all()
-            .filter(|(_, heard)| heard.leader.as_ref() == Some(leader))
+            .filter(|(_, reported)| reported.leader.as_ref() == Some(leader))
             .count()
     };
     let leader = all()
-        .filter(|(address, heard)| heard.leads(address))
-        .filter_map(|(_, heard)| heard.leader.as_ref())
+        .filter(|(address, reported)| reported.leads(address))
+        .filter_map(|(_, reported)| reported.leader.as_ref())
         .max_by_key(|leader| followers(leader))
         .cloned();
     let from_leader = leader
         .as_ref()
-        .and_then(|leader| heard.get(&leader.address)?.as_ref().ok())
-        .map(|heard| heard.members.clone())
+        .and_then(|leader| reported.get(&leader.address)?.as_ref().ok())
+        .map(|reported| reported.members.clone())
         .filter(|members| !members.is_empty());
     let mut members: BTreeMap<u64, NodeInfo> = BTreeMap::new();
     match from_leader {
         Some(known) => members.extend(known.into_iter().map(|member| (member.id, member))),
         // Nobody knows better than the others; where they differ, a node's own word on itself counts.
         None => {
-            for (address, heard) in all() {
-                for member in &heard.members {
+            for (address, reported) in all() {
+                for member in &reported.members {
                     if member.address == *address || !members.contains_key(&member.id) {
                         members.insert(member.id, member.clone());
                     }
@@ -262,8 +269,8 @@ fn conclude(heard: BTreeMap<String, Result<Heard, String>>) -> Survey {
             }
         }
     }
-    let mut rest = heard;
-    let mut answers: Vec<Answer> = members
+    let mut rest = reported;
+    let mut answers: Vec<NodeProbe> = members
         .into_values()
         .map(|member| {
             let expected = rest.remove(&member.address);
@@ -275,26 +282,30 @@ fn conclude(heard: BTreeMap<String, Result<Heard, String>>) -> Survey {
                     .map(|(address, _)| address.clone()),
             };
             if moved.is_none() {
-                rest.retain(|_, result| !result.as_ref().is_ok_and(|heard| heard.is_of(&member)));
+                rest.retain(|_, result| {
+                    !result
+                        .as_ref()
+                        .is_ok_and(|reported| reported.is_of(&member))
+                });
             }
             let found = moved.and_then(|address| rest.remove_entry(&address));
             let (address, result) = found.unwrap_or_else(|| {
                 let result = expected.unwrap_or_else(|| Err("it was not asked".to_owned()));
                 (member.address.clone(), result)
             });
-            Answer {
+            NodeProbe {
                 address,
                 member: Some(member),
                 result,
             }
         })
         .collect();
-    answers.extend(rest.into_iter().map(|(address, result)| Answer {
+    answers.extend(rest.into_iter().map(|(address, result)| NodeProbe {
         address,
         member: None,
         result,
     }));
-    Survey { leader, answers }
+    ClusterProbe { leader, answers }
 }
 
 #[cfg(test)]
@@ -312,21 +323,24 @@ mod tests {
         addresses.iter().map(member).collect()
     }
 
-    fn says(leader: Option<(u64, &str)>, known: &[(u64, &str)]) -> Result<Heard, String> {
-        Ok(Heard {
+    fn node_report(
+        leader: Option<(u64, &str)>,
+        known: &[(u64, &str)],
+    ) -> Result<NodeReport, String> {
+        Ok(NodeReport {
             leader: leader.map(|(id, address)| Leader {
                 id,
                 address: address.to_owned(),
             }),
             members: members(known),
-            ..Heard::default()
+            ..NodeReport::default()
         })
     }
 
-    fn survey(heard: Vec<(&str, Result<Heard, String>)>) -> Survey {
-        let heard = heard.into_iter();
-        conclude(
-            heard
+    fn probe(reported: Vec<(&str, Result<NodeReport, String>)>) -> ClusterProbe {
+        let reported = reported.into_iter();
+        merge_reports(
+            reported
                 .map(|(address, result)| (address.to_owned(), result))
                 .collect(),
         )
@@ -337,14 +351,14 @@ mod tests {
     #[test]
     fn without_a_leader() {
         let known = [(1, "a"), (2, "b"), (3, "c")];
-        let found = survey(vec![
-            ("a", says(None, &known)),
+        let found = probe(vec![
+            ("a", node_report(None, &known)),
             ("b", Err("refused".to_owned())),
-            ("c", says(Some((2, "b")), &known)),
+            ("c", node_report(Some((2, "b")), &known)),
             ("d", Err("refused".to_owned())),
         ]);
         assert_eq!(found.leader, None, "b does not say so itself");
-        let ids: Vec<_> = found.answers.iter().map(Answer::id).collect();
+        let ids: Vec<_> = found.answers.iter().map(NodeProbe::id).collect();
         assert_eq!(ids, [Some(1), Some(2), Some(3), None]);
         assert_eq!(found.answers[3].address, "d");
     }
@@ -352,12 +366,12 @@ mod tests {
     /// Protects: nodes that have moved are found by what they say of themselves.
     #[test]
     fn members_elsewhere() {
-        let mut moved = says(None, &[(1, "a"), (2, "b")]);
-        if let Ok(heard) = &mut moved {
-            heard.state = Some(serde_json::json!({ "id": 1 }));
+        let mut moved = node_report(None, &[(1, "a"), (2, "b")]);
+        if let Ok(reported) = &mut moved {
+            reported.state = Some(serde_json::json!({ "id": 1 }));
         }
         let refused = || Err("refused".to_owned());
-        let found = survey(vec![("a", refused()), ("b", refused()), ("c", moved)]);
+        let found = probe(vec![("a", refused()), ("b", refused()), ("c", moved)]);
         let addresses: Vec<_> = found.answers.iter().map(|a| a.address.as_str()).collect();
         assert_eq!(addresses, ["c", "b"]);
     }
@@ -367,14 +381,14 @@ mod tests {
     fn a_node_by_another_name() {
         let known = [(1, "a"), (2, "b")];
         let asked_itself = || {
-            let mut heard = says(Some((1, "a")), &known);
-            if let Ok(heard) = &mut heard {
-                heard.state = Some(serde_json::json!({ "id": 1 }));
+            let mut reported = node_report(Some((1, "a")), &known);
+            if let Ok(reported) = &mut reported {
+                reported.state = Some(serde_json::json!({ "id": 1 }));
             }
-            heard
+            reported
         };
-        let leads = || says(Some((1, "a")), &known);
-        let found = survey(vec![
+        let leads = || node_report(Some((1, "a")), &known);
+        let found = probe(vec![
             ("a", leads()),
             ("b", leads()),
             ("unix:a", asked_itself()),
@@ -383,7 +397,7 @@ mod tests {
         assert_eq!(addresses, ["a", "b"]);
 
         let refused = || Err("refused".to_owned());
-        let found = survey(vec![
+        let found = probe(vec![
             ("a", refused()),
             ("b", refused()),
             ("unix:a", asked_itself()),
@@ -399,10 +413,10 @@ mod tests {
     fn the_leader_that_others_follow() {
         let old = [(1, "a"), (2, "b"), (3, "c")];
         let new = [(2, "b"), (3, "c"), (4, "d")];
-        let found = survey(vec![
-            ("a", says(Some((1, "a")), &old)),
-            ("b", says(Some((2, "b")), &new)),
-            ("c", says(Some((2, "b")), &old)),
+        let found = probe(vec![
+            ("a", node_report(Some((1, "a")), &old)),
+            ("b", node_report(Some((2, "b")), &new)),
+            ("c", node_report(Some((2, "b")), &old)),
         ]);
         assert_eq!(found.leader.unwrap().id, 2);
         let addresses: Vec<_> = found.answers.iter().map(|a| a.address.as_str()).collect();
@@ -414,16 +428,16 @@ mod tests {
     #[test]
     fn silence_has_a_reason() {
         let refused = || Err("Connection refused".to_owned());
-        let heard = |answers: Vec<(&str, Result<Heard, String>)>| {
+        let reported = |answers: Vec<(&str, Result<NodeReport, String>)>| {
             let answers = answers.into_iter();
-            why_nobody_leads(&answers.map(|(a, result)| (a.to_owned(), result)).collect())
+            no_leader_reason(&answers.map(|(a, result)| (a.to_owned(), result)).collect())
         };
         assert_eq!(
-            heard(vec![("a:1", refused()), ("b:1", refused())]),
+            reported(vec![("a:1", refused()), ("b:1", refused())]),
             "no node answers (a:1, b:1: Connection refused)"
         );
         assert_eq!(
-            heard(vec![("a:1", says(None, &[])), ("b:1", refused())]),
+            reported(vec![("a:1", node_report(None, &[])), ("b:1", refused())]),
             "no node leads yet (b:1: Connection refused; a:1: runs)"
         );
     }

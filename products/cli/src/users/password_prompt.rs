@@ -37,7 +37,7 @@ pub(crate) fn read_hidden(prompt: &str) -> Result<String> {
         input.lock().read_line(&mut line).map_err(failed)?;
         return Ok(line.trim_end_matches(['\r', '\n']).to_owned());
     }
-    let hidden = Hidden::begin().map_err(|error| failed(error.into()))?;
+    let hidden = HiddenInput::begin().map_err(|error| failed(error.into()))?;
     let mut said = io::stderr();
     write!(said, "{prompt}").map_err(failed)?;
     let typed = take_line(input.lock().bytes());
@@ -47,9 +47,9 @@ pub(crate) fn read_hidden(prompt: &str) -> Result<String> {
 }
 
 /// The terminal shows nothing of what is typed, and leaves all keys to who reads. Otherwise Ctrl-C could end the program while it is so.
-struct Hidden(Termios);
+struct HiddenInput(Termios);
 
-impl Hidden {
+impl HiddenInput {
     fn begin() -> rustix::io::Result<Self> {
         let before = tcgetattr(io::stdin())?;
         let mut hiding = before.clone();
@@ -64,7 +64,7 @@ impl Hidden {
     }
 }
 
-impl Drop for Hidden {
+impl Drop for HiddenInput {
     fn drop(&mut self) {
         // If that fails the terminal is gone.
         let _ended = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);

@@ -5,32 +5,32 @@ use std::io::{self, BufRead, ErrorKind, IoSlice, Write};
 use bytes::BufMut;
 use rustls::{Connection, Error};
 
-use crate::line::Line;
+use crate::raw::RawSocket;
 
 /// So much is encrypted before the socket has to take it.
-const AT_ONCE_BYTES: usize = 64 << 10;
+const MAX_WRITE_BYTES: usize = 64 << 10;
 /// Memory for encrypted bytes that is kept for the next ones.
-const KEPT_BYTES: usize = 4 << 10;
+const RETAINED_BYTES: usize = 4 << 10;
 
 #[derive(Debug)]
-pub(crate) struct Secure {
+pub(crate) struct TlsState {
     pub(crate) connection: Connection,
     /// Encrypted for the other side, of which so much was sent.
-    sealed: Vec<u8>,
+    ciphertext: Vec<u8>,
     sent: usize,
     /// Nothing more comes: the other side has ended the connection, or has broken it.
-    over: Option<Result<(), Error>>,
+    closed: Option<Result<(), Error>>,
 }
 
-impl Secure {
+impl TlsState {
     pub(crate) fn new(mut connection: Connection) -> Self {
         // What is written is bounded here.
         connection.set_buffer_limit(None);
         Self {
             connection,
-            sealed: Vec::new(),
+            ciphertext: Vec::new(),
             sent: 0,
-            over: None,
+            closed: None,
         }
     }
 
@@ -38,11 +38,11 @@ impl Secure {
     pub(crate) fn receive(
         &mut self,
         into: &mut impl BufMut,
-        line: &mut Line<'_>,
+        raw: &mut RawSocket<'_>,
     ) -> io::Result<usize> {
         loop {
             let len = self.take(into)?;
-            if len > 0 || !self.hear(line)? {
+            if len > 0 || !self.read_records(raw)? {
                 return Ok(len);
             }
         }
@@ -78,25 +78,25 @@ impl Secure {
     }
 
     /// Reads once from the socket, and answers what TLS itself has to answer. Says whether there can be more.
-    pub(crate) fn hear(&mut self, line: &mut Line<'_>) -> io::Result<bool> {
-        match &self.over {
+    pub(crate) fn read_records(&mut self, raw: &mut RawSocket<'_>) -> io::Result<bool> {
+        match &self.closed {
             None => {}
             Some(Ok(())) => return Ok(false),
             Some(Err(error)) => return Err(broken(error)),
         }
-        if self.connection.read_tls(line)? == 0 {
-            self.over = Some(Ok(()));
+        if self.connection.read_tls(raw)? == 0 {
+            self.closed = Some(Ok(()));
             return Ok(false);
         }
-        let heard = self.connection.process_new_packets();
+        let processed = self.connection.process_new_packets();
         // Also an alert that says what is wrong. What cannot be sent now goes with the next write, which also shows why.
-        drop(self.flush(line));
-        match heard {
+        drop(self.flush(raw));
+        match processed {
             Ok(_) => Ok(true),
             Err(error) => {
-                let told = broken(&error);
-                self.over = Some(Err(error));
-                Err(told)
+                let reported = broken(&error);
+                self.closed = Some(Err(error));
+                Err(reported)
             }
         }
     }
@@ -105,13 +105,13 @@ impl Secure {
     pub(crate) fn write(
         &mut self,
         pieces: &[IoSlice<'_>],
-        line: &mut Line<'_>,
+        raw: &mut RawSocket<'_>,
     ) -> io::Result<usize> {
-        self.flush(line)?;
-        let mut room = AT_ONCE_BYTES;
+        self.flush(raw)?;
+        let mut capacity = MAX_WRITE_BYTES;
         let mut cut = |piece: &IoSlice<'_>| {
-            let len = piece.len().min(room);
-            room -= len;
+            let len = piece.len().min(capacity);
+            capacity -= len;
             len
         };
         let written = match pieces {
@@ -126,19 +126,19 @@ impl Secure {
                 self.connection.writer().write_vectored(&cut)?
             }
         };
-        match self.flush(line) {
+        match self.flush(raw) {
             Err(error) if error.kind() != ErrorKind::WouldBlock => Err(error),
             _ => Ok(written),
         }
     }
 
     /// Sends what is encrypted.
-    pub(crate) fn flush(&mut self, line: &mut Line<'_>) -> io::Result<()> {
+    pub(crate) fn flush(&mut self, raw: &mut RawSocket<'_>) -> io::Result<()> {
         while self.connection.wants_write() {
-            self.connection.write_tls(&mut self.sealed)?;
+            self.connection.write_tls(&mut self.ciphertext)?;
         }
-        while let Some(left @ [_, ..]) = self.sealed.get(self.sent..) {
-            match line.write(left) {
+        while let Some(left @ [_, ..]) = self.ciphertext.get(self.sent..) {
+            match raw.write(left) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(len) => self.sent += len,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -146,20 +146,20 @@ impl Secure {
             }
         }
         self.sent = 0;
-        self.sealed.clear();
-        self.sealed.shrink_to(KEPT_BYTES);
+        self.ciphertext.clear();
+        self.ciphertext.shrink_to(RETAINED_BYTES);
         Ok(())
     }
 
     /// Gives memory back after the handshake, whose messages are larger than most that follow.
-    pub(crate) fn rest(&mut self) {
-        self.sealed = Vec::new();
+    pub(crate) fn release_buffer(&mut self) {
+        self.ciphertext = Vec::new();
     }
 
     /// Says that nothing more will be sent.
-    pub(crate) fn close(&mut self, line: &mut Line<'_>) -> io::Result<()> {
+    pub(crate) fn close(&mut self, raw: &mut RawSocket<'_>) -> io::Result<()> {
         self.connection.send_close_notify();
-        self.flush(line)
+        self.flush(raw)
     }
 }
 

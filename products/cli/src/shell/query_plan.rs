@@ -5,7 +5,7 @@ use ferrolite_wire::Value;
 use crate::sql::lexer::tokens;
 
 /// Whether a statement asks for a plan.
-pub(super) fn is_asked_for(sql: &str) -> bool {
+pub(super) fn is_query_plan(sql: &str) -> bool {
     explains(sql) == Some(true)
 }
 
@@ -90,8 +90,8 @@ mod tests {
             "QUERY PLAN\n|--SCAN a\n|--LIST SUBQUERY 1\n|  `--SCAN t\n`--USE TEMP B-TREE FOR ORDER BY\n"
         );
         assert_eq!(draw(&[]), "QUERY PLAN\n");
-        assert!(is_asked_for("explain query plan select 1"));
-        assert!(!is_asked_for("explain select 1") && !is_asked_for("select 1"));
+        assert!(is_query_plan("explain query plan select 1"));
+        assert!(!is_query_plan("explain select 1") && !is_query_plan("select 1"));
         assert!(is_program("EXPLAIN SELECT 1") && !is_program("explain query plan select 1"));
         assert!(!is_program("SELECT 1"));
     }

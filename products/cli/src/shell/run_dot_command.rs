@@ -16,10 +16,10 @@ use crate::sql::lexer::{TokenKind, tokens};
 use crate::transfer::export::{self, ExportArgs};
 
 /// `.read` inside of a file read by `.read`, and so on.
-const MOST_NESTED_READS: u32 = 16;
+const MAX_NESTED_READS: u32 = 16;
 
 impl Shell {
-    pub(super) async fn obey(&mut self, command: DotCommand) -> Result<Flow> {
+    pub(super) async fn run_dot_command(&mut self, command: DotCommand) -> Result<Flow> {
         match command {
             DotCommand::Quit => return Ok(Flow::Quit),
             DotCommand::Read(file) => return self.read(&file).await,
@@ -53,10 +53,10 @@ impl Shell {
             }
             DotCommand::Timeout(ms) => {
                 let sql = format!("PRAGMA busy_timeout = {ms}");
-                self.following.fetch(&sql).await?;
+                self.connection.fetch(&sql).await?;
             }
             DotCommand::Version => {
-                let rows = self.following.fetch("SELECT sqlite_version()").await?;
+                let rows = self.connection.fetch("SELECT sqlite_version()").await?;
                 let sqlite = rows.first().and_then(|row| row.first());
                 let sqlite = sqlite.map_or_else(String::new, |value| {
                     format!(", SQL as in SQLite {}", cell::text(value, ""))
@@ -76,65 +76,65 @@ impl Shell {
             }
             DotCommand::Backup(file) => self.back_up(file).await?,
             DotCommand::Use(database) => {
-                if self.following.in_transaction() {
+                if self.connection.in_transaction() {
                     return Err(transaction_is_open());
                 }
-                self.following.use_database(&database).await?;
+                self.connection.use_database(&database).await?;
                 self.mention_file().await;
             }
             DotCommand::Stale(None) => {
-                let shown = staleness::show(self.following.staleness());
+                let shown = staleness::show(self.connection.staleness());
                 self.output.print(&format!("{shown}\n"))?;
             }
             DotCommand::Stale(Some(staleness)) => {
-                if self.following.in_transaction() {
+                if self.connection.in_transaction() {
                     return Err(transaction_is_open());
                 }
-                self.following.set_staleness(staleness).await?;
+                self.connection.set_staleness(staleness).await?;
             }
             DotCommand::Tables(pattern) => {
-                let names = catalog::tables(&mut self.following, pattern.as_deref()).await?;
+                let names = catalog::tables(&mut self.connection, pattern.as_deref()).await?;
                 self.output
                     .print(&catalog::in_columns(&names, self.output.terminal_columns()))?;
             }
             DotCommand::Indexes(table) => {
-                let names = catalog::indexes(&mut self.following, table.as_deref()).await?;
+                let names = catalog::indexes(&mut self.connection, table.as_deref()).await?;
                 self.output
                     .print(&catalog::in_columns(&names, self.output.terminal_columns()))?;
             }
             DotCommand::Schema(table) => {
-                let schema = catalog::schema(&mut self.following, table.as_deref()).await?;
+                let schema = catalog::schema(&mut self.connection, table.as_deref()).await?;
                 self.show_pages(&schema)?;
             }
             DotCommand::Databases => {
-                let report = catalog::databases(&self.following).await?;
+                let report = catalog::databases(&self.connection).await?;
                 self.print_report(&report)?;
             }
             DotCommand::Cluster => {
-                let report = crate::cluster::nodes_report(&self.following.client().await?).await?;
+                let report = crate::cluster::nodes_report(&self.connection.client().await?).await?;
                 self.print_report(&report)?;
             }
             DotCommand::Leader => {
-                let leader = crate::cluster::leader(&self.following.client().await?).await?;
+                let leader = crate::cluster::leader(&self.connection.client().await?).await?;
                 self.output
                     .print(&format!("{} (id {})\n", leader.address, leader.id))?;
             }
             DotCommand::Drop { database, yes } => self.drop_database(&database, yes).await?,
             DotCommand::Dump(table) => {
-                dump::dump(&mut self.following, table.as_deref(), &mut self.output).await?
+                dump::dump(&mut self.connection, table.as_deref(), &mut self.output).await?
             }
             DotCommand::DumpRows(table) => {
-                dump::dump_rows(&mut self.following, table.as_deref(), &mut self.output).await?
+                dump::dump_rows(&mut self.connection, table.as_deref(), &mut self.output).await?
             }
             DotCommand::Import(mut options) => {
-                if self.following.in_transaction() {
+                if self.connection.in_transaction() {
                     return Err(transaction_is_open());
                 }
                 if let (None, Some(text)) = (options.separator, self.settings.separator()) {
                     let separator = import::options::separator(text).map_err(Error::input)?;
                     options.separator = Some(separator);
                 }
-                let imported = import::import(&mut self.following, &options).await?;
+                let imported = import::import(&mut self.connection, &options).await?;
                 let text = format!(
                     "{} imported into {}\n",
                     counted(imported.rows, "row"),
@@ -156,7 +156,7 @@ impl Shell {
     }
 
     async fn drop_database(&mut self, name: &str, yes: bool) -> Result<()> {
-        let client = self.following.client().await?;
+        let client = self.connection.client().await?;
         let found = deletion::find(&client, name).await?;
         if !yes {
             let size = crate::progress::bytes(found.size_bytes);
@@ -165,22 +165,22 @@ impl Shell {
                 advice: Some(format!("if that is meant: .drop '{name}' --yes")),
             });
         }
-        let is_open = name == self.following.database();
-        if is_open && self.following.in_transaction() {
+        let is_open = name == self.connection.database();
+        if is_open && self.connection.in_transaction() {
             return Err(transaction_is_open());
         }
         deletion::delete(&client, name).await?;
         if is_open {
             // This shell knows that it goes on with a new one.
-            self.following.use_database(name).await?;
+            self.connection.use_database(name).await?;
         }
         self.output.print(&format!("{name} is deleted\n"))
     }
 
     async fn read(&mut self, file: &str) -> Result<Flow> {
-        if self.nested_reads >= MOST_NESTED_READS {
+        if self.nested_reads >= MAX_NESTED_READS {
             return Err(Error::input(format!(
-                "{file}: .read is nested more than {MOST_NESTED_READS} deep"
+                "{file}: .read is nested more than {MAX_NESTED_READS} deep"
             )));
         }
         self.nested_reads += 1;
@@ -203,7 +203,7 @@ impl Shell {
                 let is_expression = tokens(&text).all(|token| token.kind != TokenKind::Semicolon);
                 let sql = format!("SELECT {text}\n");
                 let fetched = match is_expression {
-                    true => self.following.fetch(&sql).await,
+                    true => self.connection.fetch(&sql).await,
                     false => Ok(Vec::new()),
                 };
                 let rows = match fetched {
@@ -229,9 +229,9 @@ impl Shell {
                 advice: Some("choose another name, or delete it first".to_owned()),
             });
         }
-        let (addresses, access) = self.following.servers();
+        let (addresses, access) = self.connection.servers();
         export::run(ExportArgs {
-            database: self.following.database().to_owned(),
+            database: self.connection.database().to_owned(),
             file: file.into(),
             force: false,
             servers: Servers { addresses, access },
@@ -240,16 +240,16 @@ impl Shell {
     }
 
     fn show(&mut self) -> Result<()> {
-        let staleness = self.following.staleness();
+        let staleness = self.connection.staleness();
         let text = format!(
             "  database: {}\n{:>10}: {}\n     stale: {}\n    output: {}\n{}",
-            self.following.database(),
+            self.connection.database(),
             if staleness.is_none() {
                 "leader"
             } else {
                 "server"
             },
-            self.following.server(),
+            self.connection.server(),
             staleness::show(staleness),
             self.output.name(),
             self.settings.show(self.output.terminal_columns()),

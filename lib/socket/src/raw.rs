@@ -7,31 +7,31 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 /// A socket, wherever it is. Whoever would have to wait gets [`ErrorKind::WouldBlock`].
-pub(crate) enum Line<'a> {
+pub(crate) enum RawSocket<'a> {
     /// With the runtime, which says when there is more.
     Runtime(&'a TcpStream),
     /// With the runtime, which may not have noticed yet what has arrived.
-    Unnoticed(&'a TcpStream),
-    Apart(&'a mut std::net::TcpStream),
+    Direct(&'a TcpStream),
+    Detached(&'a mut std::net::TcpStream),
 }
 
-impl Read for Line<'_> {
+impl Read for RawSocket<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Runtime(stream) => {
-                read_at_once(stream, into.len(), || stream.try_read(&mut *into))
+                read_available(stream, into.len(), || stream.try_read(&mut *into))
             }
-            Self::Unnoticed(stream) => (&*SockRef::from(*stream)).read(into),
-            Self::Apart(stream) => stream.read(into),
+            Self::Direct(stream) => (&*SockRef::from(*stream)).read(into),
+            Self::Detached(stream) => stream.read(into),
         }
     }
 }
 
-impl Write for Line<'_> {
+impl Write for RawSocket<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            Self::Runtime(stream) | Self::Unnoticed(stream) => stream.try_write(bytes),
-            Self::Apart(stream) => stream.write(bytes),
+            Self::Runtime(stream) | Self::Direct(stream) => stream.try_write(bytes),
+            Self::Detached(stream) => stream.write(bytes),
         }
     }
 
@@ -43,10 +43,10 @@ impl Write for Line<'_> {
             socket.send_vectored_with_flags(pieces, flags)
         };
         match self {
-            Self::Runtime(stream) | Self::Unnoticed(stream) => {
+            Self::Runtime(stream) | Self::Direct(stream) => {
                 stream.try_io(Interest::WRITABLE, || send(SockRef::from(*stream)))
             }
-            Self::Apart(stream) => send(SockRef::from(&**stream)),
+            Self::Detached(stream) => send(SockRef::from(&**stream)),
         }
     }
 
@@ -57,14 +57,14 @@ impl Write for Line<'_> {
 
 /// Reads what has arrived, for which there is so much `room`. If that was all, the runtime is told that there is nothing more, so that
 /// whoever reads next need not ask the system in vain before it waits: whatever comes later, and the end, makes the runtime try again.
-pub(crate) fn read_at_once(
+pub(crate) fn read_available(
     stream: &TcpStream,
-    room: usize,
+    capacity: usize,
     read: impl FnOnce() -> io::Result<usize>,
 ) -> io::Result<usize> {
     let mut drained = None;
     let read = stream.try_io(Interest::READABLE, || match read() {
-        Ok(len) if len > 0 && len < room => {
+        Ok(len) if len > 0 && len < capacity => {
             drained = Some(len);
             Err(ErrorKind::WouldBlock.into())
         }

@@ -11,20 +11,20 @@ use crate::sql::lexer::{TokenKind, tokens};
 use crate::sql::{Statement, classify};
 
 /// So many rows go together at most.
-const MOST_STATEMENTS: usize = 4000;
+const MAX_STATEMENTS: usize = 4000;
 /// With the statement that reaches this they are sent.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// What makes statements that are sent together one, whatever becomes of a part of them.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Bond {
+pub(super) struct BatchTransaction {
     begin: &'static str,
     end: &'static str,
     /// Takes back what was sent.
     pub(super) undo: &'static str,
 }
 
-impl Bond {
+impl BatchTransaction {
     pub(super) fn new(in_transaction: bool) -> Self {
         match in_transaction {
             true => Self {
@@ -59,12 +59,12 @@ const CONSTANT: [&str; 7] = ["NULL", "TRUE", "FALSE", "X", "replace", "char", "u
 
 /// Statements that wait to be sent.
 #[derive(Debug, Default)]
-pub(super) struct Gathered {
+pub(super) struct InsertBatch {
     statements: Vec<Statement>,
     bytes: usize,
 }
 
-impl Gathered {
+impl InsertBatch {
     /// Keeps a statement if it can go with those that are here; else it is given back.
     pub(super) fn add(&mut self, statement: Statement) -> Option<Statement> {
         let Some(head) = head(&statement.text) else {
@@ -80,7 +80,7 @@ impl Gathered {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.statements.len() >= MOST_STATEMENTS || self.bytes >= MOST_BYTES
+        self.statements.len() >= MAX_STATEMENTS || self.bytes >= MAX_BYTES
     }
 
     /// Hands out all but the last, which may have company yet.
@@ -142,9 +142,9 @@ mod tests {
             "INSERT INTO \"t\" VALUES(1,'a;b',NULL);",
             "INSERT INTO \"t\" VALUES(-2.5e-3,replace('a\\nb','\\n',char(10)),X'00');",
         ];
-        let mut gathered = Gathered::default();
+        let mut insert_batch = InsertBatch::default();
         for row in rows {
-            assert_eq!(gathered.add(statement(row)), None);
+            assert_eq!(insert_batch.add(statement(row)), None);
         }
         for other in [
             "INSERT INTO \"t2\" VALUES(1,2,3);",
@@ -158,16 +158,18 @@ mod tests {
             "INSERT INTO \"t\" VALUES(1,2,3)",
             "SELECT 1;",
         ] {
-            assert_eq!(gathered.add(statement(other)), Some(statement(other)));
+            assert_eq!(insert_batch.add(statement(other)), Some(statement(other)));
         }
         assert_eq!(
-            Bond::new(true).together(&gathered.take()).unwrap(),
+            BatchTransaction::new(true)
+                .together(&insert_batch.take())
+                .unwrap(),
             "SAVEPOINT ferrolite_shell;\n\
              INSERT INTO \"t\" VALUES\n\
              (1,'a;b',NULL),\n\
              (-2.5e-3,replace('a\\nb','\\n',char(10)),X'00');\n\
              RELEASE ferrolite_shell;"
         );
-        assert_eq!(gathered.take(), []);
+        assert_eq!(insert_batch.take(), []);
     }
 }

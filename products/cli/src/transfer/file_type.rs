@@ -14,7 +14,7 @@ const START_BYTES: u64 = 4096;
 
 /// Who asks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wanted {
+pub enum ExpectedType {
     /// `ferrolite import`.
     Database,
     /// `.import`.
@@ -24,7 +24,7 @@ pub enum Wanted {
 /// What a file is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Kind {
+pub enum FileType {
     /// An SQLite database.
     Database,
     /// Text that is nothing else: lines of a table, perhaps.
@@ -103,7 +103,7 @@ pub fn start(file: &mut impl Read) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
-impl Kind {
+impl FileType {
     /// What a file is that begins with these bytes.
     pub fn of(start: &[u8]) -> Self {
         if start.starts_with(ferrolite_pager::format::MAGIC) {
@@ -134,12 +134,12 @@ impl Kind {
     }
 
     /// What to say where something else was wanted.
-    pub fn refuse(self, path: &Path, wanted: Wanted) -> Error {
+    pub fn refuse(self, path: &Path, wanted: ExpectedType) -> Error {
         let file = path.display();
         let quoted = shell_word(&file.to_string());
         let into_shell = match wanted {
-            Wanted::Database => "load that with .import in ferrolite shell",
-            Wanted::Table => "import that",
+            ExpectedType::Database => "load that with .import in ferrolite shell",
+            ExpectedType::Table => "import that",
         };
         let (what, advice) = match self {
             Self::Database => (
@@ -153,8 +153,8 @@ impl Kind {
             Self::Dump => (
                 "is SQL",
                 match wanted {
-                    Wanted::Database => format!("run it: ferrolite shell NAME < {quoted}"),
-                    Wanted::Table => format!("run it: .read {quoted}"),
+                    ExpectedType::Database => format!("run it: ferrolite shell NAME < {quoted}"),
+                    ExpectedType::Table => format!("run it: .read {quoted}"),
                 },
             ),
             Self::ForeignDump(product) => {
@@ -179,8 +179,8 @@ impl Kind {
             }
             Self::Compressed(command) => {
                 let again = match wanted {
-                    Wanted::Database => "ferrolite import",
-                    Wanted::Table => ".import",
+                    ExpectedType::Database => "ferrolite import",
+                    ExpectedType::Table => ".import",
                 };
                 (
                     "is compressed",
@@ -204,8 +204,8 @@ impl Kind {
             }
             Self::Unknown => (
                 match wanted {
-                    Wanted::Database => "is not an SQLite database, or it is encrypted",
-                    Wanted::Table => "is not text",
+                    ExpectedType::Database => "is not an SQLite database, or it is encrypted",
+                    ExpectedType::Table => "is not text",
                 },
                 "if it is an encrypted database, decrypt it first, for instance with SQLCipher's sqlcipher_export"
                     .to_owned(),
@@ -228,20 +228,20 @@ pub fn shell_word(text: &str) -> String {
 }
 
 /// The first entries of a ZIP archive tell what is packed.
-fn zip(start: &[u8]) -> Kind {
+fn zip(start: &[u8]) -> FileType {
     let has = |part: &[u8]| start.windows(part.len()).any(|window| window == part);
     if has(b"opendocument.spreadsheet") {
-        Kind::Workbook("LibreOffice")
+        FileType::Workbook("LibreOffice")
     } else if has(b"word/") {
-        Kind::Other(WORD)
+        FileType::Other(WORD)
     } else if has(b"ppt/") {
-        Kind::Other(SLIDES)
+        FileType::Other(SLIDES)
     } else if has(b"[Content_Types].xml") || has(b"xl/") {
-        Kind::Workbook("Excel")
+        FileType::Workbook("Excel")
     } else if has(b"Index/") && has(b".iwa") {
-        Kind::Workbook("Numbers")
+        FileType::Workbook("Numbers")
     } else {
-        Kind::Compressed("unzip")
+        FileType::Compressed("unzip")
     }
 }
 
@@ -253,7 +253,7 @@ fn is_binary(start: &[u8]) -> bool {
     others.saturating_mul(50) > start.len()
 }
 
-fn text(text: &str) -> Kind {
+fn text(text: &str) -> FileType {
     for (product, mark) in [
         ("PostgreSQL", "-- PostgreSQL database"),
         ("MySQL", "-- MySQL dump"),
@@ -261,7 +261,7 @@ fn text(text: &str) -> Kind {
         ("MySQL", "/*!40"),
     ] {
         if text.contains(mark) {
-            return Kind::ForeignDump(product);
+            return FileType::ForeignDump(product);
         }
     }
     let text = text.trim_start_matches('\u{feff}').trim_start();
@@ -274,11 +274,11 @@ fn text(text: &str) -> Kind {
         with.iter().any(|with| start.starts_with(with))
     };
     if begins(&["<!doctype", "<html", "<?xml", "<table"]) {
-        return Kind::Markup;
+        return FileType::Markup;
     }
     let mut after_bracket = text.chars().filter(|c| !c.is_whitespace());
     match (after_bracket.next(), after_bracket.next()) {
-        (Some('{'), Some('"' | '}')) | (Some('['), Some('{' | '[' | ']')) => return Kind::Json,
+        (Some('{'), Some('"' | '}')) | (Some('['), Some('{' | '[' | ']')) => return FileType::Json,
         _ => {}
     }
     let mut tokens =
@@ -291,10 +291,16 @@ fn text(text: &str) -> Kind {
                 .is_some_and(|second| next.contains(&second))
     });
     match is_statement {
-        true => Kind::Dump,
-        false => Kind::Text,
+        true => FileType::Dump,
+        false => FileType::Text,
     }
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::ExpectedType as Wanted;
+#[doc(hidden)]
+pub use self::FileType as Kind;
 
 #[cfg(test)]
 mod tests {
@@ -313,83 +319,96 @@ mod tests {
         for (start, expected, database, table) in [
             (
                 b"SQLite format 3\0".as_slice(),
-                Kind::Database,
+                FileType::Database,
                 "",
                 "ferrolite import",
             ),
             (
                 b"-- made today\nPRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;",
-                Kind::Dump,
+                FileType::Dump,
                 "shell NAME <",
                 ".read",
             ),
-            (b"create table t(a);", Kind::Dump, "shell NAME <", ".read"),
+            (
+                b"create table t(a);",
+                FileType::Dump,
+                "shell NAME <",
+                ".read",
+            ),
             (
                 b"--\n-- PostgreSQL database dump\n--\nSET x = 0;",
-                Kind::ForeignDump("PostgreSQL"),
+                FileType::ForeignDump("PostgreSQL"),
                 "CSV",
                 "CSV",
             ),
-            (b"Create,Insert\n1,2\n", Kind::Text, ".import", ""),
-            (b"begin date;end date\n1;2\n", Kind::Text, ".import", ""),
-            (b"\xff\xfea\0,\0", Kind::Text, ".import", ""),
-            (&utf16, Kind::Text, ".import", ""),
-            (b"M\xfcller;1\n", Kind::Text, ".import", ""),
-            (b" [\n {\"a\": 1}]", Kind::Json, "jq", "jq"),
-            (b"<html><table>", Kind::Markup, "CSV UTF-8", "CSV UTF-8"),
+            (b"Create,Insert\n1,2\n", FileType::Text, ".import", ""),
+            (b"begin date;end date\n1;2\n", FileType::Text, ".import", ""),
+            (b"\xff\xfea\0,\0", FileType::Text, ".import", ""),
+            (&utf16, FileType::Text, ".import", ""),
+            (b"M\xfcller;1\n", FileType::Text, ".import", ""),
+            (b" [\n {\"a\": 1}]", FileType::Json, "jq", "jq"),
+            (b"<html><table>", FileType::Markup, "CSV UTF-8", "CSV UTF-8"),
             (
                 b"\x1f\x8b\x08\0",
-                Kind::Compressed("gunzip --keep"),
+                FileType::Compressed("gunzip --keep"),
                 "gunzip",
                 ".import",
             ),
             (
                 b"PK\x03\x04\x14\0a.csv",
-                Kind::Compressed("unzip"),
+                FileType::Compressed("unzip"),
                 "unzip",
                 "unzip",
             ),
             (
                 b"PK\x03\x04\x14\0[Content_Types].xml",
-                Kind::Workbook("Excel"),
+                FileType::Workbook("Excel"),
                 "CSV UTF-8",
                 "CSV UTF-8",
             ),
             (
                 b"PK\x03\x04\x14\0[Content_Types].xml word/document.xml",
-                Kind::Other(WORD),
+                FileType::Other(WORD),
                 "",
                 "",
             ),
             (
                 b"PK\x03\x04\x14\0mimetypeapplication/vnd.oasis.opendocument.spreadsheet",
-                Kind::Workbook("LibreOffice"),
+                FileType::Workbook("LibreOffice"),
                 "CSV UTF-8",
                 "CSV UTF-8",
             ),
             (
                 b"PK\x03\x04\x14\0Index/Document.iwa",
-                Kind::Workbook("Numbers"),
+                FileType::Workbook("Numbers"),
                 "CSV UTF-8",
                 "CSV UTF-8",
             ),
-            (b"PAR1\x15\0", Kind::Other(PARQUET), "DuckDB", "import that"),
+            (
+                b"PAR1\x15\0",
+                FileType::Other(PARQUET),
+                "DuckDB",
+                "import that",
+            ),
             (
                 b"\0\x01\0\0Standard ACE DB\0",
-                Kind::Other(ACCESS),
+                FileType::Other(ACCESS),
                 ".import in",
                 "import that",
             ),
             (
                 &random,
-                Kind::Unknown,
+                FileType::Unknown,
                 "sqlcipher_export",
                 "sqlcipher_export",
             ),
         ] {
-            assert_eq!(Kind::of(start), expected, "{start:?}");
+            assert_eq!(FileType::of(start), expected, "{start:?}");
             let path = Path::new("it's a");
-            for (wanted, advice) in [(Wanted::Database, database), (Wanted::Table, table)] {
+            for (wanted, advice) in [
+                (ExpectedType::Database, database),
+                (ExpectedType::Table, table),
+            ] {
                 let error = expected.refuse(path, wanted);
                 assert!(error.to_string().starts_with("it's a is "), "{error}");
                 assert!(

@@ -21,7 +21,7 @@ pub(crate) struct Opaque {
 }
 
 /// Where a result is to go, if anywhere.
-pub(crate) type Place<'call, T> = Option<&'call mut MaybeUninit<T>>;
+pub(crate) type OutPtr<'call, T> = Option<&'call mut MaybeUninit<T>>;
 
 /// C's `bool`. Of a value that is neither 0 nor 1 Rust's own could not even be looked at.
 pub(crate) type Flag = u8;
@@ -29,9 +29,9 @@ pub(crate) type Flag = u8;
 /// A text of the caller's, or NULL.
 #[derive(Debug, Clone, Copy)]
 #[repr(transparent)]
-pub(crate) struct Text(*const c_char);
+pub(crate) struct CStrPtr(*const c_char);
 
-impl Text {
+impl CStrPtr {
     fn bytes(&self) -> Option<&[u8]> {
         if self.0.is_null() {
             return None;
@@ -66,7 +66,7 @@ impl Text {
 #[repr(C)]
 pub(crate) struct NodeInfo {
     pub(crate) id: c_ulonglong,
-    pub(crate) address: Text,
+    pub(crate) address: CStrPtr,
 }
 
 /// A member, as `dqlite_node_info_ext` has it.
@@ -80,10 +80,10 @@ pub(crate) struct NodeInfoExt {
 }
 
 impl NodeInfoExt {
-    pub(crate) fn address(&self) -> Text {
+    pub(crate) fn address(&self) -> CStrPtr {
         // What does not fit can be no pointer, and so leads nowhere.
         let address = usize::try_from(self.address).unwrap_or(0);
-        Text(std::ptr::with_exposed_provenance(address))
+        CStrPtr(std::ptr::with_exposed_provenance(address))
     }
 }
 

@@ -7,21 +7,21 @@ use ferrolite_users::password::HashError;
 use ferrolite_users::schema::{CHANGE_PASSWORD, EVERY, TABLES};
 use ferrolite_users::{Level, Token, TokenHash, password, rqlite};
 
-use super::{Prepared, UserCommand, typing};
+use super::{Prepared, UserCommand, password_prompt};
 use crate::error::{Error, Result};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// What a command has done, once it is committed.
 #[derive(Default)]
-pub(super) struct Said {
+pub(super) struct Summary {
     pub(super) done: String,
     /// A new token, which nobody sees again.
     pub(super) token: Option<String>,
     pub(super) notes: Vec<String>,
 }
 
-impl Said {
+impl Summary {
     fn done(done: String) -> Self {
         Self {
             done,
@@ -31,7 +31,7 @@ impl Said {
 }
 
 /// The users, while a command changes them. Without a [commit](Self::commit) nothing has changed.
-pub(super) struct Changing {
+pub(super) struct UserEditor {
     transaction: Transaction<'static>,
 }
 
@@ -51,15 +51,15 @@ pub(super) async fn change_password(
     client: &Client,
     name: &str,
     hash: Option<String>,
-) -> Result<Said> {
+) -> Result<Summary> {
     let changed = client.execute(CHANGE_PASSWORD, params![hash, name]).await;
     match changed.map_err(failed)?.rows_affected {
         0 => Err(no_user(name)),
-        _ => Ok(Said::done(format!("{name} has a new password"))),
+        _ => Ok(Summary::done(format!("{name} has a new password"))),
     }
 }
 
-impl Changing {
+impl UserEditor {
     pub(super) async fn begin(client: &Client) -> Result<Self> {
         let mut transaction = client.transaction().await.map_err(failed)?;
         for table in TABLES {
@@ -137,7 +137,11 @@ impl Changing {
         Ok(())
     }
 
-    pub(super) async fn apply(&mut self, command: UserCommand, prepared: Prepared) -> Result<Said> {
+    pub(super) async fn apply(
+        &mut self,
+        command: UserCommand,
+        prepared: Prepared,
+    ) -> Result<Summary> {
         match command {
             UserCommand::Add {
                 name,
@@ -156,7 +160,7 @@ impl Changing {
                 if admin {
                     self.allow(&name, EVERY, Level::Admin).await?;
                 }
-                Ok(Said::done(format!("{name} is a user")))
+                Ok(Summary::done(format!("{name} is a user")))
             }
             UserCommand::Grant {
                 name,
@@ -169,7 +173,7 @@ impl Changing {
                 }
                 let level = Level::from(level);
                 self.allow(&name, &database, level).await?;
-                Ok(Said::done(format!("{name} has {level} on {database}")))
+                Ok(Summary::done(format!("{name} has {level} on {database}")))
             }
             UserCommand::Remove { name, yes, .. } => {
                 self.expect(&name).await?;
@@ -191,7 +195,7 @@ impl Changing {
                 ] {
                     self.run(forget, vec![name.as_str().into()]).await?;
                 }
-                Ok(Said::done(format!("{name} is removed")))
+                Ok(Summary::done(format!("{name} is removed")))
             }
             UserCommand::Token {
                 name,
@@ -206,17 +210,19 @@ impl Changing {
                 let Some(key) = prepared.key else {
                     return match known {
                         0 => Err(Error::input(format!("there is no key named {name}"))),
-                        _ => Ok(Said::done(format!("the key {name} is removed"))),
+                        _ => Ok(Summary::done(format!("the key {name} is removed"))),
                     };
                 };
                 let add = "INSERT INTO public_key (name, bytes) VALUES (?, ?)";
                 let bytes = Value::from(key.as_bytes().to_vec());
                 self.run(add, vec![name.as_str().into(), bytes]).await?;
-                Ok(Said::done(format!("tokens signed with {name} are taken")))
+                Ok(Summary::done(format!(
+                    "tokens signed with {name} are taken"
+                )))
             }
             UserCommand::Import { .. } => self.take(prepared.taken).await,
             // They are no changes, or not in a transaction.
-            UserCommand::List { .. } | UserCommand::Passwd { .. } => Ok(Said::default()),
+            UserCommand::List { .. } | UserCommand::Passwd { .. } => Ok(Summary::default()),
         }
     }
 
@@ -226,14 +232,14 @@ impl Changing {
         name: &str,
         days: Option<u32>,
         revoke: bool,
-    ) -> Result<Said> {
+    ) -> Result<Summary> {
         self.expect(user).await?;
         if revoke {
             let forget = "DELETE FROM token WHERE user = ? AND name = ?";
             let gone = self.run(forget, vec![user.into(), name.into()]).await?;
             return match gone {
                 0 => Err(Error::input(format!("{user} has no token named {name:?}"))),
-                _ => Ok(Said::done(format!(
+                _ => Ok(Summary::done(format!(
                     "{gone} tokens of {user} are taken back"
                 ))),
             };
@@ -252,7 +258,7 @@ impl Changing {
         let add = "INSERT INTO token (hash, user, name, until) VALUES (?, ?, ?, ?)";
         let row = vec![hash.into(), user.into(), name.into(), until.into()];
         self.run(add, row).await?;
-        Ok(Said {
+        Ok(Summary {
             done: format!("{user} has a new token"),
             token: Some(token.as_str().to_owned()),
             notes: Vec::new(),
@@ -260,14 +266,14 @@ impl Changing {
     }
 
     /// Takes over users of rqlite.
-    async fn take(&mut self, taken: Vec<rqlite::Taken>) -> Result<Said> {
-        let mut said = Said::done(format!("{} users were taken over", taken.len()));
+    async fn take(&mut self, taken: Vec<rqlite::Taken>) -> Result<Summary> {
+        let mut summary = Summary::done(format!("{} users were taken over", taken.len()));
         for user in taken {
             if user.name != EVERY {
                 let hash = match user.password {
                     Some(given) => match password::check_new_hash(&given) {
                         Ok(()) => Some(given),
-                        Err(HashError::Malformed) => Some(typing::hash(given).await?),
+                        Err(HashError::Malformed) => Some(password_prompt::hash(given).await?),
                         Err(error) => {
                             return Err(Error::input(format!("user {}: {error}", user.name)));
                         }
@@ -278,9 +284,10 @@ impl Changing {
             }
             self.allow(&user.name, EVERY, user.level).await?;
             let notes = user.notes.iter();
-            said.notes
+            summary
+                .notes
                 .extend(notes.map(|note| format!("{}: {note}", user.name)));
         }
-        Ok(said)
+        Ok(summary)
     }
 }

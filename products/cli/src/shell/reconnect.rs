@@ -37,9 +37,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How long the leader is looked for.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// After this much idle time the connection is tried before it is trusted with a statement.
-const TRUSTED: Duration = Duration::from_millis(500);
+const PROBE_AFTER_IDLE: Duration = Duration::from_millis(500);
 /// How often a statement is sent again at most.
-const MOST_ATTEMPTS: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
 
 /// Receives what a statement answers.
 pub trait RowSink: Send {
@@ -70,7 +70,7 @@ impl RowSink for Vec<Vec<Value>> {
 
 /// What a statement did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Done {
+pub enum StatementOutcome {
     /// It returned this many rows.
     Rows(u64),
     /// It was run for its effect.
@@ -99,7 +99,7 @@ enum Source {
 }
 
 /// A session with the leader, wherever it goes. See the module's introduction.
-pub struct Following {
+pub struct ReconnectingSession {
     target: Target,
     source: Source,
     session: Option<Session>,
@@ -113,7 +113,7 @@ pub struct Following {
     notify: fn(&str),
 }
 
-impl Following {
+impl ReconnectingSession {
     /// Finds the leader, or another server if reads may be stale, and opens the database on it.
     ///
     /// # Errors
@@ -126,7 +126,7 @@ impl Following {
                 Source::Any(reader.map_err(Error::client("cannot connect"))?)
             }
         };
-        let mut following = Self {
+        let mut connection = Self {
             target,
             source,
             session: None,
@@ -136,8 +136,8 @@ impl Following {
             last_used: Instant::now(),
             notify,
         };
-        following.session().await?;
-        Ok(following)
+        connection.session().await?;
+        Ok(connection)
     }
 
     /// The client, for requests that need no database, if there is one.
@@ -274,7 +274,7 @@ impl Following {
         let Some(session) = &mut self.session else {
             return;
         };
-        if !session.is_closed() && self.last_used.elapsed() > TRUSTED {
+        if !session.is_closed() && self.last_used.elapsed() > PROBE_AFTER_IDLE {
             // Any answer of a leader is fine: an interrupted or failing engine is the statement's to see.
             match session.query::<i64>("SELECT 1", ()).await {
                 Err(error) if error.is_not_leader() || session.is_closed() => self.session = None,
@@ -289,7 +289,7 @@ impl Following {
     ///
     /// # Errors
     /// What the server reported, what `sink` reported, or that no leader is found.
-    pub async fn run(&mut self, sql: &str, sink: &mut dyn RowSink) -> Result<Done> {
+    pub async fn run(&mut self, sql: &str, sink: &mut dyn RowSink) -> Result<StatementOutcome> {
         self.run_with(sql, &[], sink).await
     }
 
@@ -302,12 +302,17 @@ impl Following {
         sql: &str,
         values: &[Value],
         sink: &mut dyn RowSink,
-    ) -> Result<Done> {
+    ) -> Result<StatementOutcome> {
         self.settle().await?;
         self.send(sql, values, sink).await
     }
 
-    async fn send(&mut self, sql: &str, values: &[Value], sink: &mut dyn RowSink) -> Result<Done> {
+    async fn send(
+        &mut self,
+        sql: &str,
+        values: &[Value],
+        sink: &mut dyn RowSink,
+    ) -> Result<StatementOutcome> {
         let kind = classify(sql);
         let mut attempt = 0;
         loop {
@@ -324,13 +329,17 @@ impl Following {
             let session = self.open().await?;
             let ran = if kind.returns_rows {
                 match progress.query(session, sql, values).await {
-                    Err(error) if has_no_columns(&error) => {
-                        session.execute(sql, values).await.map(Done::Changed)
-                    }
+                    Err(error) if has_no_columns(&error) => session
+                        .execute(sql, values)
+                        .await
+                        .map(StatementOutcome::Changed),
                     queried => queried,
                 }
             } else {
-                session.execute(sql, values).await.map(Done::Changed)
+                session
+                    .execute(sql, values)
+                    .await
+                    .map(StatementOutcome::Changed)
             };
             let rows = progress.rows;
             if let Some(error) = progress.sink_error {
@@ -367,7 +376,7 @@ impl Following {
                 self.session = None;
                 self.in_transaction = false;
             }
-            if !repeatable || rows > 0 || attempt >= MOST_ATTEMPTS {
+            if !repeatable || rows > 0 || attempt >= MAX_ATTEMPTS {
                 return Err(statement_error(error));
             }
         }
@@ -378,7 +387,7 @@ impl Following {
     ///
     /// # Errors
     /// As [`run`](Self::run).
-    pub async fn run_together(&mut self, sql: &str, undo: &'static str) -> Result<()> {
+    pub async fn run_batch(&mut self, sql: &str, undo: &'static str) -> Result<()> {
         self.settle().await?;
         let in_transaction = self.in_transaction;
         self.undo = Some(undo);
@@ -392,7 +401,7 @@ impl Following {
     ///
     /// # Errors
     /// When there is nothing to take back any more: the server has done so, or the connection is lost.
-    pub async fn take_back(&mut self) -> Result<()> {
+    pub async fn undo_batch(&mut self) -> Result<()> {
         let Some(undo) = self.undo else {
             return Ok(());
         };
@@ -409,7 +418,7 @@ impl Following {
     /// The same, where only the loss of the user's transaction matters.
     async fn settle(&mut self) -> Result<()> {
         let in_transaction = self.in_transaction;
-        match self.take_back().await {
+        match self.undo_batch().await {
             Err(error) if in_transaction && !self.in_transaction => Err(error),
             _ => Ok(()),
         }
@@ -505,7 +514,7 @@ impl Progress<'_> {
         session: &mut Session,
         sql: &str,
         values: &[Value],
-    ) -> ferrolite_client::Result<Done> {
+    ) -> ferrolite_client::Result<StatementOutcome> {
         let mut stream = session.query_stream(sql, values).await?;
         let mut began = false;
         let mut passed = Ok(());
@@ -527,6 +536,24 @@ impl Progress<'_> {
             self.rows = self.rows.saturating_add(1);
         }
         self.sink_error = passed.err();
-        Ok(Done::Rows(self.rows))
+        Ok(StatementOutcome::Rows(self.rows))
+    }
+}
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::ReconnectingSession as Following;
+#[doc(hidden)]
+pub use self::StatementOutcome as Done;
+
+impl ReconnectingSession {
+    #[doc(hidden)]
+    pub async fn run_together(&mut self, sql: &str, undo: &'static str) -> Result<()> {
+        self.run_batch(sql, undo).await
+    }
+
+    #[doc(hidden)]
+    pub async fn take_back(&mut self) -> Result<()> {
+        self.undo_batch().await
     }
 }

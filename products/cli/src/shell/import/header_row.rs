@@ -3,7 +3,7 @@
 
 use super::numbers;
 use super::options::ImportOptions;
-use super::plan::MOST_NOTES;
+use super::plan::MAX_NOTES;
 use super::records::{Record, Records};
 use super::separator;
 use super::source::Source;
@@ -12,13 +12,13 @@ use crate::render::cell;
 use crate::sql::literal;
 
 /// Where the names of columns can be.
-const MOST_LINES_ABOVE: usize = 20;
+const MAX_LINES_ABOVE: usize = 20;
 /// Records that are looked at.
-const MOST_RECORDS: usize = 1_000;
+const MAX_RECORDS: usize = 1_000;
 
 /// A column of a table that exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Existing {
+pub struct ExistingColumn {
     /// Its name.
     pub name: String,
     /// Whether it is meant for numbers.
@@ -26,7 +26,7 @@ pub struct Existing {
 }
 
 /// Where a table's rows begin, and what their columns are.
-pub struct Head {
+pub struct HeaderRow {
     /// The columns that values go into, in the file's order.
     pub columns: Vec<String>,
     /// The line behind the names.
@@ -38,7 +38,7 @@ pub struct Head {
 }
 
 /// A record of the sample, and the line behind it.
-pub struct Sampled {
+pub struct SampleRecord {
     line: u64,
     next_line: u64,
     width: usize,
@@ -47,7 +47,7 @@ pub struct Sampled {
     odd: Option<(usize, Vec<u8>)>,
 }
 
-impl Sampled {
+impl SampleRecord {
     /// Fields up to the last one with something in it.
     fn used(&self) -> &[String] {
         self.fields.get(..self.width).unwrap_or_default()
@@ -67,10 +67,10 @@ impl Sampled {
 ///
 /// # Errors
 /// When the quotes in the first one do not fit together.
-pub fn sample(records: &mut Records<&[u8]>, is_cut: bool) -> Result<Vec<Sampled>> {
+pub fn sample(records: &mut Records<&[u8]>, is_cut: bool) -> Result<Vec<SampleRecord>> {
     let mut sample = Vec::new();
     let mut record = Record::default();
-    while sample.len() < MOST_RECORDS {
+    while sample.len() < MAX_RECORDS {
         match records.read(&mut record) {
             Ok(true) => {}
             Ok(false) => break,
@@ -85,7 +85,7 @@ pub fn sample(records: &mut Records<&[u8]>, is_cut: bool) -> Result<Vec<Sampled>
         let odd =
             numbered.find(|(_, field)| field.contains(&0) || std::str::from_utf8(field).is_err());
         let text = |field: &[u8]| String::from_utf8_lossy(field).trim().to_owned();
-        sample.push(Sampled {
+        sample.push(SampleRecord {
             line: record.line,
             next_line: records.line(),
             width: record.width(),
@@ -93,7 +93,7 @@ pub fn sample(records: &mut Records<&[u8]>, is_cut: bool) -> Result<Vec<Sampled>
             fields: record.fields().map(text).collect(),
         });
     }
-    if is_cut && sample.len() > 1 && sample.len() < MOST_RECORDS {
+    if is_cut && sample.len() > 1 && sample.len() < MAX_RECORDS {
         sample.pop();
     }
     Ok(sample)
@@ -103,7 +103,11 @@ pub fn sample(records: &mut Records<&[u8]>, is_cut: bool) -> Result<Vec<Sampled>
 ///
 /// # Errors
 /// When there are none.
-pub fn new_head(sample: &[Sampled], options: &ImportOptions, source: &Source) -> Result<Head> {
+pub fn new_head(
+    sample: &[SampleRecord],
+    options: &ImportOptions,
+    source: &Source,
+) -> Result<HeaderRow> {
     let widths: Vec<usize> = sample.iter().map(|record| record.width).collect();
     let usual = separator::most_frequent(&widths);
     let Some(first) = sample.first() else {
@@ -113,16 +117,16 @@ pub fn new_head(sample: &[Sampled], options: &ImportOptions, source: &Source) ->
         )));
     };
     // Programs that number the rows leave the name above the numbers out.
-    let is_index = |record: &Sampled| {
+    let is_index = |record: &SampleRecord| {
         record.width > 1
             && record.used().iter().position(String::is_empty) == Some(0)
             && record.used().iter().skip(1).all(|name| !name.is_empty())
     };
-    let fits = |record: &Sampled| record.width >= usual && !record.has_gaps();
-    let is_told = options.skip_lines.is_some();
-    let mut near = sample.iter().take(MOST_LINES_ABOVE);
+    let fits = |record: &SampleRecord| record.width >= usual && !record.has_gaps();
+    let is_explicit = options.skip_lines.is_some();
+    let mut near = sample.iter().take(MAX_LINES_ABOVE);
     let head = match near.find(|record| fits(record)) {
-        _ if is_told || fits(first) || (first.width >= usual && is_index(first)) => first,
+        _ if is_explicit || fits(first) || (first.width >= usual && is_index(first)) => first,
         Some(head) if !head.has_numbers() => head,
         _ => {
             return Err(Error::Input {
@@ -162,12 +166,12 @@ pub fn new_head(sample: &[Sampled], options: &ImportOptions, source: &Source) ->
             cell::truncate(names.into(), 60)
         ));
     }
-    let count = if is_told {
+    let count = if is_explicit {
         head.width.max(usual)
     } else {
         head.width
     };
-    Ok(Head {
+    Ok(HeaderRow {
         columns: column_names(head.used(), count, &mut notes),
         first_line: head.next_line,
         unnamed: None,
@@ -206,7 +210,7 @@ fn column_names(given: &[String], count: usize, notes: &mut Vec<String>) -> Vec<
         names.push(name);
     }
     if !changed.is_empty() {
-        changed.truncate(MOST_NOTES);
+        changed.truncate(MAX_NOTES);
         notes.push(format!(
             "columns without a name of their own are called {}",
             changed.join(", ")
@@ -238,17 +242,17 @@ pub fn order_advice(line: u64) -> String {
 /// # Errors
 /// When it does so, and has one that the table has not.
 pub fn existing_head(
-    sample: &[Sampled],
+    sample: &[SampleRecord],
     options: &ImportOptions,
     source: &Source,
-    existing: &[Existing],
-) -> Result<Head> {
+    existing: &[ExistingColumn],
+) -> Result<HeaderRow> {
     let column = |name: &String| {
         let mut names = existing.iter().map(|column| &column.name);
         names.find(|column| plain(column) == plain(name))
     };
     let in_order: Vec<String> = existing.iter().map(|column| column.name.clone()).collect();
-    let by_order = Head {
+    let by_order = HeaderRow {
         columns: in_order.clone(),
         first_line: sample.first().map_or(1, |first| first.line),
         unnamed: sample.first().map(|first| first.line),
@@ -256,7 +260,7 @@ pub fn existing_head(
     };
     let most = match options.skip_lines {
         Some(_) => 1,
-        None => MOST_LINES_ABOVE,
+        None => MAX_LINES_ABOVE,
     };
     let widths: Vec<usize> = sample.iter().map(|record| record.width).collect();
     let usual = separator::most_frequent(&widths);
@@ -277,7 +281,7 @@ pub fn existing_head(
                 true => "is left out".to_owned(),
                 false => format!("says where values go: {}", columns.join(", ")),
             };
-            return Ok(Head {
+            return Ok(HeaderRow {
                 notes: vec![format!(
                     "line {} has names of columns, and {how}",
                     record.line
@@ -312,3 +316,11 @@ pub fn existing_head(
         _ => Ok(by_order),
     }
 }
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::ExistingColumn as Existing;
+#[doc(hidden)]
+pub use self::HeaderRow as Head;
+#[doc(hidden)]
+pub use self::SampleRecord as Sampled;
