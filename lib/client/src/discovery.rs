@@ -14,10 +14,10 @@
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ferrolite_wire::{NodesFormat, Request, Response};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -93,14 +93,9 @@ impl Servers {
         }
     }
 
-    fn list(&self) -> MutexGuard<'_, List> {
-        // The list is whole between any two of its assignments.
-        self.list.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// All servers, the most promising first, each once.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        let list = self.list();
+        let list = self.list.lock();
         let mut seen = HashSet::new();
         let all = list.leader.iter().chain(&list.members).chain(&list.seeds);
         all.filter(|address| seen.insert(address.as_str()))
@@ -110,7 +105,7 @@ impl Servers {
 
     /// Forgets that this server leads.
     pub(crate) fn not_leader(&self, address: &str) {
-        let mut list = self.list();
+        let mut list = self.list.lock();
         if list.leader.as_deref() == Some(address) {
             list.leader = None;
         }
@@ -118,7 +113,7 @@ impl Servers {
 
     /// Notes who leads; true if it is another one than before.
     fn leads(&self, address: &str) -> bool {
-        let mut list = self.list();
+        let mut list = self.list.lock();
         let changed = list.leader.as_deref() != Some(address);
         list.leader = Some(address.to_owned());
         changed
@@ -267,7 +262,7 @@ impl Servers {
             let is_left = !round.is_empty();
             let asked = self.probe_readers(config, round, preferred.as_deref(), &mut results);
             if let Ok(Some(mut connection)) = timeout(left, asked).await {
-                let knows_members = !self.list().members.is_empty();
+                let knows_members = !self.list.lock().members.is_empty();
                 if knows_members || self.refresh(&mut connection).await.is_ok() {
                     return Ok(connection);
                 }
@@ -348,7 +343,7 @@ impl Servers {
                     .map(|node| node.address)
                     .take(MAX_SERVERS)
                     .collect();
-                self.list().members = members;
+                self.list.lock().members = members;
                 Ok(())
             }
             Response::Failure { .. } => Ok(()),

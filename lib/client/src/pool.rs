@@ -8,8 +8,9 @@
 
 use std::collections::HashSet;
 use std::ops::{Deref, DerefMut};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
@@ -41,11 +42,6 @@ impl Pool {
             idle: Mutex::new(Vec::new()),
             permits,
         })
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<Session>> {
-        // Pushing and popping leave the list whole even if they panic.
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A session with the leader, as far as is known: one that is idle, or a new one.
@@ -113,7 +109,7 @@ impl Pool {
     }
 
     fn pop_idle(&self) -> Option<Session> {
-        self.idle().pop()
+        self.idle.lock().pop()
     }
 
     /// Forgets that a server leads, and every idle session with it.
@@ -124,7 +120,9 @@ impl Pool {
 
     /// Closes every idle session with a server. When one has gone silent, each of the others would cost another timeout.
     fn close_idle(&self, address: &str) {
-        self.idle().retain(|session| session.address() != address);
+        self.idle
+            .lock()
+            .retain(|session| session.address() != address);
     }
 }
 
@@ -163,7 +161,7 @@ impl Drop for PooledSession {
         self.session.connection.abandon();
         if self.session.connection.is_reusable() {
             let session = std::mem::replace(&mut self.session, Session::closed());
-            self.pool.idle().push(session);
+            self.pool.idle.lock().push(session);
         } else if self.session.connection.has_timed_out() {
             self.pool.close_idle(self.session.address());
         }

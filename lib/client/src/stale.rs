@@ -15,10 +15,11 @@
 //! | any other failure | no |
 
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_wire::{DatabaseInfo, ErrorCode, Request, Response};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::config::Config;
@@ -97,13 +98,11 @@ pub(crate) struct PreferredServer {
 
 impl PreferredServer {
     pub(crate) fn server(&self) -> Option<String> {
-        let server = self.server.lock().unwrap_or_else(PoisonError::into_inner);
-        server.clone()
+        self.server.lock().clone()
     }
 
     pub(crate) fn moved_to(&self, address: &str) {
-        let mut server = self.server.lock().unwrap_or_else(PoisonError::into_inner);
-        *server = Some(address.to_owned());
+        *self.server.lock() = Some(address.to_owned());
     }
 }
 

@@ -20,12 +20,13 @@ mod tls;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::Shutdown;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, BytesMut};
+use parking_lot::Mutex;
 use rustls::Connection;
 use rustls::pki_types::CertificateDer;
 use socket2::{SockRef, TcpKeepalive};
@@ -102,8 +103,8 @@ impl Socket {
         let mut has_begun = false;
         loop {
             poll_fn(|context| self.poll_writing(context, || self.try_flush())).await?;
-            if !lock(secure).connection.is_handshaking() {
-                lock(secure).release_buffer();
+            if !secure.lock().connection.is_handshaking() {
+                secure.lock().release_buffer();
                 return Ok(());
             }
             poll_fn(|context| stream.poll_read_ready(context)).await?;
@@ -118,7 +119,7 @@ impl Socket {
                     return Err(ErrorKind::UnexpectedEof.into());
                 }
             }
-            match lock(secure).read_records(&mut RawSocket::Runtime(&stream)) {
+            match secure.lock().read_records(&mut RawSocket::Runtime(&stream)) {
                 Ok(true) => {}
                 Ok(false) => return Err(ErrorKind::UnexpectedEof.into()),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
@@ -148,7 +149,7 @@ impl Socket {
     /// What the other side has shown in the handshake: its own certificate first, or nothing.
     #[must_use]
     pub fn certificates(&self) -> Vec<CertificateDer<'static>> {
-        let secure = self.secure.as_ref().map(|secure| lock(secure));
+        let secure = self.secure.as_ref().map(|secure| secure.lock());
         let shown = secure
             .as_ref()
             .and_then(|secure| secure.connection.peer_certificates());
@@ -178,7 +179,7 @@ impl Socket {
                     let capacity = into.chunk_mut().len();
                     read_available(stream, capacity, || stream.try_read_buf(into))
                 }
-                Some(secure) => lock(secure).receive(into, &mut RawSocket::Runtime(stream)),
+                Some(secure) => secure.lock().receive(into, &mut RawSocket::Runtime(stream)),
             };
             match received {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
@@ -204,8 +205,8 @@ impl Socket {
         let Some(_permit) = BusyPollPermit::begin() else {
             return false;
         };
-        let mut secure = self.secure.as_ref().map(|secure| lock(secure));
-        let mut registration = lock(&self.registration);
+        let mut secure = self.secure.as_ref().map(|secure| secure.lock());
+        let mut registration = self.registration.lock();
         registration.detach();
         let Registration::Detached(stream) = &mut *registration else {
             return false;
@@ -266,8 +267,8 @@ impl Socket {
     /// # Errors
     /// [`ErrorKind::WouldBlock`] when it takes nothing now; the system's, and those of TLS.
     pub fn try_write(&self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
-        let mut secure = self.secure.as_ref().map(|secure| lock(secure));
-        let mut registration = lock(&self.registration);
+        let mut secure = self.secure.as_ref().map(|secure| secure.lock());
+        let mut registration = self.registration.lock();
         let mut raw = registration.raw()?;
         match (&mut secure, pieces) {
             (Some(secure), _) => secure.write(pieces, &mut raw),
@@ -283,14 +284,14 @@ impl Socket {
     pub fn try_flush(&self) -> io::Result<()> {
         match &self.secure {
             None => Ok(()),
-            Some(secure) => lock(secure).flush(&mut lock(&self.registration).raw()?),
+            Some(secure) => secure.lock().flush(&mut self.registration.lock().raw()?),
         }
     }
 
     /// Says that nothing more will be sent.
     fn try_shutdown(&self) -> io::Result<()> {
-        let mut secure = self.secure.as_ref().map(|secure| lock(secure));
-        let mut registration = lock(&self.registration);
+        let mut secure = self.secure.as_ref().map(|secure| secure.lock());
+        let mut registration = self.registration.lock();
         if let Some(secure) = &mut secure {
             secure.close(&mut registration.raw()?)?;
         }
@@ -344,8 +345,8 @@ impl Socket {
     /// Whether nothing has arrived and nothing has ended, as far as can be seen without waiting. What has arrived is lost.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
-        let mut secure = self.secure.as_ref().map(|secure| lock(secure));
-        let mut registration = lock(&self.registration);
+        let mut secure = self.secure.as_ref().map(|secure| secure.lock());
+        let mut registration = self.registration.lock();
         let mut raw = match &mut *registration {
             Registration::Runtime(stream) => RawSocket::Direct(stream),
             Registration::Detached(stream) => RawSocket::Detached(stream),
@@ -360,7 +361,7 @@ impl Socket {
 
     /// The socket, with the runtime again.
     fn attach(&self) -> io::Result<Arc<TcpStream>> {
-        let mut registration = lock(&self.registration);
+        let mut registration = self.registration.lock();
         if let Registration::Detached(_) = &*registration
             && let Registration::Detached(stream) =
                 std::mem::replace(&mut *registration, Registration::Lost)
@@ -372,11 +373,6 @@ impl Socket {
             Registration::Detached(_) | Registration::Lost => Err(ErrorKind::NotConnected.into()),
         }
     }
-}
-
-/// Nothing that is locked here is left half changed by a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Registration {
@@ -406,15 +402,12 @@ impl Drop for Socket {
     /// Says that nothing more will be sent, before what was not read any more makes the system reset the connection; and that
     /// nothing more is read, so that the other end of a Unix socket cannot write into it for another moment and wait for an answer.
     fn drop(&mut self) {
-        let registration = self
-            .registration
-            .get_mut()
-            .unwrap_or_else(PoisonError::into_inner);
+        let registration = self.registration.get_mut();
         registration.detach();
         if let Registration::Detached(stream) = registration {
             // It may have ended already.
             if let Some(secure) = &self.secure {
-                drop(lock(secure).close(&mut RawSocket::Detached(stream)));
+                drop(secure.lock().close(&mut RawSocket::Detached(stream)));
             }
             drop(stream.shutdown(Shutdown::Both));
         }

@@ -11,11 +11,12 @@
 //!
 //! An attempt that is under way when the phase ends may finish, for a while.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ferrolite_client::{Error as ClientError, RowStream, Session, Value};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -109,13 +110,6 @@ struct Shared {
     end: Instant,
 }
 
-impl Shared {
-    fn recorder(&self) -> MutexGuard<'_, Recorder> {
-        // Counters that a panic left half-way are still numbers.
-        self.recorder.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Runs a phase with so many clients, until its time is over, its work done, or Ctrl-C.
 ///
 /// # Errors
@@ -165,7 +159,7 @@ pub async fn run_phase(
                 None => break false,
             },
             _ = refresh.tick() => {
-                let snapshot = shared.recorder().snapshot();
+                let snapshot = shared.recorder.lock().snapshot();
                 line.show(&live::describe(&name, begun.elapsed(), Some(setting.duration), snapshot));
             }
             () = interrupts.next() => break true,
@@ -174,9 +168,9 @@ pub async fn run_phase(
     let elapsed = begun.elapsed();
     // Connections are closed with their workers; the servers roll back what they had begun.
     working.shutdown().await;
-    let snapshot = shared.recorder().snapshot();
+    let snapshot = shared.recorder.lock().snapshot();
     line.keep(&live::describe(&name, elapsed, None, snapshot));
-    let mut outcome = shared.recorder().finish(phase, clients, elapsed);
+    let mut outcome = shared.recorder.lock().finish(phase, clients, elapsed);
     outcome.interrupted = interrupted;
     Ok(outcome)
 }
@@ -217,7 +211,7 @@ struct Worker {
 impl Drop for Worker {
     fn drop(&mut self) {
         if let Some((operation, since)) = self.waiting {
-            let mut recorder = self.shared.recorder();
+            let mut recorder = self.shared.recorder.lock();
             recorder.unfinished(operation, since.elapsed());
         }
     }
@@ -272,7 +266,7 @@ impl Worker {
                 Ok(rows) => {
                     self.waiting = None;
                     let now = Instant::now();
-                    let mut recorder = shared.recorder();
+                    let mut recorder = shared.recorder.lock();
                     recorder.completed(operation, now - begun, rows, now - shared.begun);
                     return true;
                 }
@@ -282,7 +276,7 @@ impl Worker {
             let pause = shared.setting.backoff.pause(nth, &mut self.jitter);
             let next_attempt = Instant::now() + pause;
             if failure.is_retryable() {
-                shared.recorder().retried(operation, failure);
+                shared.recorder.lock().retried(operation, failure);
                 if next_attempt >= shared.end {
                     sleep_until(shared.end).await;
                     return false;
@@ -290,7 +284,7 @@ impl Worker {
                 sleep_until(next_attempt).await;
             } else {
                 self.waiting = None;
-                shared.recorder().failed(operation, failure);
+                shared.recorder.lock().failed(operation, failure);
                 // The next operation does not begin at once: where each fails at once, that would keep the machine
                 // busy.
                 sleep_until(next_attempt.min(shared.end)).await;

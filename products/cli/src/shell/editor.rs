@@ -9,10 +9,11 @@ use std::borrow::Cow;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread;
 
 use ferrolite_client::Client;
+use parking_lot::Mutex;
 use rustyline::completion::{Completer, FilenameCompleter, Pair};
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;
@@ -130,10 +131,7 @@ impl Editor {
 
     /// Replaces the names of tables and columns that can be completed.
     pub fn set_tables(&self, tables: TableNames) {
-        self.names
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .tables = tables;
+        self.names.lock().tables = tables;
     }
 
     /// Fetches the names of databases, at leisure: a dqlite server lets us wait for the answer for ever.
@@ -143,10 +141,7 @@ impl Editor {
             // Without an answer, completion knows less; `.databases` would tell why.
             if let Ok(listed) = cluster::databases(&client).await {
                 let listed = listed.into_iter().map(|database| database.name).collect();
-                names
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .databases = listed;
+                names.lock().databases = listed;
             }
         });
     }
@@ -294,7 +289,7 @@ impl Completer for SqlHelper {
         cursor: usize,
         context: &Context<'_>,
     ) -> rustyline::Result<(usize, Vec<Pair>)> {
-        let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let names = self.names.lock();
         match names.complete(line, cursor) {
             Completion::FileName => self.files.complete(line, cursor, context),
             Completion::Words { start, words } => {

@@ -7,10 +7,11 @@
 //! that mark what is pasted need no help; for the others the time tells: nobody's Tab follows another key within
 //! [`PASTED`].
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rustyline::{
     Cmd, ConditionalEventHandler, Event, EventContext, KeyCode, KeyEvent, Modifiers, RepeatCount,
 };
@@ -34,11 +35,7 @@ impl Keys {
     }
 
     fn press(&self, key: KeyEvent, now: Instant) -> Option<Cmd> {
-        let before = self
-            .last
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .replace(now);
+        let before = self.last.lock().replace(now);
         let is_pasted = before.is_some_and(|before| now.duration_since(before) < PASTE_INTERVAL);
         let is_tab = key == KeyEvent(KeyCode::Tab, Modifiers::NONE) || key == KeyEvent::ctrl('I');
         if key == KeyEvent::ctrl('C') {
