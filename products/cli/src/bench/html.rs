@@ -1,5 +1,7 @@
 //! The results as one HTML file with plots: no script, nothing loaded from elsewhere, and XML at the same time.
 
+use jiff::Timestamp;
+
 use super::RunSettings;
 use super::measure::{Outcome, Tally};
 use super::phase::Phase;
@@ -266,28 +268,9 @@ fn figure(
 
 /// A moment as `2026-01-31 12:34:56 UTC`.
 fn utc(unix_s: u64) -> String {
-    let (days, second) = (unix_s / 86_400, unix_s % 86_400);
-    // Days since 0000-03-01: a year that begins in March has its leap day at its end, and 400 years have 146,097
-    // days. From H. Hinnant, "chrono-compatible low-level date algorithms".
-    let days = days + 719_468;
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted + 2) / 5 + 1;
-    let (month, later) = if shifted < 10 {
-        (shifted + 3, 0)
-    } else {
-        (shifted - 9, 1)
-    };
-    let year = year_of_era + era * 400 + later;
-    format!(
-        "{year:04}-{month:02}-{day:02} {:02}:{:02}:{:02} UTC",
-        second / 3600,
-        second / 60 % 60,
-        second % 60
-    )
+    let seconds = i64::try_from(unix_s).unwrap_or(i64::MAX);
+    let time = Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX);
+    time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 
 #[cfg(test)]
