@@ -2,10 +2,9 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use tokio::net::{TcpStream, UnixStream, lookup_host};
+use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -30,9 +29,7 @@ pub(crate) async fn dial(address: &str) -> io::Result<TcpStream> {
         Some(path) => path.to_owned(),
         None => address.replacen('@', "\0", 1),
     };
-    let stream = UnixStream::connect(path).await?.into_std()?;
-    // Both are read and written in the same way.
-    TcpStream::from_std(OwnedFd::from(stream).into())
+    crate::sys::connect_unix(&path).await
 }
 
 /// Returns the first connection that succeeds, so that an address that drops packets does not hide the others.

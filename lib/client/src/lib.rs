@@ -66,6 +66,7 @@ mod sql;
 mod stale;
 mod statement;
 mod stream;
+mod sys;
 mod timeout;
 mod transaction;
 mod transfer;

@@ -13,6 +13,7 @@ mod busy_poll;
 mod deprecated;
 mod raw;
 mod stream;
+mod sys;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -141,9 +142,7 @@ impl Socket {
             .with_interval(interval)
             .with_retries(2);
         socket.set_tcp_keepalive(&probes)?;
-        #[cfg(target_os = "linux")]
-        socket.set_tcp_user_timeout(Some(timeout.min(3 * interval)))?;
-        Ok(())
+        sys::set_user_timeout(&socket, timeout.min(3 * interval))
     }
 
     /// What the other side has shown in the handshake: its own certificate first, or nothing.

@@ -38,10 +38,7 @@ impl Write for RawSocket<'_> {
     /// An ordinary vectored write to a socket whose other end has gone sends this process a SIGPIPE, by which a host that is not
     /// written in Rust may end.
     fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
-        let send = |socket: SockRef<'_>| {
-            let flags = libc::MSG_NOSIGNAL;
-            socket.send_vectored_with_flags(pieces, flags)
-        };
+        let send = |socket: SockRef<'_>| crate::sys::send_vectored(socket, pieces);
         match self {
             Self::Runtime(stream) | Self::Direct(stream) => {
                 stream.try_io(Interest::WRITABLE, || send(SockRef::from(*stream)))

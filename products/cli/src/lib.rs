@@ -52,6 +52,7 @@ pub mod report;
 pub mod servers;
 pub mod shell;
 pub mod status;
+mod sys;
 pub mod transfer;
 pub mod users;
 

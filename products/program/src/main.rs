@@ -3,6 +3,7 @@
 //! Without the feature `shell` it only runs nodes, which is enough for a device that others look after.
 
 mod commands;
+mod sys;
 
 use std::process::ExitCode;
 
@@ -64,13 +65,11 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    commands::allocator::tune();
+    sys::tune_allocator();
     let program: Program = commands::config::parse();
     // The SQL engine requests huge pages for the buffers of each database, so even an empty one would take 2 MiB. If this fails,
     // the node keeps fewer databases open.
-    #[cfg(target_os = "linux")]
-    let _ = nix::sys::prctl::set_thp_disable(true);
+    sys::disable_transparent_huge_pages();
     // Clients, databases and long logs need more than the 1024 that shells and systemd begin with.
     if let Err(error) = ferrolite_node::raise_descriptor_limit() {
         eprintln!("ferrolite: the limit of open files stays as it is: {error}");

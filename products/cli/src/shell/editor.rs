@@ -21,8 +21,6 @@ use rustyline::hint::{Hint, Hinter};
 use rustyline::history::FileHistory;
 use rustyline::validate::{ValidationContext, ValidationResult, Validator};
 use rustyline::{CompletionType, Context, Event, EventHandler, Helper};
-#[cfg(unix)]
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 
 use super::complete::{Completion, Names, TableNames};
@@ -218,14 +216,10 @@ fn interpret_input(read: rustyline::Result<String>, is_interrupted: bool) -> Res
 /// program hangs in the handler. An editor that is dropped puts back the handlers that it found. So one is made before the real
 /// one, and dropped after it, which brings back those of the runtime.
 fn without_signals(config: rustyline::Config) -> Result<rustyline::Editor<SqlHelper, FileHistory>> {
-    #[cfg(unix)]
-    for kind in [SignalKind::interrupt(), SignalKind::window_change()] {
-        // The runtime's handler stays when nobody listens.
-        drop(signal(kind).map_err(|source| Error::Terminal {
-            doing: "cannot wait for signals",
-            source,
-        })?);
-    }
+    crate::sys::install_terminal_signal_handlers().map_err(|source| Error::Terminal {
+        doing: "cannot wait for signals",
+        source,
+    })?;
     let before = rustyline::DefaultEditor::new().map_err(terminal_error)?;
     let editor = rustyline::Editor::with_config(config).map_err(terminal_error)?;
     drop(before);

@@ -31,14 +31,8 @@ pub fn prepare(path: &Path) -> io::Result<()> {
         .create(true)
         .append(true)
         .open(path)?;
-    #[cfg(unix)]
-    {
-        use std::os::unix::fs::PermissionsExt;
-        // The file may be older than this rule.
-        opened.set_permissions(std::fs::Permissions::from_mode(0o600))?;
-    }
-    drop(opened);
-    Ok(())
+    // An existing file may have been created with a wider mode.
+    crate::sys::make_private(&opened)
 }
 
 #[cfg(all(test, unix))]

@@ -16,6 +16,7 @@ use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
 use crate::progress;
 use crate::servers::Servers;
+use crate::sys::sync_directory;
 
 /// The arguments of `ferrolite export`.
 #[derive(Debug, Clone, Args)]
@@ -262,22 +263,6 @@ fn exists(target: &Path) -> Error {
     Error::Input {
         message: format!("{} exists", target.display()),
         advice: Some("choose another name, or replace it with --force".to_owned()),
-    }
-}
-
-/// Makes a new name durable.
-fn sync_directory(file: &Path) -> io::Result<()> {
-    #[cfg(unix)]
-    {
-        let parent = file
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty());
-        File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
-    }
-    #[cfg(not(unix))]
-    {
-        let _ = file;
-        Ok(())
     }
 }
 

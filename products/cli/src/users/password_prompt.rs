@@ -3,11 +3,9 @@
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
 use ferrolite_users::password;
-use rustix::termios::{
-    LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
-};
 
 use crate::error::{Error, Result};
+use crate::sys::HiddenInput;
 
 /// Asks for a new password, and returns its hash.
 pub(super) async fn ask(name: String) -> Result<String> {
@@ -37,38 +35,13 @@ pub(crate) fn read_hidden(prompt: &str) -> Result<String> {
         input.lock().read_line(&mut line).map_err(failed)?;
         return Ok(line.trim_end_matches(['\r', '\n']).to_owned());
     }
-    let hidden = HiddenInput::begin().map_err(|error| failed(error.into()))?;
+    let hidden = HiddenInput::begin().map_err(failed)?;
     let mut said = io::stderr();
     write!(said, "{prompt}").map_err(failed)?;
     let typed = take_line(input.lock().bytes());
     drop(hidden);
     writeln!(said).map_err(failed)?;
     typed.map_err(failed)?.ok_or(Error::Interrupted)
-}
-
-/// The terminal shows nothing of what is typed, and leaves all keys to who reads. Otherwise Ctrl-C could end the program while it is so.
-struct HiddenInput(Termios);
-
-impl HiddenInput {
-    fn begin() -> rustix::io::Result<Self> {
-        let before = tcgetattr(io::stdin())?;
-        let mut hiding = before.clone();
-        hiding
-            .local_modes
-            .remove(LocalModes::ECHO | LocalModes::ICANON | LocalModes::ISIG);
-        hiding.special_codes[SpecialCodeIndex::VMIN] = 1;
-        hiding.special_codes[SpecialCodeIndex::VTIME] = 0;
-        // What was typed ahead of the prompt counts.
-        tcsetattr(io::stdin(), OptionalActions::Now, &hiding)?;
-        Ok(Self(before))
-    }
-}
-
-impl Drop for HiddenInput {
-    fn drop(&mut self) {
-        // If that fails the terminal is gone.
-        let _ended = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
-    }
 }
 
 /// Takes keys up to Enter. None if somebody would rather not.

@@ -1,8 +1,7 @@
 //! `ferrolite certificate`: an authority of one's own, and certificates of nodes and clients.
 
-use std::fs::{self, Permissions};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
@@ -151,7 +150,7 @@ fn write_holder_files(
 fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
     let attempt = || -> io::Result<()> {
         let mut file = tempfile::Builder::new()
-            .permissions(Permissions::from_mode(mode))
+            .permissions(crate::sys::permissions(mode))
             .tempfile_in(path.parent().unwrap_or(Path::new(".")))?;
         file.write_all(text.as_bytes())?;
         file.as_file().sync_all()?;
@@ -171,6 +170,8 @@ mod tests {
 
     use clap::Parser;
     use ferrolite_tls::{Credentials, Files};
+
+    use std::os::unix::fs::PermissionsExt;
 
     use super::*;
 

@@ -5,7 +5,6 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fmt::Write as _;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::Path;
 use std::process;
 
@@ -80,8 +79,8 @@ fn file_in(given: &[OsString]) -> Option<OsString> {
         if argument == "--config" {
             return given.next().cloned();
         }
-        if let Some(file) = argument.as_bytes().strip_prefix(b"--config=") {
-            return Some(OsString::from_vec(file.to_vec()));
+        if let Some(file) = crate::sys::strip_prefix(argument, "--config=") {
+            return Some(file);
         }
     }
     None
@@ -197,7 +196,7 @@ fn is_in(flag: &Arg, given: &[OsString]) -> bool {
     };
     given.iter().any(|argument| {
         let rest = argument
-            .as_bytes()
+            .as_encoded_bytes()
             .strip_prefix(b"--")
             .and_then(|argument| argument.strip_prefix(name.as_bytes()));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(b"="))

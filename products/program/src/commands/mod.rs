@@ -1,7 +1,5 @@
 //! The commands that run nodes; those that only talk to them are in `ferrolite-cli`.
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-pub(crate) mod allocator;
 #[cfg(feature = "shell")]
 pub(crate) mod backup;
 #[cfg(feature = "shell")]

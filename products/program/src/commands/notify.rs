@@ -1,10 +1,6 @@
 //! Tells systemd how the node fares, for services of `Type=notify`: a datagram to the socket that it names.
 
-use std::ffi::OsStr;
-use std::io;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use crate::sys::send_datagram;
 
 /// The node can be talked to. The status is shown by `systemctl status`.
 pub(crate) fn ready(status: &str) {
@@ -20,7 +16,7 @@ fn notify(state: &str, status: &str) {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else {
         return;
     };
-    if let Err(error) = send(&socket, &message(state, status)) {
+    if let Err(error) = send_datagram(&socket, &message(state, status)) {
         log::warn!(error:%; "systemd cannot be told how the node fares");
     }
 }
@@ -31,18 +27,12 @@ fn message(state: &str, status: &str) -> String {
     format!("{state}\nSTATUS={status}\n")
 }
 
-fn send(socket: &OsStr, message: &str) -> io::Result<()> {
-    let address = match socket.as_bytes().strip_prefix(b"@") {
-        Some(name) => SocketAddr::from_abstract_name(name)?,
-        None => SocketAddr::from_pathname(socket)?,
-    };
-    UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &address)?;
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+
+    use std::os::linux::net::SocketAddrExt;
+    use std::os::unix::net::{SocketAddr, UnixDatagram};
 
     use super::*;
 
@@ -60,7 +50,7 @@ mod tests {
                 format!("@{abstract_name}").into(),
             ),
         ] {
-            send(&name, &message("READY=1", "node 1 leads")).unwrap();
+            send_datagram(&name, &message("READY=1", "node 1 leads")).unwrap();
             let mut buffer = [0; 100];
             let length = receiver.recv(&mut buffer).unwrap();
             let expected = b"READY=1\nSTATUS=node 1 leads\n".as_slice();

@@ -7,8 +7,6 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, IsTerminal};
-use std::os::unix::fs::MetadataExt;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
@@ -18,7 +16,8 @@ use clap::Args;
 use ferrolite_cli::shell::{self, ShellOptions};
 use ferrolite_node::{Error, Node, Options};
 use tempfile::TempDir;
-use tokio::signal::unix::{SignalKind, signal};
+
+use crate::sys;
 
 /// Where the addresses are kept, so that a playground can be opened again.
 const ADDRESSES: &str = "playground-addresses";
@@ -75,11 +74,8 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
         let what = what.to_owned();
         move |source| Error::Io { what, source }
     };
-    super::temporary::make_private();
-    let ends = || -> io::Result<_> {
-        let (terminate, hangup) = (SignalKind::terminate(), SignalKind::hangup());
-        Ok((signal(terminate)?, signal(hangup)?))
-    };
+    sys::restrict_umask();
+    let ends = || -> io::Result<_> { Ok((sys::terminate_signal()?, sys::hangup_signal()?)) };
     let (mut terminated, mut hung_up) = ends().map_err(unable("waiting for signals"))?;
     let (directory, temporary) = match &args.data_dir {
         Some(directory) => (directory.clone(), None),
@@ -153,27 +149,27 @@ impl Temporary {
         let in_use = File::create_new(&new)?;
         in_use.lock()?;
         std::fs::rename(new, directory.path().join(IN_USE))?;
-        let user = directory.path().metadata()?.uid();
+        let user = sys::owner(&directory.path().metadata()?);
         for entry in std::fs::read_dir(parent)?.flatten() {
             let is_one = entry.file_name().to_string_lossy().starts_with(TEMPORARY);
-            let is_own = |about: std::fs::Metadata| about.is_dir() && about.uid() == user;
+            let is_own = |about: std::fs::Metadata| about.is_dir() && sys::owner(&about) == user;
             if is_one && entry.metadata().is_ok_and(is_own) {
                 remove_unused(&entry.path());
             }
         }
         // In a group of its own it gets no signals of this terminal.
-        let remover = Command::new("/bin/sh")
-            .args([
-                OsStr::new("-c"),
-                CLEANUP_SCRIPT.as_ref(),
-                directory.path().as_ref(),
-            ])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .current_dir("/")
-            .process_group(0)
-            .spawn();
+        let remover = sys::spawn_in_own_group(
+            Command::new("/bin/sh")
+                .args([
+                    OsStr::new("-c"),
+                    CLEANUP_SCRIPT.as_ref(),
+                    directory.path().as_ref(),
+                ])
+                .stdin(Stdio::piped())
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .current_dir("/"),
+        );
         Ok(Self {
             directory,
             _remover: remover.ok(),

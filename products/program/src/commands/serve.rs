@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use clap::Args;
 use ferrolite_node::{Certificates, Error, Listener, Node, NodeBuilder, Options, Posts, backup};
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::notify;
 use super::temporary::Temporary;
+use crate::sys;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -336,15 +336,15 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         what: "waiting for signals".to_owned(),
         source,
     };
-    let mut terminate = signal(SignalKind::terminate()).map_err(signals)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(signals)?;
+    let mut terminate = sys::terminate_signal().map_err(signals)?;
+    let mut interrupt = sys::interrupt_signal().map_err(signals)?;
     // It never ends the process: service managers send it to have something read again, and terminals when they are closed.
-    let mut hangup = signal(SignalKind::hangup()).map_err(signals)?;
+    let mut hangup = sys::hangup_signal().map_err(signals)?;
     let no_temporary = |source| Error::Io {
         what: "making a place for temporary files".to_owned(),
         source,
     };
-    super::temporary::make_private();
+    sys::restrict_umask();
     let temporary = Temporary::replace_missing(&args.data_dir).map_err(no_temporary)?;
     let listeners = listeners_of(&args.listen)?;
     let listen_addresses: Vec<String> =

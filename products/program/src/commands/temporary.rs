@@ -8,18 +8,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::Mode;
-use rustix::process::umask;
 use tempfile::TempDir;
 
 const NAME: &str = "temporary";
-
-/// Denies other users access to every file that this process creates from now on. The engine creates its temporary files and their
-/// directories by itself, with the modes that the umask allows.
-pub(super) fn make_private() {
-    let others = Mode::RWXG | Mode::RWXO;
-    umask(umask(others) | others);
-}
 
 /// The directory for temporary files, when the system has none. It goes when this is dropped.
 #[derive(Debug)]

@@ -1,0 +1,19 @@
+//! Operating-system-specific socket calls.
+
+use std::io::{self, IoSlice};
+use std::time::Duration;
+
+use socket2::SockRef;
+
+/// Performs a vectored write that fails instead of raising SIGPIPE if the peer has closed the connection.
+pub(crate) fn send_vectored(socket: SockRef<'_>, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+    socket.send_vectored_with_flags(pieces, libc::MSG_NOSIGNAL)
+}
+
+/// Limits how long sent data may remain unacknowledged (`TCP_USER_TIMEOUT`). Does nothing except on Linux.
+#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
+pub(crate) fn set_user_timeout(socket: &SockRef<'_>, timeout: Duration) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    socket.set_tcp_user_timeout(Some(timeout))?;
+    Ok(())
+}

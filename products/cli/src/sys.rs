@@ -1,0 +1,96 @@
+//! Operating-system-specific calls: file modes, directory sync, signals and terminal modes.
+
+use std::fs::{DirBuilder, File, OpenOptions};
+use std::io;
+#[cfg(unix)]
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::path::Path;
+
+use rustix::termios::{
+    LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
+};
+#[cfg(unix)]
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Returns options that create files with mode 0600.
+pub(crate) fn private_file_options() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    options.mode(0o600);
+    options
+}
+
+/// Returns a builder that creates directories with mode 0700.
+pub(crate) fn private_directory_builder() -> DirBuilder {
+    let mut builder = DirBuilder::new();
+    #[cfg(unix)]
+    builder.mode(0o700);
+    builder
+}
+
+/// Returns a builder that creates temporary directories with mode 0700.
+pub(crate) fn private_temporary_builder<'a>() -> tempfile::Builder<'a, 'static> {
+    let mut builder = tempfile::Builder::new();
+    #[cfg(unix)]
+    builder.permissions(PermissionsExt::from_mode(0o700));
+    builder
+}
+
+/// Sets the mode of an existing file to 0600.
+pub(crate) fn make_private(file: &File) -> io::Result<()> {
+    #[cfg(unix)]
+    file.set_permissions(PermissionsExt::from_mode(0o600))?;
+    Ok(())
+}
+
+/// Syncs the parent directory of `file`, so that its new directory entry is durable.
+pub(crate) fn sync_directory(file: &Path) -> io::Result<()> {
+    #[cfg(unix)]
+    {
+        let parent = file
+            .parent()
+            .filter(|parent| !parent.as_os_str().is_empty());
+        File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+    }
+    #[cfg(not(unix))]
+    {
+        let _ = file;
+        Ok(())
+    }
+}
+
+/// Installs the runtime's handlers for SIGINT and SIGWINCH.
+pub(crate) fn install_terminal_signal_handlers() -> io::Result<()> {
+    #[cfg(unix)]
+    for kind in [SignalKind::interrupt(), SignalKind::window_change()] {
+        // The handler stays installed after the listener is dropped.
+        drop(signal(kind)?);
+    }
+    Ok(())
+}
+
+/// A guard that disables terminal echo and line editing. It also passes Ctrl-C to the reader as a key, because the signal could
+/// otherwise end the process with echo still disabled.
+pub(crate) struct HiddenInput(Termios);
+
+impl HiddenInput {
+    pub(crate) fn begin() -> io::Result<Self> {
+        let before = tcgetattr(io::stdin())?;
+        let mut hiding = before.clone();
+        hiding
+            .local_modes
+            .remove(LocalModes::ECHO | LocalModes::ICANON | LocalModes::ISIG);
+        hiding.special_codes[SpecialCodeIndex::VMIN] = 1;
+        hiding.special_codes[SpecialCodeIndex::VTIME] = 0;
+        // Keep input that was typed before the prompt appeared.
+        tcsetattr(io::stdin(), OptionalActions::Now, &hiding)?;
+        Ok(Self(before))
+    }
+}
+
+impl Drop for HiddenInput {
+    fn drop(&mut self) {
+        // This fails only if the terminal has been closed.
+        let _ended = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
+    }
+}
