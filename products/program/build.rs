@@ -1,13 +1,13 @@
-//! How the program is linked in `profile.small`.
+//! Enables packed relative relocations in `profile.small`.
 //!
-//! A program that may be loaded anywhere has a table of all addresses in its data, 24 bytes for each on a machine of 64
-//! bits. Packed (`DT_RELR` of the ELF specification) it takes a tenth of that, some 0.5 MB less. The dynamic loader has to
-//! know the form, as glibc does since 2.36. Like the symbols that a program uses, this is taken from the C library of the
-//! machine that builds: where that one knows, and the program is built for the same kind of machine, it is packed.
+//! A position-independent executable has a relocation for every address in its data, 24 bytes each on a 64-bit machine.
+//! The packed format (`DT_RELR` in the ELF specification) needs a tenth of that, which saves about 0.5 MB. The dynamic
+//! loader must support it, as glibc does since 2.36. As with symbol versions, the build machine's C library decides:
+//! relocations are packed if it supports them and the build is not a cross build.
 
 use std::env::var;
 
-/// What the C library says of itself if it knows.
+/// The symbol version by which glibc advertises support.
 const RELR_VERSION: &[u8] = b"GLIBC_ABI_DT_RELR";
 
 fn main() {
@@ -23,7 +23,7 @@ fn main() {
     }
 }
 
-/// Whether the C library with which this very script runs knows packed relocations. False if it cannot be told.
+/// Whether the C library that runs this script supports packed relocations. Returns false if that cannot be determined.
 fn loader_supports_relr() -> bool {
     let Ok(maps) = std::fs::read_to_string("/proc/self/maps") else {
         return false;

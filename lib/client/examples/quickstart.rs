@@ -1,6 +1,6 @@
-//! A first program: `cargo run --example quickstart -- 127.0.0.1:9001 127.0.0.1:9002 127.0.0.1:9003`.
+//! Quick-start example: `cargo run --example quickstart -- 127.0.0.1:9001 127.0.0.1:9002 127.0.0.1:9003`.
 //!
-//! It works against any Ferrolite or dqlite cluster and leaves a table `quickstart` in the database `main`.
+//! It works with any Ferrolite or dqlite cluster and leaves a table `quickstart` in the database `main`.
 
 use ferrolite_client::{Client, Result, params};
 

@@ -1,4 +1,4 @@
-//! How a client gets in: whom it believes, what it shows of itself, and as whom it logs in.
+//! Authentication and TLS settings: trusted certificates, the client certificate and login credentials.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use ferrolite_wire::{Request, Secret};
 
 use crate::{Error, Result};
 
-/// What the user of a client has said about it.
+/// The access settings collected by the builder.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Access {
     pub(crate) encryption: Encryption,
@@ -19,13 +19,13 @@ pub(crate) struct Access {
 pub(crate) enum Encryption {
     #[default]
     None,
-    /// Servers are believed by this file.
+    /// TLS, with server certificates verified against this file.
     Trusted(PathBuf),
-    /// The same, and the client shows a certificate. The second file lists revoked certificates.
+    /// Mutual TLS. The optional file lists revoked certificates.
     Own(Files, Option<PathBuf>),
 }
 
-/// A user and the password, or no user and a token.
+/// A user name and password, or an empty name and a token.
 #[derive(Debug, Clone)]
 pub(crate) struct Login {
     pub(crate) name: String,
@@ -33,7 +33,7 @@ pub(crate) struct Login {
 }
 
 impl Encryption {
-    /// Reads the files.
+    /// Loads the TLS credentials from their files.
     pub(crate) fn credentials(&self) -> Result<Option<Arc<ClientCredentials>>> {
         let credentials = match self {
             Self::None => return Ok(None),

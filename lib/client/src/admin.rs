@@ -1,7 +1,7 @@
-//! The cluster: its members, their roles, its databases.
+//! Cluster administration: membership, roles and databases.
 //!
-//! Calls on [`Client`] go to the leader. A [`Node`] is one server of the caller's choice, for what a server says
-//! about itself.
+//! Methods on [`Client`] are sent to the leader. A [`Node`] is a connection to one specific server, for querying its
+//! local state.
 
 use ferrolite_wire::{DatabaseFile, DatabaseInfo, NodeInfo, NodesFormat, Request, Response, Role};
 
@@ -15,35 +15,35 @@ use crate::{Error, Result};
 /// The leader of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leader {
-    /// Its id.
+    /// The node id.
     pub id: u64,
-    /// Its address.
+    /// The node's address.
     pub address: String,
 }
 
-/// What a node says about itself.
+/// The placement metadata of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeMetadata {
-    /// The failure domain it stands in: nodes that share one are likely to fail together.
+    /// The failure domain. Nodes in the same domain are likely to fail together.
     pub failure_domain: u64,
-    /// Its weight: among equals, the lightest is promoted first.
+    /// The weight. Among otherwise equal nodes, the one with the lowest weight is promoted first.
     pub weight: u64,
 }
 
-/// How a request of this module may be repeated.
+/// The retry policy of an administrative request.
 #[derive(Clone, Copy, PartialEq)]
 enum Retry {
-    /// It changes nothing.
+    /// The request is read-only and can always be retried.
     Always,
-    /// It changes something: only while it was not sent.
+    /// The request changes state and is retried only if it was not sent.
     Unsent,
 }
 
 impl Client {
-    /// Who leads.
+    /// Returns the current leader.
     ///
     /// # Errors
-    /// [`Error::NoLeader`] if none is found within the retry deadline.
+    /// Returns [`Error::NoLeader`] if no leader is found within the retry deadline.
     pub async fn leader(&self) -> Result<Leader> {
         match self.call(Request::Leader, Retry::Always).await? {
             (_, Response::Leader { id, address }) => Ok(Leader { id, address }),
@@ -51,10 +51,10 @@ impl Client {
         }
     }
 
-    /// The members.
+    /// Returns the cluster members.
     ///
     /// # Errors
-    /// [`Error::NoLeader`] if no leader is found within the retry deadline.
+    /// Returns [`Error::NoLeader`] if no leader is found within the retry deadline.
     pub async fn cluster(&self) -> Result<Vec<NodeInfo>> {
         match self
             .call(
@@ -70,10 +70,11 @@ impl Client {
         }
     }
 
-    /// Adds a node, as a spare: [`assign`](Self::assign) gives it a role.
+    /// Adds a node as a spare. Use [`assign`](Self::assign) to change its role.
     ///
     /// # Errors
-    /// [`Error::Server`] if the cluster refuses, [`Error::OutcomeUnknown`] if its answer never came.
+    /// Returns [`Error::Server`] if the cluster rejects the change, and [`Error::OutcomeUnknown`] if no response
+    /// arrives.
     pub async fn add(&self, id: u64, address: &str) -> Result<()> {
         self.change(Request::Add {
             id,
@@ -82,10 +83,10 @@ impl Client {
         .await
     }
 
-    /// Gives a node a role, and returns once that is committed.
+    /// Assigns a role to a node and waits until the change is committed.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn assign(&self, id: u64, role: Role) -> Result<()> {
         self.change(Request::Assign { id, role }).await
     }
@@ -93,15 +94,16 @@ impl Client {
     /// Removes a node.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn remove(&self, id: u64) -> Result<()> {
         self.change(Request::Remove { id }).await
     }
 
-    /// Hands leadership to a node, and returns once it leads. Id 0 leaves the choice to the leader.
+    /// Transfers leadership to a node and waits until it is the leader. With id 0, the current leader selects the
+    /// target.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn transfer(&self, id: u64) -> Result<()> {
         let before = self.pool.servers.addresses();
         self.change(Request::Transfer { id }).await?;
@@ -111,11 +113,11 @@ impl Client {
         Ok(())
     }
 
-    /// A database's files: the main file, then its write-ahead log. They are held in memory whole; see
-    /// [`export`](Self::export) for large ones.
+    /// Returns the main file and the write-ahead log of a database. Both are held in memory; use
+    /// [`export`](Self::export) for large databases.
     ///
     /// # Errors
-    /// [`Error::Server`] if there is no such database, [`Error::Protocol`] if the answer exceeds
+    /// Returns [`Error::Server`] if the database does not exist, and [`Error::Protocol`] if the response exceeds
     /// [`max_answer_bytes`](crate::Builder::max_answer_bytes).
     pub async fn dump(&self, database: &str) -> Result<Vec<DatabaseFile>> {
         match self
@@ -132,10 +134,10 @@ impl Client {
         }
     }
 
-    /// The databases of the cluster. A Ferrolite extension: a dqlite server answers with a failure.
+    /// Lists the databases of the cluster. This is a Ferrolite extension that dqlite does not support.
     ///
     /// # Errors
-    /// [`Error::Server`] if the server knows no such request.
+    /// Returns [`Error::Server`] if the server rejects the request as unknown.
     pub async fn databases(&self) -> Result<Vec<DatabaseInfo>> {
         match self.call(Request::Databases, Retry::Always).await? {
             (_, Response::Databases(databases)) => Ok(databases),
@@ -143,21 +145,21 @@ impl Client {
         }
     }
 
-    /// Deletes a database on all nodes, and returns once a quorum has that. Whoever has it open is told so with the next
-    /// statement; opened again, it is a new and empty one. A Ferrolite extension.
+    /// Deletes a database on all nodes and waits until a quorum has committed the deletion. Sessions that have it open
+    /// get an error on their next statement; reopening it creates an empty database. This is a Ferrolite extension.
     ///
     /// # Errors
-    /// [`Error::Server`] if there is no such database, or the server knows no such request; [`Error::OutcomeUnknown`] if its
-    /// answer never came.
+    /// Returns [`Error::Server`] if the database does not exist or the server does not support the request, and
+    /// [`Error::OutcomeUnknown`] if no response arrives.
     pub async fn drop_database(&self, database: &str) -> Result<()> {
         let name = database.to_owned();
         self.change(Request::DropDatabase { name }).await
     }
 
-    /// The leader's state as a JSON object. A Ferrolite extension.
+    /// Returns the leader's status as a JSON object. This is a Ferrolite extension.
     ///
     /// # Errors
-    /// [`Error::Server`] if the server knows no such request.
+    /// Returns [`Error::Server`] if the server does not support the request.
     pub async fn status(&self) -> Result<String> {
         match self.call(Request::Status, Retry::Always).await? {
             (_, Response::Status { json }) => Ok(json),
@@ -165,10 +167,10 @@ impl Client {
         }
     }
 
-    /// What a node says about itself.
+    /// Returns the failure domain and weight of a node.
     ///
     /// # Errors
-    /// As [`node`](Self::node).
+    /// Same as [`node`](Self::node).
     pub async fn describe(&self, address: &str) -> Result<NodeMetadata> {
         self.node(address).await?.describe().await
     }
@@ -176,15 +178,15 @@ impl Client {
     /// Sets a node's weight.
     ///
     /// # Errors
-    /// As [`node`](Self::node).
+    /// Same as [`node`](Self::node).
     pub async fn set_weight(&self, address: &str, weight: u64) -> Result<()> {
         self.node(address).await?.set_weight(weight).await
     }
 
-    /// Connects to one server, whether it leads or not.
+    /// Connects to one specific server, which need not be the leader.
     ///
     /// # Errors
-    /// [`Error::Connect`] if it cannot be reached.
+    /// Returns [`Error::Connect`] if the server is unreachable.
     pub async fn node(&self, address: &str) -> Result<Node> {
         Node::connect(address, &self.pool.config).await
     }
@@ -196,7 +198,7 @@ impl Client {
         }
     }
 
-    /// Asks the leader, again after a change of the leader where that is safe.
+    /// Sends a request to the leader, and retries after a leader change if that is safe.
     async fn call(&self, request: Request, retry: Retry) -> Result<(Request, Response)> {
         let deadline = self.deadline();
         let mut backoff = Backoff::new();
@@ -221,7 +223,7 @@ impl Client {
     }
 }
 
-/// A connection to one server, whether it leads or not.
+/// A connection to one specific server, which need not be the leader.
 #[derive(Debug)]
 pub struct Node {
     connection: Connection,
@@ -238,10 +240,11 @@ impl Node {
         self.connection.address()
     }
 
-    /// Who leads, as far as this server knows.
+    /// Returns the leader known to this server, if any.
     ///
     /// # Errors
-    /// [`Error::ConnectionLost`] and [`Error::Server`], as all calls here.
+    /// Returns [`Error::ConnectionLost`] if the connection fails, and [`Error::Server`] if the server rejects the
+    /// request.
     pub async fn leader(&mut self) -> Result<Option<Leader>> {
         let request = Request::Leader;
         match self.call(&request).await? {
@@ -251,10 +254,10 @@ impl Node {
         }
     }
 
-    /// The members, as far as this server knows.
+    /// Returns the cluster members known to this server.
     ///
     /// # Errors
-    /// As [`leader`](Self::leader).
+    /// Same as [`leader`](Self::leader).
     pub async fn cluster(&mut self) -> Result<Vec<NodeInfo>> {
         let request = Request::Cluster {
             format: NodesFormat::V1,
@@ -265,10 +268,10 @@ impl Node {
         }
     }
 
-    /// What the server says about itself.
+    /// Returns the server's failure domain and weight.
     ///
     /// # Errors
-    /// As [`leader`](Self::leader).
+    /// Same as [`leader`](Self::leader).
     pub async fn describe(&mut self) -> Result<NodeMetadata> {
         let request = Request::Describe { format: 0 };
         match self.call(&request).await? {
@@ -286,7 +289,7 @@ impl Node {
     /// Sets the server's weight.
     ///
     /// # Errors
-    /// As [`leader`](Self::leader).
+    /// Same as [`leader`](Self::leader).
     pub async fn set_weight(&mut self, weight: u64) -> Result<()> {
         let request = Request::Weight { weight };
         match self.call(&request).await? {
@@ -295,10 +298,10 @@ impl Node {
         }
     }
 
-    /// The server's state as a JSON object. A Ferrolite extension.
+    /// Returns the server's status as a JSON object. This is a Ferrolite extension.
     ///
     /// # Errors
-    /// As [`leader`](Self::leader).
+    /// Same as [`leader`](Self::leader).
     pub async fn status(&mut self) -> Result<String> {
         let request = Request::Status;
         match self.call(&request).await? {
@@ -307,11 +310,10 @@ impl Node {
         }
     }
 
-    /// Introduces this client by a number, as clients of dqlite do; returns the heartbeat timeout that a client of
-    /// old had to keep, in milliseconds.
+    /// Registers a client id, as dqlite clients do. Returns the legacy heartbeat timeout in milliseconds.
     ///
     /// # Errors
-    /// As [`leader`](Self::leader).
+    /// Same as [`leader`](Self::leader).
     pub async fn introduce(&mut self, client_id: u64) -> Result<u64> {
         let request = Request::Client { id: client_id };
         match self.call(&request).await? {

@@ -1,10 +1,11 @@
-//! What changes in a database, as a stream that survives the servers which tell it.
+//! Change data capture: a stream of a database's changes that survives server failures.
 //!
-//! Any server can tell the changes, and a position means the same to all of them. So when a connection is lost the stream goes on
-//! from where it was, with the leader if there is one, and with any other server that has what comes next. Nothing is left out; what
-//! was on its way when a connection broke may come twice.
+//! Any server can serve the feed, and positions are the same on all servers. After a connection loss the stream resumes
+//! at its position, on the leader if there is one, or else on any server that has the next changes. No change is
+//! skipped, but changes in flight when the connection failed may be delivered twice.
 //!
-//! Positions carry their [`History`], so a stream that reaches a restored or cloned cluster fails and skips nothing.
+//! Positions carry their [`History`], so a stream that reaches a restored or cloned cluster fails instead of skipping
+//! changes.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -22,12 +23,12 @@ use crate::error::CallError;
 use crate::pool::Pool;
 use crate::{Error, Result};
 
-/// A server that has nothing to tell says so every second. One that does not is given up after this.
+/// The receive timeout. A server sends a message every second even if there are no changes.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a leader is looked for before any other server will do.
+/// How long to wait for a leader before falling back to another server.
 const LEADER_WAIT: Duration = Duration::from_secs(3);
 
-/// Which changes are wanted.
+/// The start position and filters of a change stream.
 ///
 /// ```
 /// use ferrolite_client::ChangesOptions;
@@ -39,15 +40,16 @@ const LEADER_WAIT: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChangesOptions {
-    /// Where the stream begins: with the next transaction by default.
+    /// The start position. The default is the next transaction.
     pub from: ChangesFrom,
     /// The history of the position in `from`. Without it, a position of another cluster may go undetected.
     pub history: Option<History>,
-    /// Whether it ends with what is committed when it begins. By default it goes on for ever.
+    /// Whether the stream ends after the changes that were committed when it started. By default it never ends.
     pub until_now: bool,
-    /// The tables whose rows are told of; all of them if none is named.
+    /// The tables whose row changes are reported. Empty means all tables.
     pub tables: Vec<String>,
-    /// The columns that are told, as `COLUMN` or `TABLE.COLUMN`; all of them if none is named. What has changed none of them is not told.
+    /// The columns to report, as `COLUMN` or `TABLE.COLUMN`. Empty means all columns. A change that affects none of
+    /// them is omitted.
     pub columns: Vec<String>,
 }
 
@@ -76,17 +78,17 @@ impl ChangesOptions {
     }
 }
 
-/// A change, and how far the stream is with it.
+/// A change with its position and commit metadata.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct ChangeEvent {
-    /// Its place in the order of changes. Store the [`full_position`](Self::full_position) to resume after it.
+    /// The position in the feed. Store the [`full_position`](Self::full_position) to resume after this change.
     pub position: Position,
-    /// The history of that position; none from a server of an earlier release.
+    /// The history of the position, or `None` if the server is of an earlier release.
     pub history: Option<History>,
-    /// When it was committed, in microseconds since 1970, by the leader's clock.
+    /// The commit time on the leader's clock, in microseconds since the Unix epoch.
     pub time: u64,
-    /// The user who has made it. None if nobody was logged in, or the servers have not kept it.
+    /// The user that made the change, or `None` if no user was logged in or the servers did not record it.
     pub user: Option<Arc<str>>,
     /// The change.
     pub change: Change,
@@ -120,26 +122,26 @@ impl ChangeEvent {
     }
 }
 
-/// What changes in a database. See [`Client::changes`].
+/// A stream of a database's changes. See [`Client::changes`].
 #[derive(Debug)]
 pub struct ChangeStream {
     pool: Arc<Pool>,
     options: ChangesOptions,
-    /// How far the stream is, once a server has said it.
+    /// The current position, once a server has reported one.
     position: Option<FullPosition>,
     connection: Option<Connection>,
-    /// The messages of that connection begin with their history.
+    /// Whether messages on this connection are prefixed with their history.
     has_history: bool,
-    /// Changes that were received and not handed out.
+    /// Changes that were received but not yet returned.
     ready: VecDeque<ChangeEvent>,
     has_ended: bool,
 }
 
 impl Client {
-    /// What changes in the client's database: rows, as they were and as they are, and the schema, in the order of commits.
+    /// Subscribes to the changes of the client's database: old and new row values and schema changes, in commit order.
     ///
-    /// The servers keep the changes of a database from when somebody first asks for them, for as long as their settings say. To ask for
-    /// them first takes the right to write. A Ferrolite extension.
+    /// The servers retain a database's changes from the first subscription on, for as long as their settings allow. The
+    /// first subscription requires write permission. This is a Ferrolite extension.
     ///
     /// ```no_run
     /// use ferrolite_client::{ChangesOptions, Client, Result};
@@ -154,7 +156,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// As [`ChangeStream::next`], and [`Error::Server`] if there is no such database, or the client may not read it.
+    /// Same as [`ChangeStream::next`]. Also returns [`Error::Server`] if the database does not exist or the client may
+    /// not read it.
     pub async fn changes(&self, options: ChangesOptions) -> Result<ChangeStream> {
         let mut stream = ChangeStream {
             pool: Arc::clone(&self.pool),
@@ -169,10 +172,10 @@ impl Client {
         Ok(stream)
     }
 
-    /// Has the servers no longer keep the changes of the client's database. Streams of them end with an error.
+    /// Stops change retention for the client's database. Open streams end with an error.
     ///
     /// # Errors
-    /// [`Error::Server`] if the server refuses.
+    /// Returns [`Error::Server`] if the server rejects the request.
     pub async fn end_changes(&self) -> Result<()> {
         let name = self.database().to_owned();
         self.change(Request::EndChanges { name }).await
@@ -192,12 +195,13 @@ impl ChangeStream {
         self.position
     }
 
-    /// The next change, or none if the stream [ends](ChangesOptions::until_now). This future may be dropped, and nothing is lost.
+    /// Returns the next change, or `None` if the stream has [ended](ChangesOptions::until_now). This method is cancel
+    /// safe.
     ///
     /// # Errors
-    /// [`Error::Server`] where [`Error::are_changes_gone`]: no server has all changes since the position, or the position belongs to
-    /// another cluster or history. Otherwise what keeps
-    /// the client from all servers for longer than its retry deadline; then the next call goes on.
+    /// Returns an [`Error::Server`] for which [`Error::are_changes_gone`] is true if no server has all changes since
+    /// the position, or the position belongs to another cluster or history. If no server is usable within the retry
+    /// deadline, returns the cause; the next call then resumes the stream.
     pub async fn next(&mut self) -> Result<Option<ChangeEvent>> {
         loop {
             if let Some(event) = self.ready.pop_front() {
@@ -216,14 +220,14 @@ impl ChangeStream {
             };
             match timeout(IDLE_TIMEOUT, connection.next_answer()).await {
                 Ok(Ok(answer @ Response::Changes { .. })) => self.take(answer)?,
-                // Whatever the reason is, the next server says whether it has another.
+                // Reconnect regardless of the cause. If the failure persists, the next server reports it.
                 Ok(Ok(Response::Failure { .. }) | Err(_)) | Err(_) => self.connection = None,
                 Ok(Ok(other)) => return Err(unexpected(&self.request(), &other)),
             }
         }
     }
 
-    /// Goes on with a server that has what comes next.
+    /// Connects to a server that has the next changes.
     async fn connect(&mut self) -> Result<()> {
         let (connection, has_history, first) = Search::new(self).run().await?;
         self.has_history = has_history;
@@ -243,7 +247,7 @@ impl ChangeStream {
         }
     }
 
-    /// Takes a message of the feed.
+    /// Decodes and queues one message of the feed.
     fn take(&mut self, answer: Response) -> Result<()> {
         let Response::Changes { more, mut changes } = answer else {
             return Err(unexpected(&self.request(), &answer));
@@ -276,12 +280,12 @@ impl ChangeStream {
     }
 }
 
-/// A search for a server that has what comes next.
+/// A search for a server that has the next changes.
 struct Search<'a> {
     stream: &'a ChangeStream,
     deadline: Instant,
     backoff: Backoff,
-    /// Servers that do not have it, and what the first of them has said.
+    /// The servers that lack the changes, and the error from the first of them.
     tried: HashSet<String>,
     first_error: Option<Error>,
 }
@@ -297,7 +301,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the connection, whether its messages have a history, and the first of them.
+    /// Returns the connection, whether its messages carry a history, and the first message.
     async fn run(mut self) -> Result<(Connection, bool, Response)> {
         loop {
             let mut connection = self.connect().await?;
@@ -338,7 +342,7 @@ impl<'a> Search<'a> {
         let answer = connection.call(&Request::History { from }).await;
         let has_history = match answer.map_err(CallError::into_read_error)? {
             Response::Position(_) => true,
-            // A server of an earlier release does not know the request.
+            // A server of an earlier release does not support the request.
             Response::Failure { code, message } if code != ErrorCode::PARSE => {
                 return Err(Error::Server { code, message });
             }
@@ -351,7 +355,7 @@ impl<'a> Search<'a> {
         ))
     }
 
-    /// A connection with the leader if it was not tried, or else with another server.
+    /// Connects to the leader if it has not been tried, or else to another server.
     async fn connect(&mut self) -> Result<Connection> {
         let pool = &self.stream.pool;
         if self.tried.is_empty() {

@@ -1,16 +1,16 @@
-//! The client: sessions from a pool, and calls that are made again where that is safe.
+//! The pooled client and its retry policy.
 //!
-//! What is safe depends on how far a call got:
+//! Whether a retry is safe depends on how far the call got:
 //!
-//! | what happened | a read | a single write | a script | BEGIN |
+//! | failure | read | single write | script | BEGIN |
 //! |---|---|---|---|---|
-//! | no leader yet, or the connection broke before the request was sent | again | again | again | again |
-//! | the server says that it does not lead | again | again | *unknown*, again if no statement was run | again |
-//! | the connection or leadership was lost after sending | again | *unknown*, again if opted in | *unknown* | again |
+//! | no leader, or the connection failed before the request was sent | retry | retry | retry | retry |
+//! | the server is not the leader | retry | retry | *unknown*; retry if no statement ran | retry |
+//! | the connection or leadership was lost after sending | retry | *unknown*; retry if opted in | *unknown* | retry |
 //! | any other failure | error | error | error | error |
 //!
-//! A script is a text of several statements: its first ones may have taken effect before a later one was refused.
-//! Before one is sent over a connection that was idle, the server is asked whether it still leads.
+//! A script is a string of several statements. Its first statements may have taken effect before a later one was
+//! rejected. Before sending a script on an idle connection, the client checks that the server is still the leader.
 
 use std::sync::Arc;
 
@@ -30,27 +30,27 @@ use crate::{
     TransactionMode,
 };
 
-/// A client of a cluster, for one database.
+/// A client for one database of a cluster.
 ///
-/// It is cheap to clone, and all clones share its connections. Calls may be made from many tasks at once; each
-/// takes a connection for itself while it lasts, up to the [maximum](Builder::max_connections). Dropping the
-/// future of a call gives the call up: a statement that is running is interrupted.
+/// It is cheap to clone, and clones share one connection pool. Many tasks can call it concurrently; each call uses its
+/// own connection, up to the [maximum](Builder::max_connections). Dropping the future of a call cancels the call and
+/// interrupts its running statement.
 #[derive(Debug, Clone)]
 pub struct Client {
     pub(crate) pool: Arc<Pool>,
 }
 
 impl Client {
-    /// Connects to the leader of the cluster that these servers (`HOST:PORT`) belong to, with default settings and
-    /// the [default database](crate::DEFAULT_DATABASE).
+    /// Connects to the leader of the cluster that these servers (`HOST:PORT`) belong to, with default settings and the
+    /// [default database](crate::DEFAULT_DATABASE).
     ///
     /// # Errors
-    /// As [`Builder::connect`].
+    /// Same as [`Builder::connect`].
     pub async fn connect<S: Into<String>>(servers: impl IntoIterator<Item = S>) -> Result<Self> {
         Self::builder().servers(servers).connect().await
     }
 
-    /// Begins with the settings.
+    /// Returns a builder with default settings.
     pub fn builder() -> Builder {
         Builder::default()
     }
@@ -66,12 +66,12 @@ impl Client {
         };
         let pool = Pool::new(config, Arc::new(Servers::new(servers)), open_params);
         let client = Self { pool };
-        // The connection goes to the pool: a cluster that cannot be reached is noticed here.
+        // Fail early if the cluster is unreachable. The connection stays in the pool.
         drop(client.pool.checkout(client.deadline()).await?);
         Ok(client)
     }
 
-    /// A client of the same cluster for another database.
+    /// Returns a client for another database of the same cluster.
     #[must_use]
     pub fn with_database(&self, name: &str) -> Self {
         Self {
@@ -91,7 +91,7 @@ impl Client {
         &self.pool.open_params.database
     }
 
-    /// The servers that the client knows, the last leader first.
+    /// Returns the addresses of the known servers, starting with the last known leader.
     pub fn servers(&self) -> Vec<String> {
         self.pool.servers.addresses()
     }
@@ -100,23 +100,24 @@ impl Client {
         Instant::now() + self.pool.config.retry_deadline
     }
 
-    /// Takes a session for calls that must share a connection: transactions written in SQL, temporary tables,
-    /// `last_insert_rowid()`. It is the caller's alone, does not count towards the maximum of connections, and
-    /// never changes servers: when it is [closed](Session::is_closed), take another.
+    /// Opens a dedicated session for calls that must share a connection: transactions written in SQL, temporary tables
+    /// and `last_insert_rowid()`. The session does not count towards the connection limit and never changes servers. If
+    /// it is [closed](Session::is_closed), open another.
     ///
     /// # Errors
-    /// [`Error::NoLeader`] if none is found within the retry deadline.
+    /// Returns [`Error::NoLeader`] if no leader is found within the retry deadline.
     pub async fn session(&self) -> Result<Session> {
         Ok(self.pool.checkout(self.deadline()).await?.detach())
     }
 
-    /// Runs one or more statements for their effect.
+    /// Executes one or more statements without returning rows.
     ///
     /// # Errors
-    /// [`Error::Server`] if a statement fails; what the statements before it did stays done.
-    /// [`Error::OutcomeUnknown`] if it is not known whether a write took effect. [`Error::NoLeader`] if nothing
-    /// was sent within the retry deadline. [`Error::Misuse`] for a lone BEGIN, COMMIT and the like: the next call
-    /// may be on another connection, so use [`transaction`](Self::transaction) or [`session`](Self::session).
+    /// - [`Error::Server`] if a statement fails. Earlier statements are not undone.
+    /// - [`Error::OutcomeUnknown`] if a write may or may not have taken effect.
+    /// - [`Error::NoLeader`] if nothing was sent within the retry deadline.
+    /// - [`Error::Misuse`] for a single transaction control statement such as BEGIN or COMMIT. The next call may use
+    ///   another connection, so use [`transaction`](Self::transaction) or [`session`](Self::session) instead.
     pub async fn execute(&self, sql: &str, params: impl IntoParams) -> Result<ExecResult> {
         self.run_exec(Call::execute(sql, params.into_params()))
             .await
@@ -126,7 +127,7 @@ impl Client {
         refuse_transaction(&call)?;
         let (mut session, first) = self.run(&mut call).await?;
         if call.effect == Effect::Script {
-            // It may have left anything behind on its connection, a transaction for one.
+            // A script may leave state on its connection, such as an open transaction.
             session.connection.close();
         }
         exec_result(&call, first)
@@ -135,23 +136,23 @@ impl Client {
     /// Runs a statement and collects its rows.
     ///
     /// # Errors
-    /// As [`execute`](Self::execute), and the errors of [`FromRow`].
+    /// Same as [`execute`](Self::execute), and the errors of [`FromRow`].
     pub async fn query<T: FromRow>(&self, sql: &str, params: impl IntoParams) -> Result<Vec<T>> {
         self.collect(Call::query(sql, params.into_params())).await
     }
 
-    /// Runs a statement for its first row.
+    /// Runs a statement and returns its first row.
     ///
     /// # Errors
-    /// [`Error::NoRow`] if there is none, and as [`query`](Self::query).
+    /// Returns [`Error::NoRow`] if the result is empty. Otherwise the same as [`query`](Self::query).
     pub async fn query_one<T: FromRow>(&self, sql: &str, params: impl IntoParams) -> Result<T> {
         self.query_optional(sql, params).await?.ok_or(Error::NoRow)
     }
 
-    /// Runs a statement for its first row, if there is one.
+    /// Runs a statement and returns its first row, if any.
     ///
     /// # Errors
-    /// As [`query`](Self::query).
+    /// Same as [`query`](Self::query).
     pub async fn query_optional<T: FromRow>(
         &self,
         sql: &str,
@@ -160,12 +161,13 @@ impl Client {
         self.query_stream(sql, params).await?.into_first().await
     }
 
-    /// Runs a statement and yields its rows as they come, with memory for one batch.
+    /// Runs a statement and streams its rows, holding one batch in memory at a time.
     ///
-    /// A stream whose connection is lost after its first batch is not begun again: the caller has seen rows of it.
+    /// If the connection is lost after the first batch, the query is not retried, because the caller has already
+    /// received rows.
     ///
     /// # Errors
-    /// As [`execute`](Self::execute).
+    /// Same as [`execute`](Self::execute).
     pub async fn query_stream(
         &self,
         sql: &str,
@@ -181,8 +183,8 @@ impl Client {
         RowStream::new(SessionRef::Pooled(Box::new(session)), &call, first)
     }
 
-    /// Runs a call for all of its rows. A read is made again even if it breaks after its first batch, since
-    /// nobody has seen that.
+    /// Runs a call and collects all rows. A read is retried even after its first batch, because the caller has not
+    /// received any rows.
     pub(crate) async fn collect<T: FromRow>(&self, mut call: Call) -> Result<Vec<T>> {
         refuse_transaction(&call)?;
         let deadline = self.deadline();
@@ -204,19 +206,20 @@ impl Client {
         }
     }
 
-    /// Prepares a statement. It is checked now, and prepared on every connection it is run on.
+    /// Prepares a statement. It is validated now, and prepared again on each connection that runs it.
     ///
     /// # Errors
-    /// [`Error::Server`] if its text is wrong, [`Error::Misuse`] if it is several statements, or one that begins
-    /// or ends a transaction.
+    /// Returns [`Error::Server`] if the SQL is invalid, and [`Error::Misuse`] if it contains several statements or
+    /// begins or ends a transaction.
     pub async fn prepare(&self, sql: &str) -> Result<Statement> {
         Statement::new(self.clone(), sql.into()).await
     }
 
-    /// Begins a transaction that takes the write lock at once.
+    /// Begins a transaction that acquires the write lock immediately.
     ///
     /// # Errors
-    /// [`Error::Server`], busy if the lock is not free within the server's busy timeout; [`Error::NoLeader`].
+    /// Returns a busy [`Error::Server`] if the lock is not acquired within the server's busy timeout, and
+    /// [`Error::NoLeader`] if no leader is found.
     pub async fn transaction(&self) -> Result<Transaction<'static>> {
         self.transaction_with(TransactionMode::Immediate).await
     }
@@ -224,7 +227,7 @@ impl Client {
     /// Begins a transaction.
     ///
     /// # Errors
-    /// As [`transaction`](Self::transaction).
+    /// Same as [`transaction`](Self::transaction).
     pub async fn transaction_with(&self, mode: TransactionMode) -> Result<Transaction<'static>> {
         let mut call = mode.call();
         let (session, first) = self.run(&mut call).await?;
@@ -239,7 +242,8 @@ impl Client {
         self.run_until(call, self.deadline()).await
     }
 
-    /// Makes a call until its first answer is one to keep, by the table at the head of this module.
+    /// Retries a call according to the table in the module documentation, and returns the first message of the final
+    /// response.
     async fn run_until(
         &self,
         call: &mut Call,
@@ -274,7 +278,7 @@ impl Client {
         }
     }
 
-    /// The server does not lead: nothing happened, except that the first statements of a script may have.
+    /// Handles a not-leader response: nothing was executed, except possibly the first statements of a script.
     fn refused(&self, call: &Call, answer: Response) -> (Error, bool) {
         let error = as_error(answer);
         let ran_none =
@@ -286,10 +290,10 @@ impl Client {
         }
     }
 
-    /// The answer never came.
+    /// Handles a request that received no response.
     fn lost(&self, call: &Call, error: Error) -> (Error, bool) {
         match call.effect {
-            // Of the statements that begin or end a transaction only BEGIN comes here, and it went with its
+            // BEGIN is the only transaction control statement that gets here, and it was rolled back with its
             // connection.
             Effect::Read | Effect::Transaction => {
                 let again = is_transient(&error) || error.is_outcome_unknown();
@@ -300,13 +304,13 @@ impl Client {
         }
     }
 
-    /// Closes a session whose server does not lead any more.
+    /// Closes a session whose server is no longer the leader.
     pub(crate) fn forget(&self, session: &mut PooledSession) {
         self.pool.not_leader(session.address());
         session.connection.close();
     }
 
-    /// Closes a session if its server does not say that it leads; the call then fails before it is sent.
+    /// Closes the session unless its server confirms that it is the leader. The call then fails before it is sent.
     async fn confirm_leader(&self, session: &mut PooledSession) {
         match session.connection.leader().await {
             Ok(leader) if leader == session.address() => {}
@@ -319,7 +323,7 @@ fn is_leadership_lost(response: &Response) -> bool {
     matches!(response, Response::Failure { code, .. } if *code == ErrorCode::IOERR_LEADERSHIP_LOST)
 }
 
-/// The error that a FAILURE is.
+/// Converts a FAILURE response to an error.
 fn as_error(response: Response) -> Error {
     match check(response) {
         Err(error) => error,
@@ -330,7 +334,7 @@ fn as_error(response: Response) -> Error {
     }
 }
 
-/// Whether the cause of an error may be gone by the next attempt.
+/// Whether an error is transient, so that a retry may succeed.
 fn is_transient(error: &Error) -> bool {
     match error {
         Error::ConnectionLost { .. } | Error::Connect { .. } | Error::Closed => true,
@@ -341,7 +345,7 @@ fn is_transient(error: &Error) -> bool {
     }
 }
 
-/// Begin and end of a transaction make no sense where every call may be on another connection.
+/// Rejects transaction control statements, because each call may use a different connection.
 fn refuse_transaction(call: &Call) -> Result<()> {
     match call.effect {
         Effect::Transaction => Err(Error::Misuse(

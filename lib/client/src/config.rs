@@ -1,4 +1,4 @@
-//! How a client behaves: a builder with defaults that suit a cluster on a local network.
+//! Client configuration: a builder whose defaults suit a cluster on a local network.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::access::{Access, Encryption, Login};
 use crate::stale::Staleness;
 use crate::{Client, Error, Node, Result, StaleClient};
 
-/// The database that a client uses unless told otherwise.
+/// The name of the default database.
 pub const DEFAULT_DATABASE: &str = "main";
 
 /// Settings of a [`Client`].
@@ -24,12 +24,12 @@ pub(crate) struct Config {
     pub(crate) retry_writes: bool,
     pub(crate) max_connections: usize,
     pub(crate) max_answer_bytes: u64,
-    /// For TLS; without them the client speaks in clear text.
+    /// The TLS credentials, or `None` for plaintext.
     pub(crate) credentials: Option<Arc<ClientCredentials>>,
     pub(crate) login: Option<Login>,
 }
 
-/// Collects the settings of a [`Client`] and connects it.
+/// A builder that configures and connects a [`Client`].
 #[derive(Debug, Clone)]
 #[must_use = "a builder does nothing until `connect`"]
 pub struct Builder {
@@ -61,27 +61,27 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// Adds servers to ask for the leader, as `HOST:PORT`, or on their machine by a Unix socket: `unix:PATH`, or `@NAME` for an
-    /// abstract one. One that lives is enough: the others are learned.
+    /// Adds seed servers for leader discovery, as `HOST:PORT`, `unix:PATH`, or `@NAME` for an abstract Unix socket. One
+    /// reachable server is enough; the client discovers the others.
     pub fn servers<S: Into<String>>(mut self, servers: impl IntoIterator<Item = S>) -> Self {
         self.servers.extend(servers.into_iter().map(Into::into));
         self
     }
 
-    /// The database to use; it is created when it is first opened. Default: [`DEFAULT_DATABASE`].
+    /// Sets the database, which is created when it is first opened. Default: [`DEFAULT_DATABASE`].
     pub fn database(mut self, name: impl Into<String>) -> Self {
         self.database = name.into();
         self
     }
 
-    /// Speaks TLS with servers whose certificates are in this PEM file, or signed by one of them. Without it, and without
-    /// [`certificates`](Self::certificates), the client speaks in clear text.
+    /// Enables TLS and trusts servers whose certificates are in this PEM file or signed by a certificate in it. Without
+    /// this or [`certificates`](Self::certificates), connections are in plaintext.
     pub fn trusted(mut self, file: impl Into<PathBuf>) -> Self {
         self.access.encryption = Encryption::Trusted(file.into());
         self
     }
 
-    /// Speaks TLS, and shows a certificate of the client's own. The files are read again when they change.
+    /// Enables mutual TLS with a client certificate. The files are reloaded when they change.
     pub fn certificates(mut self, files: Files) -> Self {
         self.access.encryption = Encryption::Own(files, None);
         self
@@ -107,61 +107,65 @@ impl Builder {
         self
     }
 
-    /// Logs in with a token, which says itself whose it is.
+    /// Logs in with a token, which identifies its user.
     pub fn token(self, token: impl Into<String>) -> Self {
         self.user("", token)
     }
 
-    /// How long one server may take to accept a connection and to say who leads. Default: 2 s.
+    /// Sets the timeout for one server to accept a connection and report the leader. Default: 2 s.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.config.connect_timeout = timeout;
         self
     }
 
-    /// How long an answer, or its next part, may take. The connection is then closed, so set it above the longest statement.
-    /// Default: no limit with a server that sends [heartbeats](Self::silence_timeout), otherwise 60 s.
+    /// Sets the timeout for a response, or for its next part. On expiry the connection is closed, so choose a value
+    /// above the run time of the longest statement. Default: unlimited if the server sends
+    /// [heartbeats](Self::silence_timeout), otherwise 60 s.
     pub fn answer_timeout(mut self, timeout: Duration) -> Self {
         self.config.answer_timeout = Some(timeout);
         self
     }
 
-    /// How long a connection may deliver nothing before it counts as lost. This does not limit statements: a server sends two
-    /// heartbeats a second while it works. With dqlite and older releases it applies to TCP keepalive. At least 1 s. Default: 3 s.
+    /// Sets how long a connection may be silent before it is considered lost. This does not limit statements, because a
+    /// busy server sends two heartbeats per second. With dqlite and older releases it applies to TCP keepalive.
+    /// Minimum: 1 s. Default: 3 s.
     pub fn silence_timeout(mut self, timeout: Duration) -> Self {
         self.config.silence_timeout = timeout.max(2 * heartbeat::INTERVAL);
         self
     }
 
-    /// How long a call goes on looking for a leader and retrying what is safe to retry. Default: 10 s.
+    /// Sets how long a call keeps searching for a leader and retrying safe requests. Default: 10 s.
     pub fn retry_deadline(mut self, deadline: Duration) -> Self {
         self.config.retry_deadline = deadline;
         self
     }
 
-    /// Whether a single write whose outcome is unknown is sent again. It may then take effect twice: for
-    /// writes that are idempotent. Transactions and scripts are never sent again. Default: no.
+    /// Sets whether a single write with an unknown outcome is retried. The write may then be applied twice, so enable
+    /// this only for idempotent writes. Transactions and scripts are never retried. Default: off.
     pub fn retry_writes(mut self, retry: bool) -> Self {
         self.config.retry_writes = retry;
         self
     }
 
-    /// How many connections the client may hold at once, at least 1; further calls wait for one. Default: 16.
+    /// Sets the maximum number of pooled connections, at least 1. Further calls wait for a free connection. Default:
+    /// 16.
     pub fn max_connections(mut self, connections: usize) -> Self {
         self.config.max_connections = connections.max(1);
         self
     }
 
-    /// The largest single message that is accepted from a server, in bytes: a bound for a row, and for the whole
-    /// database in a dump. Default: 1 GiB.
+    /// Sets the maximum size of one response message in bytes. This limits the size of a row, and of the whole database
+    /// in a dump. Default: 1 GiB.
     pub fn max_answer_bytes(mut self, bytes: u64) -> Self {
         self.config.max_answer_bytes = bytes;
         self
     }
 
-    /// Connects to one server, whether it leads or not, and whether or not anybody does.
+    /// Connects to one specific server. The cluster need not have a leader.
     ///
     /// # Errors
-    /// [`Error::Connect`] if it cannot be reached, [`Error::Denied`] if it does not let this client in, or is not believed.
+    /// Returns [`Error::Connect`] if the server is unreachable, and [`Error::Denied`] if it rejects the client or is
+    /// not trusted.
     pub async fn node(&self, address: &str) -> Result<Node> {
         Node::connect(address, &self.config()?).await
     }
@@ -177,8 +181,10 @@ impl Builder {
     /// Finds the leader and connects to it.
     ///
     /// # Errors
-    /// [`Error::NoLeader`] if none is found within the retry deadline, [`Error::Misuse`] without any server,
-    /// [`Error::Certificates`] if there is something wrong with the client's own, [`Error::Denied`] if it is let in nowhere.
+    /// - [`Error::NoLeader`] if no leader is found within the retry deadline.
+    /// - [`Error::Misuse`] if no server was given.
+    /// - [`Error::Certificates`] if the client's certificate files are unusable.
+    /// - [`Error::Denied`] if all servers reject the client.
     pub async fn connect(self) -> Result<Client> {
         if self.servers.is_empty() {
             return Err(Error::Misuse("name at least one server to connect to"));
@@ -187,11 +193,12 @@ impl Builder {
         Client::start(self.servers, self.database, config).await
     }
 
-    /// Connects to any server, for reads that may be stale. That takes no leader, unlike [`Client::stale`] of a client that
-    /// had to find one first.
+    /// Connects to any server for stale reads. Unlike [`connect`](Self::connect) followed by [`Client::stale`], this
+    /// needs no leader.
     ///
     /// # Errors
-    /// [`Error::NoServer`] if none is found within the retry deadline; otherwise as [`connect`](Self::connect).
+    /// Returns [`Error::NoServer`] if no server is found within the retry deadline. Otherwise the same as
+    /// [`connect`](Self::connect).
     pub async fn connect_stale(self, staleness: impl Into<Staleness>) -> Result<StaleClient> {
         if self.servers.is_empty() {
             return Err(Error::Misuse("name at least one server to connect to"));

@@ -1,19 +1,19 @@
-//! One connection: requests out, answers in, and the certainty of which answer belongs to which request.
+//! The connection state machine, which matches each response to its request.
 //!
-//! Requests are answered in order, and an answer that was asked for will come, whether or not the future that
-//! waited for it still exists. So a connection always knows what it is owed:
+//! Responses arrive in request order, even if the future that waited for one has been dropped. The connection therefore
+//! tracks what is outstanding:
 //!
-//! | state | owed | when the waiting future is dropped |
+//! | state | outstanding | if the waiting future is dropped |
 //! |---|---|---|
 //! | `Ready` | nothing | |
-//! | `Sending` | half a request is out | the connection is closed |
-//! | `Awaiting` a statement | its answer | INTERRUPT is sent: all up to its EMPTY is discarded later |
-//! | `Awaiting` anything else | its answer | the connection is closed |
-//! | `Discarding` | answers nobody wants | stays |
+//! | `Sending` | a partly written request | the connection is closed |
+//! | `Awaiting` a statement | its response | INTERRUPT is sent; everything up to its EMPTY is discarded later |
+//! | `Awaiting` anything else | its response | the connection is closed |
+//! | `Discarding` | abandoned responses | no change |
 //! | `Closed` | nothing | |
 //!
-//! The next request first discards what is owed, within bounds. Closing is always a correct way out: the server
-//! then rolls back and forgets the connection.
+//! The next request first discards outstanding responses, within time and message limits. Closing is always safe: the
+//! server rolls back and releases the connection's state.
 
 use std::io;
 use std::time::Duration;
@@ -33,15 +33,15 @@ use crate::error::CallError;
 use crate::liveness::Liveness;
 use crate::{Error, Result};
 
-/// How long answers that nobody wants may take before the connection is rather closed.
+/// The timeout for discarding abandoned responses, after which the connection is closed.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
-/// How many such messages are read at most.
+/// The maximum number of abandoned messages to read.
 const DISCARD_MESSAGES: usize = 4096;
-/// How long a server that takes no more of a request has to say why.
+/// How long to wait for an error message from a server that stops reading a request.
 const CLOSE_REASON_TIMEOUT: Duration = Duration::from_secs(1);
-/// A connection that has been idle for longer is probed before it is used again.
+/// A connection that has been idle for longer than this is probed before reuse.
 const PROBE_AFTER_IDLE: Duration = Duration::from_secs(1);
-/// Memory of a request that is kept for the next one, at most.
+/// The maximum capacity of the send buffer that is retained between requests.
 const MAX_RETAINED_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,41 +55,42 @@ enum State {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Discard {
-    /// Everything up to the EMPTY that answers an INTERRUPT.
+    /// Everything up to the EMPTY response to an INTERRUPT.
     UntilEmpty,
-    /// The answer to a ROLLBACK. A failure leaves the transaction in doubt, so it closes the connection.
+    /// The response to a ROLLBACK. A failure leaves the transaction state unknown, so it closes the connection.
     Rollback,
 }
 
 /// A connection to one server.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    /// Gone once the connection is closed.
+    /// `None` once the connection is closed.
     socket: Option<Socket>,
     address: String,
-    /// What the server calls itself, if it was found to lead at an address that only this client has for it.
+    /// The server's address within the cluster, if it was found to be the leader under a different address.
     cluster_address: Option<String>,
-    /// What is being sent, or was sent last.
+    /// The current or most recent request.
     sending: BytesMut,
     received: BytesMut,
     state: State,
     max_answer_bytes: u64,
     liveness: Liveness,
-    /// It was closed because of a timeout.
+    /// Whether the connection was closed by a timeout.
     has_timed_out: bool,
-    /// Others wait for what this connection does, so its answers are looked out for.
+    /// Whether to busy-poll for responses, because other clients are waiting for this connection.
     busy_poll: bool,
 }
 
 impl Connection {
-    /// Connects, says which protocol is spoken, and logs in if that is to be.
+    /// Connects, sends the protocol version, and logs in if credentials are configured.
     pub(crate) async fn open(address: &str, config: &Config) -> Result<Self> {
         let mut connection = Self::connect(address, config).await?;
         connection.log_in(config).await?;
         Ok(connection)
     }
 
-    /// The same for a caller without a timeout of its own. A login may take long, so heartbeats are requested before it.
+    /// Like [`open`](Self::open), for a caller without its own timeout. A login can be slow, so heartbeats are
+    /// requested first.
     pub(crate) async fn open_monitored(address: &str, config: &Config) -> Result<Self> {
         let mut connection = Self::connect(address, config).await?;
         if config.login.is_some() {
@@ -102,7 +103,7 @@ impl Connection {
     async fn connect(address: &str, config: &Config) -> Result<Self> {
         let connect = async {
             let stream = dial(address).await?;
-            // There the system says who may connect, and nodes speak clear text.
+            // Nodes use plaintext on Unix sockets in the file system, where file permissions control access.
             let is_file = address.starts_with(UNIX_PREFIX);
             let socket = match config.credentials.as_ref().filter(|_| !is_file) {
                 None => Socket::new(stream),
@@ -155,7 +156,7 @@ impl Connection {
             .map_err(CallError::into_read_error)?
         {
             Response::Empty => Ok(()),
-            // It cannot tell now.
+            // The server cannot verify the credentials right now.
             Response::Failure { code, message } if code.is_busy() => {
                 Err(Error::Server { code, message })
             }
@@ -167,7 +168,7 @@ impl Connection {
         }
     }
 
-    /// A connection that was never open.
+    /// Returns a placeholder connection in the closed state.
     pub(crate) fn closed() -> Self {
         Self {
             socket: None,
@@ -191,47 +192,46 @@ impl Connection {
         self.state == State::Closed
     }
 
-    /// Whether another request can follow, after discarding at most what is owed.
+    /// Whether another request can be sent, possibly after discarding outstanding responses.
     pub(crate) fn is_reusable(&self) -> bool {
         matches!(self.state, State::Ready | State::Discarding(_))
     }
 
-    /// Closes the connection at once.
+    /// Closes the connection immediately.
     pub(crate) fn close(&mut self) {
         self.state = State::Closed;
         self.socket = None;
     }
 
-    /// Says whether others wait for what this connection does.
+    /// Enables or disables busy polling for responses.
     pub(crate) fn set_busy_poll(&mut self, busy_poll: bool) {
         self.busy_poll = busy_poll;
     }
 
-    /// Whether the server has closed the connection, or says things unasked, as far as can be seen without
-    /// waiting.
+    /// Checks without blocking whether the server has closed the connection or sent unsolicited data.
     pub(crate) fn looks_dead(&self) -> bool {
         let Some(socket) = &self.socket else {
             return true;
         };
         match self.state {
-            // What is owed may be arriving.
+            // Outstanding responses may still be arriving.
             State::Discarding(_) => false,
             _ => !socket.is_quiet(),
         }
     }
 
-    /// Whether an idle connection still works. One that has gone silent is found here, before a write gets an unknown outcome.
+    /// Probes an idle connection, so that a dead one is detected before it gives a write an unknown outcome.
     pub(crate) async fn is_alive(&mut self, limit: Duration) -> bool {
         self.liveness.idle_time() < PROBE_AFTER_IDLE
             || matches!(timeout(limit, self.call(&Request::Leader)).await, Ok(Ok(_)))
     }
 
-    /// Whether the connection was closed because the server did not answer in time.
+    /// Whether the connection was closed because the server did not respond in time.
     pub(crate) fn has_timed_out(&self) -> bool {
         self.has_timed_out
     }
 
-    /// Sends a request and returns the first message of the answer.
+    /// Sends a request and returns the first message of the response.
     pub(crate) async fn call(&mut self, request: &Request) -> Result<Response, CallError> {
         self.send(request).await?;
         let mut guard = AbandonGuard {
@@ -243,7 +243,7 @@ impl Connection {
         answer.map_err(CallError::Sent)
     }
 
-    /// Sends a request whole; its answer is then due.
+    /// Sends a complete request. Its response is then outstanding.
     async fn send(&mut self, request: &Request) -> Result<(), CallError> {
         self.drain().await.map_err(CallError::NotSent)?;
         self.sending.clear();
@@ -277,7 +277,7 @@ impl Connection {
                 self.state = State::Awaiting { interruptible };
                 Ok(())
             }
-            // The last byte never left, so the server cannot have acted.
+            // The last byte was not sent, so the server cannot have executed the request.
             Err(source) => {
                 let refusal = timeout(CLOSE_REASON_TIMEOUT, self.read_close_reason())
                     .await
@@ -289,13 +289,14 @@ impl Connection {
         }
     }
 
-    /// What a server has said before it closed the connection in the middle of a request, for instance that this is too large.
+    /// Reads the error that a server sent before closing the connection mid-request, for example that the request is
+    /// too large.
     async fn read_close_reason(&mut self) -> Option<Error> {
         let (header, body) = self.receive().await.ok()?;
         check(decode_response(header, body).ok()?).err()
     }
 
-    /// The leader's address as the server reports it. The request also turns heartbeats on.
+    /// Returns the leader's address as the server reports it. The request also enables heartbeats.
     async fn named_leader(&mut self) -> Result<String> {
         let request = Request::Leader;
         let leader = match self
@@ -304,7 +305,7 @@ impl Connection {
             .map_err(CallError::into_read_error)?
         {
             Response::Leader { address, .. } => address,
-            // It understands something else there, such as TLS.
+            // The port expects another protocol, such as TLS.
             Response::Failure {
                 code: ErrorCode::PROTO,
                 message,
@@ -322,7 +323,8 @@ impl Connection {
         Ok(leader)
     }
 
-    /// Whom the server takes for the leader. Its own address is the one at which it was reached.
+    /// Returns the leader known to the server. If that is the server itself, returns the address at which it was
+    /// reached.
     pub(crate) async fn leader(&mut self) -> Result<String> {
         let leader = self.named_leader().await?;
         let is_certain = !is_local(&self.address) || leader.is_empty() || leader == self.address;
@@ -334,9 +336,9 @@ impl Connection {
         Ok(leader)
     }
 
-    /// Whether the server is the leader that it calls by this name, which is not the address at which it was reached.
+    /// Whether this server is the leader that it reports as `name`, although it was reached at another address.
     pub(crate) async fn leads_as(&mut self, name: &str) -> Result<bool> {
-        // Nobody else lists the databases.
+        // Only the leader lists the databases.
         let listed = self.call(&Request::Databases).await;
         let leads = matches!(
             listed.map_err(CallError::into_read_error)?,
@@ -346,10 +348,10 @@ impl Connection {
         Ok(leads)
     }
 
-    /// The next message of the answer that is due. Afterwards nothing is due, unless the message itself says
-    /// that another follows.
+    /// Receives the next message of the outstanding response. The response is then complete, unless the message
+    /// announces another.
     ///
-    /// Dropping this future loses nothing: what has arrived stays in the buffer.
+    /// This method is cancel safe: received bytes stay in the buffer.
     pub(crate) async fn next_answer(&mut self) -> Result<Response> {
         let (header, body) = self.receive().await?;
         let response = decode_response(header, body).map_err(|source| self.broken(source))?;
@@ -364,7 +366,7 @@ impl Connection {
         Ok(response)
     }
 
-    /// Whether (more of) an answer is due.
+    /// Whether a response, or part of one, is outstanding.
     pub(crate) fn is_awaiting(&self) -> bool {
         matches!(self.state, State::Awaiting { .. })
     }
@@ -381,7 +383,7 @@ impl Connection {
                 Ok(Progress::Partial { reserve_bytes }) => reserve_bytes,
                 Err(source) => return Err(self.broken(source)),
             };
-            // Heartbeats do not extend the answer timeout; parts of the answer do.
+            // Parts of the response extend the response timeout; heartbeats do not.
             if !self.received.is_empty() {
                 since = Instant::now();
             }
@@ -401,7 +403,7 @@ impl Connection {
         }
     }
 
-    /// Reads away what is owed to nobody.
+    /// Reads and discards abandoned responses.
     pub(crate) async fn drain(&mut self) -> Result<()> {
         self.abandon();
         match self.state {
@@ -431,13 +433,13 @@ impl Connection {
         Err(self.lost(io::Error::other("an abandoned answer did not end")))
     }
 
-    /// Gives up the answer that is due, without waiting.
+    /// Abandons the outstanding response without waiting.
     pub(crate) fn abandon(&mut self) {
         match self.state {
             State::Awaiting {
                 interruptible: true,
             } => {
-                // A connection has at most one database open, and the server interrupts whatever runs.
+                // A connection has at most one open database, and the server interrupts any running statement.
                 self.send_now(&Request::Interrupt { db: 0 }, Discard::UntilEmpty);
             }
             State::Sending | State::Awaiting { .. } => self.close(),
@@ -445,7 +447,8 @@ impl Connection {
         }
     }
 
-    /// Rolls the open transaction back, without waiting: by a ROLLBACK that is read off later, or by closing.
+    /// Rolls back the open transaction without waiting: sends a ROLLBACK whose response is discarded later, or closes
+    /// the connection.
     pub(crate) fn roll_back_now(&mut self, db: u32) {
         match self.state {
             State::Ready => {
@@ -460,7 +463,7 @@ impl Connection {
         }
     }
 
-    /// Writes a small request if the socket takes all of it at once, else closes the connection.
+    /// Writes a small request without blocking, or closes the connection if the socket does not accept all of it.
     fn send_now(&mut self, request: &Request, discard: Discard) {
         let mut message = BytesMut::new();
         let sent = match (request.encode(&mut message), &self.socket) {
@@ -494,8 +497,8 @@ impl Connection {
     }
 }
 
-/// Waits for the first message of an answer; dropped before that, it gives the answer up at once, so that a
-/// statement nobody waits for stops running.
+/// A guard that abandons the response if it is dropped before the first message arrives, so that a cancelled statement
+/// stops running immediately.
 struct AbandonGuard<'a> {
     connection: &'a mut Connection,
     armed: bool,
@@ -509,7 +512,7 @@ impl Drop for AbandonGuard<'_> {
     }
 }
 
-/// Turns a FAILURE into an error.
+/// Converts a FAILURE response to an error.
 pub(crate) fn check(response: Response) -> Result<Response> {
     match response {
         Response::Failure { code, message } => Err(Error::Server { code, message }),
@@ -517,7 +520,7 @@ pub(crate) fn check(response: Response) -> Result<Response> {
     }
 }
 
-/// The error for an answer that the request does not have.
+/// Returns the error for a response that is not valid for the request.
 pub(crate) fn unexpected(request: &Request, response: &Response) -> Error {
     match response {
         Response::Failure { code, message } => Error::Server {
@@ -531,7 +534,7 @@ pub(crate) fn unexpected(request: &Request, response: &Response) -> Error {
     }
 }
 
-/// Whether this answer says that the server does not lead.
+/// Whether this is a not-leader response.
 pub(crate) fn is_not_leader(response: &Response) -> bool {
     matches!(response, Response::Failure { code, .. } if *code == ErrorCode::IOERR_NOT_LEADER)
 }

@@ -1,4 +1,4 @@
-//! Opens the socket of a connection.
+//! Connection establishment over TCP or Unix sockets.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,12 +8,12 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// The prefix of a socket in the file system.
+/// The address prefix of a Unix socket in the file system.
 pub(crate) const UNIX_PREFIX: &str = "unix:";
-/// How long one IP address of a host may stay silent before the next is tried as well.
+/// The delay before the next IP address of a host is tried in parallel.
 const STAGGER: Duration = Duration::from_millis(250);
 
-/// Whether an address is a Unix socket, which only this machine knows.
+/// Whether an address names a Unix socket, which is meaningful only on this machine.
 pub(crate) fn is_local(address: &str) -> bool {
     address.starts_with(UNIX_PREFIX) || address.starts_with('@')
 }

@@ -1,16 +1,15 @@
-//! Finding the leader, or a server to read from.
+//! Server discovery: finds the leader, or a server for stale reads.
 //!
-//! Every server knows who leads, or knows that it does not know. A search asks the server that led last, then
-//! the others, each a moment after the one before it, so that a dead host costs that moment and not its
-//! timeout; whoever is named as the leader is asked at once whether it agrees. The search ends with a
-//! connection to a server that says of itself, under the address it was reached at, that it leads. Rounds are
-//! repeated with growing pauses until the deadline, or until all that answer do not let this client in.
+//! Each server reports the leader, or that it knows none. A search probes the last known leader first and then the
+//! other servers at short intervals, so that a dead host costs one interval instead of a full timeout. A server that is
+//! named as leader is probed immediately. The search succeeds when a server reports itself as leader under the address
+//! at which it was reached. Rounds repeat with exponential backoff until the deadline, or until all responding servers
+//! deny access.
 //!
-//! Through a tunnel or forwarded ports nobody is reached at the address that the cluster knows. So when the search takes long, those
-//! that name a leader are asked whether they are it themselves.
+//! Behind a tunnel or port forwarding, servers are not reachable at their cluster addresses. A slow search therefore
+//! checks whether a server that names a leader is that leader itself.
 //!
-//! The list of servers follows the cluster: a new leader is asked who its members are, so a client survives the
-//! servers that it was first told about.
+//! The server list is refreshed from each new leader, so a client outlives its seed servers.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
@@ -26,22 +25,22 @@ use crate::connection::{Connection, unexpected};
 use crate::error::CallError;
 use crate::{Error, Result};
 
-/// How long after one server the next one is asked.
+/// The interval between probes of successive servers.
 const STAGGER: Duration = Duration::from_millis(50);
-/// The first pause between two rounds; it doubles.
+/// The initial delay between rounds. It doubles after each round.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
-/// The longest pause between two rounds.
+/// The maximum delay between rounds.
 const MAX_BACKOFF: Duration = Duration::from_millis(300);
-/// How long other servers may take to answer once the leader has, of which one is rather read from.
+/// How long a search for a reader waits for a follower after the leader has responded.
 const FOLLOWER_WAIT: Duration = Duration::from_millis(200);
-/// A search that takes longer looks for a leader under another name.
+/// After this time, a search also looks for a leader that is reachable under another address.
 const ALIAS_SEARCH_DELAY: Duration = Duration::from_millis(500);
-/// How long a server may take to say that it is the leader: dqlite's do not understand the question, and say nothing.
+/// The timeout for checking whether a server is the leader. dqlite servers do not respond to that request.
 const LEADER_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
-/// How many servers are remembered.
+/// The maximum number of member addresses to remember.
 const MAX_SERVERS: usize = 64;
 
-/// A growing pause with jitter, so that many clients do not come back all at once.
+/// Exponential backoff with jitter, so that clients do not all retry at the same time.
 #[derive(Debug)]
 pub(crate) struct Backoff(Duration);
 
@@ -50,9 +49,9 @@ impl Backoff {
         Self(INITIAL_BACKOFF)
     }
 
-    /// Waits, unless that would pass the deadline: then it returns false at once.
+    /// Sleeps for the next delay. Returns false immediately if the delay would pass the deadline.
     pub(crate) async fn pause(&mut self, deadline: Instant) -> bool {
-        // Between half and all of the pause.
+        // Between 50% and 100% of the delay.
         let jitter_percent = 50 + RandomState::new().hash_one(0) % 51;
         let pause = self
             .0
@@ -66,7 +65,7 @@ impl Backoff {
     }
 }
 
-/// The servers that a client knows.
+/// The servers known to a client.
 #[derive(Debug)]
 pub(crate) struct Servers {
     list: Mutex<List>,
@@ -74,11 +73,11 @@ pub(crate) struct Servers {
 
 #[derive(Debug)]
 struct List {
-    /// Those the client was given: never forgotten.
+    /// The configured addresses, which are never removed.
     seeds: Vec<String>,
-    /// Those the cluster named last.
+    /// The members that the cluster reported most recently.
     members: Vec<String>,
-    /// The one that led last.
+    /// The last known leader.
     leader: Option<String>,
 }
 
@@ -93,7 +92,7 @@ impl Servers {
         }
     }
 
-    /// All servers, the most promising first, each once.
+    /// Returns all addresses without duplicates, the most likely leader first.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let list = self.list.lock();
         let mut seen = HashSet::new();
@@ -103,7 +102,7 @@ impl Servers {
             .collect()
     }
 
-    /// Forgets that this server leads.
+    /// Clears the last known leader if it is this server.
     pub(crate) fn not_leader(&self, address: &str) {
         let mut list = self.list.lock();
         if list.leader.as_deref() == Some(address) {
@@ -111,7 +110,7 @@ impl Servers {
         }
     }
 
-    /// Notes who leads; true if it is another one than before.
+    /// Records the leader. Returns whether it has changed.
     fn leads(&self, address: &str) -> bool {
         let mut list = self.list.lock();
         let changed = list.leader.as_deref() != Some(address);
@@ -122,7 +121,7 @@ impl Servers {
     /// Connects to the leader.
     ///
     /// # Errors
-    /// [`Error::NoLeader`] once the deadline has passed.
+    /// Returns [`Error::NoLeader`] once the deadline has passed.
     pub(crate) async fn find_leader(
         &self,
         config: &Config,
@@ -130,7 +129,7 @@ impl Servers {
     ) -> Result<Connection> {
         let started = Instant::now();
         let mut backoff = Backoff::new();
-        // What the last round learned; a round that the deadline cuts short adds to it what it did learn.
+        // The results of the last round, including partial results of a round that the deadline cut short.
         let mut attempts = Vec::new();
         loop {
             let mut results = RoundResults::default();
@@ -167,7 +166,7 @@ impl Servers {
         }
     }
 
-    /// One round over all servers.
+    /// Runs one round of probes over all servers.
     async fn probe_all(
         &self,
         config: &Config,
@@ -181,7 +180,7 @@ impl Servers {
             asked.insert(address.clone());
             probes.spawn(probe(address, STAGGER * n, config.clone()));
         }
-        // Dropping the set ends the probes that are still under way.
+        // Dropping the set cancels the remaining probes.
         while let Some(joined) = probes.join_next().await {
             match joined {
                 Ok(Probe {
@@ -205,7 +204,7 @@ impl Servers {
                 }) => {
                     results.answered(format!("{address} says that {leader} leads"));
                     followers.push((connection, leader.clone()));
-                    // A server that was asked at its turn may have answered before it was elected.
+                    // Probe the named leader again: its first response may predate its election.
                     if asked.insert(format!("again {leader}")) {
                         probes.spawn(probe(leader, Duration::ZERO, config.clone()));
                     }
@@ -233,11 +232,11 @@ impl Servers {
         None
     }
 
-    /// Connects to a server that can be read from: to `preferred` if it answers, else to one that does not lead if there is a
-    /// choice, and to none of those that were `tried`.
+    /// Connects to a server for reading: to `preferred` if it responds, or else to a follower if possible. Servers in
+    /// `tried` are skipped.
     ///
     /// # Errors
-    /// [`Error::NoServer`] once the deadline has passed, or if there is none but those.
+    /// Returns [`Error::NoServer`] once the deadline has passed, or if all servers have been tried.
     pub(crate) async fn find_reader(
         &self,
         config: &Config,
@@ -281,7 +280,7 @@ impl Servers {
         }
     }
 
-    /// One round over these servers. The leader's answer is taken if no other comes soon.
+    /// Runs one round of probes over these servers. The leader is used only if no follower responds soon.
     async fn probe_readers(
         &self,
         config: &Config,
@@ -326,7 +325,7 @@ impl Servers {
         }
     }
 
-    /// Asks a new leader who the members are. A leader that refuses to say is a leader all the same.
+    /// Fetches the member list from a new leader. A leader that rejects the request is still usable.
     async fn refresh(&self, connection: &mut Connection) -> Result<()> {
         let request = Request::Cluster {
             format: NodesFormat::V1,
@@ -352,14 +351,14 @@ impl Servers {
     }
 }
 
-/// What one round over the servers has brought, besides a connection.
+/// The results of one round of probes, other than a connection.
 #[derive(Debug, Default)]
 struct RoundResults {
     /// One line for each server.
     attempts: Vec<String>,
-    /// Somebody does not let this client in.
+    /// The error from a server that denied access.
     denied: Option<Error>,
-    /// Somebody else may do so a little later.
+    /// Whether another server may accept the client in a later round.
     may_succeed_later: bool,
 }
 
@@ -381,7 +380,7 @@ impl RoundResults {
     }
 }
 
-/// Another order each time, so that readers are spread over the servers.
+/// Shuffles the servers to spread readers over them.
 fn shuffle(servers: &mut [String]) {
     for end in (1..servers.len()).rev() {
         let random = RandomState::new().hash_one(end);
@@ -391,11 +390,11 @@ fn shuffle(servers: &mut [String]) {
     }
 }
 
-/// What became of asking one server.
+/// The result of probing one server.
 struct Probe {
     address: String,
     connection: Result<Connection>,
-    /// Who leads, by its word; empty if it does not know.
+    /// The leader that the server reported, or empty if it knows none.
     leader: String,
 }
 

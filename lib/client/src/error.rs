@@ -1,122 +1,122 @@
-//! What can go wrong, and what the caller may do next.
+//! Client errors and their retry semantics.
 //!
-//! The question that matters after a failed write is whether it may be sent again. The variants answer it by
-//! construction, and the predicates ask it:
+//! After a failed write, the caller must know whether it is safe to retry. The variants encode this, and two predicates
+//! expose it:
 //!
-//! | the error | took effect? | [`is_retryable`](Error::is_retryable) | [`is_outcome_unknown`](Error::is_outcome_unknown) |
+//! | error | applied? | [`is_retryable`](Error::is_retryable) | [`is_outcome_unknown`](Error::is_outcome_unknown) |
 //! |---|---|---|---|
 //! | no leader or server found, connection lost before or outside a write | no | yes | no |
 //! | busy, too stale | no | yes | no |
 //! | not the leader | no | yes | no |
 //! | connection or leadership lost after a write was sent | unknown | no | yes |
-//! | the server does not let the client in, or is not believed | no | no | no |
-//! | any other failure the server reported | no | no | no |
+//! | the server rejects the client or is not trusted | no | no | no |
+//! | any other failure that the server reports | no | no | no |
 
 use std::io;
 use std::time::Duration;
 
 use ferrolite_wire::{ErrorCode, WireError};
 
-/// The result of a call on a client.
+/// The result of a client call.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// An error of the client.
+/// A client error.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// No server could be found that leads the cluster, within the retry deadline.
+    /// No leader was found within the retry deadline.
     #[error("no leader found within {}: {}", format_duration(*waited), attempts.join("; "))]
     NoLeader {
-        /// How long was spent looking.
+        /// The duration of the search.
         waited: Duration,
-        /// What the servers last answered, one line each.
+        /// The last result from each server, one line each.
         attempts: Vec<String>,
     },
-    /// No server could be found that can be read from, within the retry deadline.
+    /// No server for stale reads was found within the retry deadline.
     #[error("no server to read from found within {}: {}", format_duration(*waited), attempts.join("; "))]
     NoServer {
-        /// How long was spent looking.
+        /// The duration of the search.
         waited: Duration,
-        /// What the servers last answered, one line each.
+        /// The last result from each server, one line each.
         attempts: Vec<String>,
     },
-    /// A server could not be reached, or did not answer as one.
+    /// A server was unreachable or did not respond as a database server.
     #[error("cannot connect to {address}: {source}")]
     Connect {
         /// The server's address.
         address: String,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The server and this client do not trust each other, or the server does not know the user. That does not pass by itself.
+    /// Certificate verification or authentication failed. This is not transient.
     #[error("{address}: {reason}")]
     Denied {
         /// The server's address.
         address: String,
-        /// Why.
+        /// The reason for the denial.
         reason: String,
     },
-    /// The client's own certificates cannot be used.
+    /// The client's certificate files are unusable.
     #[error(transparent)]
     Certificates(ferrolite_tls::Error),
-    /// The connection broke (or a timeout passed on it) at a point where nothing can have taken effect: before
-    /// a request was sent, while reading, or inside a transaction that is rolled back with its connection.
+    /// The connection failed or timed out at a point where nothing can have been applied: before a request was sent,
+    /// during a read, or inside a transaction, which is rolled back with its connection.
     #[error("connection to {address} lost: {source}")]
     ConnectionLost {
         /// The server's address.
         address: String,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A write was sent and its fate never learned: it may or may not have taken effect.
+    /// A write was sent, but its result was not received. It may or may not have been applied.
     #[error("the outcome of the write is unknown: {reason}")]
     OutcomeUnknown {
-        /// What happened after the write was sent.
+        /// The error that occurred after the write was sent.
         reason: Box<Error>,
     },
-    /// The server answered with a failure. The connection lives on.
+    /// The server returned an error. The connection remains usable.
     #[error("{message} [{code}]")]
     Server {
         /// The result code.
         code: ErrorCode,
-        /// The server's words.
+        /// The server's error message.
         message: String,
     },
-    /// The server broke the protocol; the connection was given up.
+    /// The server violated the protocol, and the connection was closed.
     #[error("{address} broke the protocol: {source}")]
     Protocol {
         /// The server's address.
         address: String,
-        /// How.
+        /// The decoding error.
         source: WireError,
     },
-    /// The server's answer is of a kind that the request does not have.
+    /// The response type is not valid for the request.
     #[error("unexpected answer to {request}: {answer}")]
     UnexpectedAnswer {
         /// The request's name.
         request: &'static str,
-        /// The answer's name.
+        /// The response's name.
         answer: &'static str,
     },
-    /// The request cannot be expressed in the protocol; nothing was sent.
+    /// The request cannot be encoded. Nothing was sent.
     #[error("cannot send the request: {0}")]
     Encode(#[from] WireError),
-    /// A value does not convert to the Rust type asked for.
+    /// A value cannot be converted to the requested Rust type.
     #[error("column {column}: expected {expected}, found {found}")]
     Conversion {
-        /// The column's number, from 0.
+        /// The zero-based column index.
         column: usize,
         /// The Rust type.
         expected: &'static str,
         /// The value's type.
         found: String,
     },
-    /// A row has not as many columns as the Rust type has fields.
+    /// The number of columns does not match the Rust type.
     #[error("expected a row of {expected} columns, found {found}")]
     ColumnCount {
-        /// What the Rust type has.
+        /// The number of columns that the Rust type requires.
         expected: usize,
-        /// What the row has.
+        /// The number of columns in the row.
         found: usize,
     },
     /// No column has this name.
@@ -125,26 +125,26 @@ pub enum Error {
     /// `query_one` found no row.
     #[error("the query returned no row")]
     NoRow,
-    /// The session or transaction is of no use any more: its connection was lost earlier.
+    /// The session or transaction is unusable because its connection was lost earlier.
     #[error("the session is closed: its connection was lost or given up earlier")]
     Closed,
-    /// The call makes no sense on this handle; the text says what to do instead.
+    /// The call is not valid on this handle. The message describes the alternative.
     #[error("{0}")]
     Misuse(&'static str),
-    /// The other end of an import or export (a reader or a writer of the caller's) failed.
+    /// The caller's reader or writer failed during an import or export.
     #[error("local I/O failed: {0}")]
     LocalIo(#[source] io::Error),
 }
 
 impl Error {
-    /// Whether a write was sent whose effect is unknown. Look before sending it again, or make it idempotent.
+    /// Whether a write was sent and its outcome is unknown. Before retrying, check whether it was applied, or make it
+    /// idempotent.
     pub fn is_outcome_unknown(&self) -> bool {
         matches!(self, Self::OutcomeUnknown { .. })
             || matches!(self, Self::Server { code, .. } if *code == ErrorCode::IOERR_LEADERSHIP_LOST)
     }
 
-    /// Whether the same call (or the whole transaction) may be made again: nothing took effect, and the cause
-    /// is one that passes.
+    /// Whether the call, or the whole transaction, can be retried: nothing was applied and the cause is transient.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::NoLeader { .. }
@@ -156,24 +156,24 @@ impl Error {
         }
     }
 
-    /// Whether the server said that it does not lead the cluster.
+    /// Whether the server reported that it is not the leader.
     pub fn is_not_leader(&self) -> bool {
         self.server_code() == Some(ErrorCode::IOERR_NOT_LEADER)
     }
 
-    /// Whether another connection held the write lock for longer than the busy timeout, or a read
-    /// transaction was too old to become a writing one.
+    /// Whether another connection held the write lock for longer than the busy timeout, or a read transaction was too
+    /// old to be upgraded to a write transaction.
     pub fn is_busy(&self) -> bool {
         self.server_code().is_some_and(ErrorCode::is_busy)
     }
 
-    /// Whether what the server has is older than was allowed: ask again a little later, or allow more.
+    /// Whether the server's data is older than the staleness bound. Retry later or relax the bound.
     pub fn is_too_stale(&self) -> bool {
         self.server_code() == Some(ErrorCode::BUSY_TOO_STALE)
     }
 
-    /// Whether a server does not have all changes of a database since the position that was asked for: what was missed has to be read
-    /// from the database itself.
+    /// Whether the server lacks some of the changes since the requested position. The caller must then read the current
+    /// state from the database.
     pub fn are_changes_gone(&self) -> bool {
         self.server_code() == Some(ErrorCode::RANGE_CHANGES)
     }
@@ -188,14 +188,14 @@ impl Error {
         self.server_code() == Some(ErrorCode::INTERRUPT)
     }
 
-    /// SQLite's (extended) result code, where the server reported one.
+    /// Returns SQLite's extended result code, if the server reported one.
     pub fn sqlite_code(&self) -> Option<u64> {
         self.server_code()
             .filter(|code| !code.is_protocol())
             .map(|code| code.0)
     }
 
-    /// The code of the server's failure, where this is (or wraps) one.
+    /// Returns the server's error code, if this is or wraps a server error.
     pub fn server_code(&self) -> Option<ErrorCode> {
         match self {
             Self::Server { code, .. } => Some(*code),
@@ -204,7 +204,7 @@ impl Error {
         }
     }
 
-    /// Marks the error of a write that was sent.
+    /// Wraps the error of a write that was sent in [`Error::OutcomeUnknown`].
     pub(crate) fn outcome_unknown(self) -> Self {
         match self {
             already @ Self::OutcomeUnknown { .. } => already,
@@ -215,7 +215,7 @@ impl Error {
     }
 }
 
-/// A time in two digits: `35 ms`, `9.8 s`, `20 s`.
+/// Formats a duration with two significant digits: `35 ms`, `9.8 s`, `20 s`.
 fn format_duration(time: Duration) -> String {
     let ms = time.as_millis();
     let tenths = (ms + 50) / 100;
@@ -226,24 +226,24 @@ fn format_duration(time: Duration) -> String {
     }
 }
 
-/// How a request on a connection failed, as far as the connection can tell.
+/// A failed request, classified by whether the server can have received it.
 #[derive(Debug)]
 pub(crate) enum CallError {
-    /// The server cannot have seen the whole request.
+    /// The server cannot have received the complete request.
     NotSent(Error),
-    /// The server may have seen it.
+    /// The server may have received the request.
     Sent(Error),
 }
 
 impl CallError {
-    /// The error, for a request that changes nothing.
+    /// Converts to the error of a read-only request.
     pub(crate) fn into_read_error(self) -> Error {
         match self {
             Self::NotSent(error) | Self::Sent(error) => error,
         }
     }
 
-    /// The error, for a request that may have changed something.
+    /// Converts to the error of a request that may have changed state.
     pub(crate) fn into_write_error(self) -> Error {
         match self {
             Self::NotSent(error) => error,
@@ -256,7 +256,7 @@ impl CallError {
 mod tests {
     use super::*;
 
-    /// Protects: who reads how long something took.
+    /// Durations in error messages are rounded.
     #[test]
     fn times_are_rounded() {
         for (time, expected) in [

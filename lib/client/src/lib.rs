@@ -1,4 +1,4 @@
-//! The Rust client of Ferrolite and dqlite clusters.
+//! The Rust client for Ferrolite and dqlite clusters.
 //!
 //! # Example
 //! ```no_run
@@ -25,27 +25,28 @@
 //! # }
 //! ```
 //!
-//! # What it does for its user
-//! A cluster has one leader, which runs all SQL but reads that may be [stale](Client::stale), and it changes. The client finds it among any of the servers,
-//! follows it when it moves, and learns the cluster's members on the way. A call that failed is made again
-//! exactly where that cannot do anything twice; every other failure tells by its type what may be done next
-//! ([`Error::is_retryable`], [`Error::is_outcome_unknown`]). Results are streamed in batches. Any future can be
-//! dropped at any time: a running statement is interrupted, a transaction rolled back, and no connection is ever
-//! used again with an answer on it that belongs to somebody else.
+//! # Behaviour
+//! A cluster has one leader at a time, which runs all SQL except [stale reads](Client::stale). The client discovers the
+//! leader through any server, follows leader changes, and learns the cluster's members. A failed call is retried only
+//! if it cannot be applied twice. Otherwise the error indicates how to proceed ([`Error::is_retryable`],
+//! [`Error::is_outcome_unknown`]). Results are streamed in batches.
 //!
-//! # How it is built
+//! Any future can be dropped at any time: a running statement is interrupted, a transaction is rolled back, and a
+//! reused connection never returns the response to an earlier request.
+//!
+//! # Structure
 //! ```text
-//! Client ─ Statement        retries, by what a text can have done (sql)
-//!   │  StaleClient          the same for reads on any server
-//!   │  ChangeStream         what changes, from whichever server has it
+//! Client ─ Statement        retries, based on the statement's possible effects (sql)
+//!   │  StaleClient          retries for reads on any server
+//!   │  ChangeStream         change feed from any server that has it
 //!   │
-//! Pool ── Servers           a few sessions; who leads
+//! Pool ── Servers           pooled sessions; leader discovery
 //!   │
 //! Session ─ Transaction ─ RowStream     one connection with one open database
 //!   │
-//! Connection                requests out, answers in; knows what it is owed
+//! Connection                requests and responses; tracks outstanding responses
 //! ```
-//! What is deliberately absent: any knowledge of how servers replicate.
+//! The client deliberately has no knowledge of how servers replicate.
 
 mod access;
 mod admin;

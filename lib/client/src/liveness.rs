@@ -1,11 +1,11 @@
-//! Detects a connection that has gone silent without a reset.
+//! Liveness detection for connections that go silent without a reset.
 //!
-//! | server | a connection fails when |
+//! | server | the connection fails when |
 //! |---|---|
 //! | sends [heartbeats](ferrolite_wire::heartbeat) | nothing arrives for the silence timeout |
-//! | does not: dqlite, or an older release | TCP gets no acknowledgement for the silence timeout, or an answer takes [`FALLBACK_TIMEOUT`] |
+//! | sends none (dqlite or an older release) | TCP gets no acknowledgement for the silence timeout, or a response takes [`FALLBACK_TIMEOUT`] |
 //!
-//! An answer timeout that the application has set applies in both cases.
+//! A response timeout that the application has set applies in both cases.
 
 use std::io;
 use std::pin::pin;
@@ -19,14 +19,15 @@ use tokio::time::Instant;
 use crate::config::Config;
 use crate::timeout::{Elapsed, ReusableTimeout};
 
-/// The default answer timeout for a server that sends no heartbeats.
+/// The default response timeout for a server that sends no heartbeats.
 const FALLBACK_TIMEOUT: Duration = Duration::from_secs(60);
-/// A process that was suspended sees its expired timers before the data that has arrived. It waits this much longer.
+/// Extra waiting time after a timeout, because a resumed process sees its expired timers before the data that has
+/// arrived.
 const GRACE: Duration = Duration::from_millis(20);
-/// The most that is read while a request is being written.
+/// The maximum number of bytes read while a request is being written.
 const READ_AHEAD_BYTES: usize = 1 << 20;
 
-/// See the [module](self).
+/// The timeouts and activity state of one connection.
 #[derive(Debug)]
 pub(crate) struct Liveness {
     answer_timeout: Option<Duration>,
@@ -34,7 +35,7 @@ pub(crate) struct Liveness {
     connect_timeout: Duration,
     has_heartbeats: bool,
     has_keepalive: bool,
-    /// Every server answers the current request at once.
+    /// Whether every server responds to the current request immediately.
     is_prompt: bool,
     /// When a request was last sent, or anything was received.
     last_activity: Instant,
@@ -42,7 +43,7 @@ pub(crate) struct Liveness {
 }
 
 impl Liveness {
-    /// Without a `config`, for a connection that was never open.
+    /// Creates the state. `config` is `None` for a placeholder connection.
     pub(crate) fn new(config: Option<&Config>) -> Self {
         Self {
             answer_timeout: config.and_then(|config| config.answer_timeout),
@@ -64,20 +65,20 @@ impl Liveness {
         self.has_heartbeats = true;
     }
 
-    /// The server has answered the request for heartbeats. If it sends none, TCP keepalive takes their place.
+    /// Completes heartbeat negotiation. Enables TCP keepalive if the server sends no heartbeats.
     pub(crate) fn negotiated(&mut self, socket: &Socket) {
         if !self.has_heartbeats && !std::mem::replace(&mut self.has_keepalive, true) {
-            // A Unix socket has no such option, and needs none.
+            // Unix sockets neither support nor need this option.
             drop(socket.keep_alive(self.silence_timeout));
         }
     }
 
-    /// How long nothing has been sent or received.
+    /// Returns the time since anything was sent or received.
     pub(crate) fn idle_time(&self) -> Duration {
         self.last_activity.elapsed()
     }
 
-    /// The time that is left for an answer that has been awaited `since` then.
+    /// Returns the remaining time for a response whose wait started at `since`.
     fn time_left(&self, since: Instant) -> Duration {
         let now = Instant::now();
         let (idle, waited) = (now - self.last_activity, now - since);
@@ -94,7 +95,8 @@ impl Liveness {
             .map_or(silence, |limit| silence.min(limit.saturating_sub(waited)))
     }
 
-    /// Writes the `bytes` of a request. The heartbeats that acknowledge the parts of a large one are appended to `received`.
+    /// Writes the `bytes` of a request. Heartbeats that acknowledge parts of a large request are appended to
+    /// `received`.
     pub(crate) async fn write(
         &mut self,
         socket: &Socket,
@@ -127,7 +129,7 @@ impl Liveness {
         }
     }
 
-    /// Reads more of an answer that has been awaited `since` then. Returns 0 at the end of the stream.
+    /// Reads more of a response whose wait started at `since`. Returns 0 at the end of the stream.
     pub(crate) async fn read(
         &mut self,
         socket: &Socket,

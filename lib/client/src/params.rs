@@ -1,11 +1,11 @@
-//! Parameters of statements.
+//! Statement parameters.
 
 use ferrolite_wire::Value;
 
-/// What can be bound to a statement's parameters: `()`, tuples of up to twelve values of mixed types, and arrays,
-/// vectors and slices of values ([`params!`](crate::params) writes such an array).
+/// Values that can be bound to a statement's parameters: `()`, tuples of up to twelve values of mixed types, and
+/// arrays, vectors and slices of values. [`params!`](crate::params) builds such an array.
 pub trait IntoParams {
-    /// The values, the first parameter first.
+    /// Returns the values in parameter order.
     fn into_params(self) -> Vec<Value>;
 }
 
@@ -72,7 +72,7 @@ tuples_into_params! {
     A B C D E F G H I J K L;
 }
 
-/// Makes an array of [`Value`]s out of expressions of any types that convert to one.
+/// Builds an array of [`Value`]s from expressions of any types that convert to `Value`.
 ///
 /// ```
 /// use ferrolite_client::{Value, params};

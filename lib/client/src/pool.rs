@@ -1,10 +1,10 @@
-//! The sessions of a client: a few, each used by one call at a time.
+//! The connection pool. Each session is used by one call at a time.
 //!
-//! A session that comes back is kept unless its connection is closed. It may come back with an answer still
-//! owed (a dropped stream, a rolled back transaction); the next user waits for that first. The session used last is
-//! the first to be used again, so what a dropped transaction held is given back before the same client goes on.
+//! A returned session is kept unless its connection is closed. It may still have an outstanding response (from a
+//! dropped stream or transaction), which the next call drains first. Sessions are reused in LIFO order, so the locks of
+//! a dropped transaction are released before the same client continues.
 //!
-//! The sessions are with the leader, or, in the pool of a client whose reads may be [`stale`](crate::stale), with any server.
+//! Sessions connect to the leader, or to any server in the pool of a [`stale`](crate::stale) client.
 
 use std::collections::HashSet;
 use std::ops::{Deref, DerefMut};
@@ -25,7 +25,7 @@ pub(crate) struct Pool {
     pub(crate) config: Config,
     pub(crate) servers: Arc<Servers>,
     pub(crate) open_params: Arc<OpenParams>,
-    /// Where it is read, if that may be stale.
+    /// The server that stale reads are sent to.
     pub(crate) preferred: PreferredServer,
     idle: Mutex<Vec<Session>>,
     permits: Arc<Semaphore>,
@@ -44,18 +44,18 @@ impl Pool {
         })
     }
 
-    /// A session with the leader, as far as is known: one that is idle, or a new one.
+    /// Returns an idle or new session with the last known leader.
     ///
     /// # Errors
-    /// [`Error::NoLeader`] once the deadline has passed.
+    /// Returns [`Error::NoLeader`] once the deadline has passed.
     pub(crate) async fn checkout(self: &Arc<Self>, deadline: Instant) -> Result<PooledSession> {
         self.checkout_excluding(&HashSet::new(), deadline).await
     }
 
-    /// The same, or one with any server but these, if reads may be stale.
+    /// Like [`checkout`](Self::checkout). For stale reads, uses any server that is not in `tried`.
     ///
     /// # Errors
-    /// [`Error::NoLeader`], or [`Error::NoServer`], once the deadline has passed or no server is left.
+    /// Returns [`Error::NoLeader`] or [`Error::NoServer`] once the deadline has passed or no server is left.
     pub(crate) async fn checkout_excluding(
         self: &Arc<Self>,
         tried: &HashSet<String>,
@@ -112,13 +112,14 @@ impl Pool {
         self.idle.lock().pop()
     }
 
-    /// Forgets that a server leads, and every idle session with it.
+    /// Records that a server is not the leader, and closes its idle sessions.
     pub(crate) fn not_leader(&self, address: &str) {
         self.servers.not_leader(address);
         self.close_idle(address);
     }
 
-    /// Closes every idle session with a server. When one has gone silent, each of the others would cost another timeout.
+    /// Closes all idle sessions with a server. If one of them has timed out, each of the others would cost another
+    /// timeout.
     fn close_idle(&self, address: &str) {
         self.idle
             .lock()
@@ -126,17 +127,17 @@ impl Pool {
     }
 }
 
-/// A session out of a pool; it goes back when this is dropped.
+/// A session that returns to its pool when it is dropped.
 #[derive(Debug)]
 pub(crate) struct PooledSession {
-    /// A closed one takes its place when it goes back or is detached.
+    /// Replaced by a closed session when it is returned or detached.
     session: Session,
     pool: Arc<Pool>,
     _permit: OwnedSemaphorePermit,
 }
 
 impl PooledSession {
-    /// Takes the session out of the pool for good.
+    /// Removes the session from the pool permanently.
     pub(crate) fn detach(mut self) -> Session {
         std::mem::replace(&mut self.session, Session::closed())
     }

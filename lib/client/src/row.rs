@@ -1,8 +1,8 @@
-//! Rows, and how they become Rust values.
+//! Result rows and their conversion to Rust types.
 //!
-//! A conversion never loses anything: an integer that does not fit is an error, and so is a text where a number
-//! is wanted. Only the protocol's presentation types are seen through: a time is also the integer or text it is
-//! stored as, and a boolean also the integer 0 or 1, either way round.
+//! Conversions are lossless: an integer that is out of range is an error, and so is a string where a number is
+//! required. Only the protocol's presentation types convert implicitly: a time to its stored integer or string, and a
+//! boolean to and from the integer 0 or 1.
 
 use std::sync::Arc;
 
@@ -38,10 +38,11 @@ impl Row {
         self.values
     }
 
-    /// The value of a column (numbered from 0), converted.
+    /// Returns the converted value of a column by its zero-based index.
     ///
     /// # Errors
-    /// [`Error::ColumnCount`] if there is no such column, [`Error::Conversion`] if its value is something else.
+    /// Returns [`Error::ColumnCount`] if the column does not exist, and [`Error::Conversion`] if the value cannot be
+    /// converted.
     pub fn get<T: FromValue>(&self, column: usize) -> Result<T> {
         let value = self.values.get(column).ok_or(Error::ColumnCount {
             expected: column.saturating_add(1),
@@ -50,10 +51,10 @@ impl Row {
         convert(column, value.clone())
     }
 
-    /// The value of the first column of this name, converted.
+    /// Returns the converted value of the first column with this name.
     ///
     /// # Errors
-    /// [`Error::UnknownColumn`], and as [`get`](Self::get).
+    /// Returns [`Error::UnknownColumn`] if no column has the name. Otherwise the same as [`get`](Self::get).
     pub fn get_named<T: FromValue>(&self, column: &str) -> Result<T> {
         match self.columns.iter().position(|name| name == column) {
             Some(index) => self.get(index),
@@ -82,17 +83,18 @@ pub trait FromValue: Sized {
     /// Converts a value.
     ///
     /// # Errors
-    /// The value itself, if it is of another type or does not fit.
+    /// Returns the value itself if it has another type or is out of range.
     fn from_value(value: Value) -> Result<Self, Value>;
 }
 
-/// A Rust type that a row converts to: [`Row`] itself, `Vec<Value>`, tuples of up to twelve values, and for
-/// results of one column the value's type alone.
+/// A Rust type that a row converts to: [`Row`] itself, `Vec<Value>`, a tuple of up to twelve values, or a single value
+/// for a one-column result.
 pub trait FromRow: Sized {
     /// Converts a row.
     ///
     /// # Errors
-    /// [`Error::ColumnCount`] and [`Error::Conversion`].
+    /// Returns [`Error::ColumnCount`] if the number of columns differs, and [`Error::Conversion`] if a value cannot be
+    /// converted.
     fn from_row(row: Row) -> Result<Self>;
 }
 
@@ -212,7 +214,7 @@ mod tests {
         Row::new(columns, values)
     }
 
-    /// Conversions that keep everything work, those that would lose something say which column and why.
+    /// Lossless conversions succeed. Lossy conversions report the column and the reason.
     #[test]
     fn conversions_lose_nothing() {
         let all = row(vec![

@@ -1,9 +1,9 @@
-//! A session: one connection to the leader, or to any server if its reads may be stale, with one database open.
+//! Sessions: one connection with one open database, on the leader or, for stale reads, on any server.
 //!
-//! Whatever SQLite ties to a connection lives here and nowhere else: prepared statements, an open transaction,
-//! temporary tables, `last_insert_rowid()`. So a session never changes servers behind its user's back; when its
-//! connection is lost it is [closed](Session::is_closed), and everything it held is gone, rolled back by the
-//! server. [`Client`](crate::Client) takes sessions from its pool and hides all this where that is safe.
+//! A session holds all state that SQLite ties to a connection: prepared statements, the open transaction, temporary
+//! tables and `last_insert_rowid()`. It therefore never changes servers. When its connection is lost, it is
+//! [closed](Session::is_closed) and the server rolls back and discards that state. [`Client`](crate::Client) takes
+//! sessions from its pool and reconnects transparently where that is safe.
 
 use std::sync::Arc;
 
@@ -16,30 +16,29 @@ use crate::sql::{Effect, effect};
 use crate::stale::Staleness;
 use crate::{Error, FromRow, IntoParams, Result, RowStream, Transaction, TransactionMode};
 
-/// How many prepared statements a session keeps.
+/// The capacity of a session's prepared statement cache.
 const MAX_PREPARED_STATEMENTS: usize = 64;
 
-/// What a statement did.
+/// The result of executing a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExecResult {
     /// The rowid of the last row that the connection inserted.
     pub last_insert_id: i64,
-    /// How many rows the (last) statement changed.
+    /// The number of rows that the last statement changed.
     pub rows_affected: u64,
 }
 
-/// A statement that is to be run: its text or its preparation, its parameters, and what may be done about it if
-/// it fails.
+/// A statement to run: its SQL, its parameters and its retry classification.
 #[derive(Debug)]
 pub(crate) struct Call {
     request: Request,
-    /// The text to prepare first, if it is to be run as a prepared statement.
+    /// The SQL to prepare first, for a prepared statement.
     prepare: Option<Arc<str>>,
     pub(crate) effect: Effect,
 }
 
 impl Call {
-    /// Runs a text for its effect.
+    /// Creates a call that executes SQL without returning rows.
     pub(crate) fn execute(sql: &str, params: Vec<Value>) -> Self {
         let request = Request::ExecSql {
             db: 0,
@@ -53,7 +52,7 @@ impl Call {
         }
     }
 
-    /// Runs a statement for its rows.
+    /// Creates a call that returns rows.
     pub(crate) fn query(sql: &str, params: Vec<Value>) -> Self {
         let request = Request::QuerySql {
             db: 0,
@@ -67,7 +66,7 @@ impl Call {
         }
     }
 
-    /// Runs a prepared statement for its effect.
+    /// Creates a call that executes a prepared statement without returning rows.
     pub(crate) fn execute_prepared(sql: Arc<str>, params: Vec<Value>) -> Self {
         let effect = effect(&sql);
         Self {
@@ -81,7 +80,7 @@ impl Call {
         }
     }
 
-    /// Runs a prepared statement for its rows.
+    /// Creates a call that returns the rows of a prepared statement.
     pub(crate) fn query_prepared(sql: Arc<str>, params: Vec<Value>) -> Self {
         let effect = effect(&sql);
         Self {
@@ -95,12 +94,12 @@ impl Call {
         }
     }
 
-    /// Whether the server runs more than one statement of its text.
+    /// Whether the server executes all statements in the SQL string, not only the first.
     pub(crate) fn runs_scripts(&self) -> bool {
         matches!(self.request, Request::ExecSql { .. })
     }
 
-    /// The error for a first answer that is of no use.
+    /// Returns the error for an unexpected first response.
     pub(crate) fn unexpected(&self, response: &Response) -> Error {
         unexpected(&self.request, response)
     }
@@ -114,23 +113,24 @@ struct Prepared {
     params: u64,
 }
 
-/// What a session opens.
+/// The parameters of a session's OPEN request.
 #[derive(Debug)]
 pub(crate) struct OpenParams {
     pub(crate) database: String,
-    /// Set if its reads may be stale.
+    /// The staleness bound, if stale reads are allowed.
     pub(crate) staleness: Option<Staleness>,
 }
 
-/// One connection with one database open, for what SQLite ties to a connection. It is to the leader, from
-/// [`Client::session`](crate::Client::session), or to any server, from [`StaleClient::session`](crate::StaleClient::session).
+/// A dedicated connection with one open database, for state that SQLite ties to a connection.
+/// [`Client::session`](crate::Client::session) connects to the leader, and
+/// [`StaleClient::session`](crate::StaleClient::session) to any server.
 #[derive(Debug)]
 pub struct Session {
     pub(crate) connection: Connection,
     open_params: Arc<OpenParams>,
-    /// The id of the open database; none before the first statement.
+    /// The id of the open database, or `None` before the first statement.
     db: Option<u32>,
-    /// The most recently used statement last.
+    /// The statement cache, with the most recently used statement last.
     prepared: Vec<Prepared>,
 }
 
@@ -144,7 +144,7 @@ impl Session {
         }
     }
 
-    /// A session without a connection.
+    /// Returns a placeholder session without a connection.
     pub(crate) fn closed() -> Self {
         let open_params = OpenParams {
             database: String::new(),
@@ -168,16 +168,16 @@ impl Session {
         self.db.is_some()
     }
 
-    /// Whether the connection is lost. The session is then of no further use.
+    /// Whether the connection is lost. A closed session cannot be used again.
     pub fn is_closed(&self) -> bool {
         self.connection.is_closed()
     }
 
-    /// Runs one or more statements for their effect.
+    /// Executes one or more statements without returning rows.
     ///
     /// # Errors
-    /// [`Error::Server`] if a statement fails; what the statements before it did stays done.
-    /// [`Error::OutcomeUnknown`] if the connection is lost after the text was sent.
+    /// Returns [`Error::Server`] if a statement fails; earlier statements are not undone. Returns
+    /// [`Error::OutcomeUnknown`] if the connection is lost after the SQL was sent.
     pub async fn execute(&mut self, sql: &str, params: impl IntoParams) -> Result<ExecResult> {
         self.run_exec(Call::execute(sql, params.into_params()))
             .await
@@ -186,7 +186,7 @@ impl Session {
     /// Runs a statement and collects its rows.
     ///
     /// # Errors
-    /// As [`execute`](Self::execute), and the errors of [`FromRow`].
+    /// Same as [`execute`](Self::execute), and the errors of [`FromRow`].
     pub async fn query<T: FromRow>(
         &mut self,
         sql: &str,
@@ -195,18 +195,18 @@ impl Session {
         self.query_stream(sql, params).await?.collect().await
     }
 
-    /// Runs a statement for its first row.
+    /// Runs a statement and returns its first row.
     ///
     /// # Errors
-    /// [`Error::NoRow`] if there is none, and as [`query`](Self::query).
+    /// Returns [`Error::NoRow`] if the result is empty. Otherwise the same as [`query`](Self::query).
     pub async fn query_one<T: FromRow>(&mut self, sql: &str, params: impl IntoParams) -> Result<T> {
         self.query_optional(sql, params).await?.ok_or(Error::NoRow)
     }
 
-    /// Runs a statement for its first row, if there is one.
+    /// Runs a statement and returns its first row, if any.
     ///
     /// # Errors
-    /// As [`query`](Self::query).
+    /// Same as [`query`](Self::query).
     pub async fn query_optional<T: FromRow>(
         &mut self,
         sql: &str,
@@ -215,10 +215,10 @@ impl Session {
         self.query_stream(sql, params).await?.into_first().await
     }
 
-    /// Runs a statement and yields its rows as they come, with memory for one batch.
+    /// Runs a statement and streams its rows, holding one batch in memory at a time.
     ///
     /// # Errors
-    /// As [`execute`](Self::execute).
+    /// Same as [`execute`](Self::execute).
     pub async fn query_stream(
         &mut self,
         sql: &str,
@@ -228,10 +228,10 @@ impl Session {
             .await
     }
 
-    /// Like [`execute`](Self::execute), for a single statement that is run often: it is prepared once and kept.
+    /// Like [`execute`](Self::execute), but prepares a single statement once and caches it.
     ///
     /// # Errors
-    /// As [`execute`](Self::execute).
+    /// Same as [`execute`](Self::execute).
     pub async fn execute_prepared(
         &mut self,
         sql: &str,
@@ -242,10 +242,10 @@ impl Session {
             .await
     }
 
-    /// Like [`query_stream`](Self::query_stream), for a statement that is run often: it is prepared once and kept.
+    /// Like [`query_stream`](Self::query_stream), but prepares the statement once and caches it.
     ///
     /// # Errors
-    /// As [`query_stream`](Self::query_stream).
+    /// Same as [`query_stream`](Self::query_stream).
     pub async fn query_prepared(
         &mut self,
         sql: &str,
@@ -256,10 +256,10 @@ impl Session {
             .await
     }
 
-    /// Begins a transaction that takes the write lock at once.
+    /// Begins a transaction that acquires the write lock immediately.
     ///
     /// # Errors
-    /// [`Error::Server`], busy if the lock is not free within the server's busy timeout.
+    /// Returns a busy [`Error::Server`] if the lock is not acquired within the server's busy timeout.
     pub async fn transaction(&mut self) -> Result<Transaction<'_>> {
         self.transaction_with(TransactionMode::Immediate).await
     }
@@ -267,7 +267,7 @@ impl Session {
     /// Begins a transaction.
     ///
     /// # Errors
-    /// As [`transaction`](Self::transaction).
+    /// Same as [`transaction`](Self::transaction).
     pub async fn transaction_with(&mut self, mode: TransactionMode) -> Result<Transaction<'_>> {
         let mut call = mode.call();
         let first = self.run(Effect::Read, &mut call).await?;
@@ -285,15 +285,15 @@ impl Session {
         RowStream::new(SessionRef::Borrowed(self), &call, first)
     }
 
-    /// The text of a statement, as it is kept if it is prepared already.
+    /// Returns the SQL as a shared string, reusing the cached one if the statement is already prepared.
     pub(crate) fn known(&self, sql: &str) -> Arc<str> {
         let mut latest_first = self.prepared.iter().rev();
         let known = latest_first.find(|known| *known.sql == *sql);
         known.map_or_else(|| sql.into(), |known| Arc::clone(&known.sql))
     }
 
-    /// Runs a call and returns its first answer, FAILUREs as errors. What `effect` says decides what a lost
-    /// connection means.
+    /// Runs a call and returns its first response, with FAILURE converted to an error. `effect` determines whether a
+    /// lost connection means an unknown outcome.
     pub(crate) async fn run(&mut self, effect: Effect, call: &mut Call) -> Result<Response> {
         let answer = self.start(call).await;
         check(answer.map_err(|error| match effect {
@@ -302,8 +302,8 @@ impl Session {
         })?)
     }
 
-    /// Runs a call inside a transaction: what it does is undone if the connection is lost, unless the text can
-    /// have committed.
+    /// Runs a call inside a transaction. A lost connection rolls it back, so the outcome is unknown only if the SQL can
+    /// commit.
     pub(crate) async fn run_uncommitted(&mut self, call: &mut Call) -> Result<Response> {
         let effect = match call.effect {
             Effect::Read | Effect::Write => Effect::Read,
@@ -312,7 +312,7 @@ impl Session {
         self.run(effect, call).await
     }
 
-    /// Sends a call and returns its first answer, whatever it is.
+    /// Sends a call and returns its first response unchecked.
     pub(crate) async fn start(&mut self, call: &mut Call) -> Result<Response, CallError> {
         let db = match self.open().await? {
             Ok(db) => db,
@@ -339,7 +339,7 @@ impl Session {
         self.connection.call(request).await
     }
 
-    /// How many parameters a statement has; it is kept prepared.
+    /// Returns the number of parameters of a statement, which stays prepared.
     pub(crate) async fn parameter_count(
         &mut self,
         sql: &Arc<str>,
@@ -351,7 +351,7 @@ impl Session {
         Ok(self.prepare(db, sql).await?.map(|(_, params)| params))
     }
 
-    /// Opens the database, the first time. The inner error is the server's FAILURE.
+    /// Opens the database unless it is already open. The inner error is the server's FAILURE.
     pub(crate) async fn open(&mut self) -> Result<Result<u32, Response>, CallError> {
         if let Some(db) = self.db {
             return Ok(Ok(db));
@@ -374,7 +374,7 @@ impl Session {
         }
     }
 
-    /// Prepares a statement, unless it is. The inner error is the server's FAILURE.
+    /// Prepares a statement unless it is cached. The inner error is the server's FAILURE.
     async fn prepare(
         &mut self,
         db: u32,
@@ -415,19 +415,19 @@ impl Session {
         }
     }
 
-    /// A request before the one that matters: however it fails, that one was not sent.
+    /// Sends a request that precedes the actual call. Any failure counts as "not sent" for that call.
     async fn preparatory_call(&mut self, request: &Request) -> Result<Response, CallError> {
         let answer = self.connection.call(request).await;
         answer.map_err(|error| CallError::NotSent(error.into_read_error()))
     }
 
-    /// Rolls back without waiting, for a transaction that is dropped.
+    /// Rolls back a dropped transaction without waiting.
     pub(crate) fn roll_back_now(&mut self) {
         self.connection.roll_back_now(self.db.unwrap_or_default());
     }
 }
 
-/// Reads the answer to a call that was run for its effect.
+/// Converts the response to an execute call.
 pub(crate) fn exec_result(call: &Call, response: Response) -> Result<ExecResult> {
     match response {
         Response::Result {

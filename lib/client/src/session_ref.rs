@@ -1,4 +1,4 @@
-//! A session in use: borrowed from its owner, or checked out of the pool of a client.
+//! A reference to a session that is either borrowed or checked out of a pool.
 
 use std::ops::{Deref, DerefMut};
 
@@ -12,7 +12,7 @@ pub(crate) enum SessionRef<'a> {
 }
 
 impl SessionRef<'_> {
-    /// Lends the session on.
+    /// Reborrows the session.
     pub(crate) fn reborrow(&mut self) -> SessionRef<'_> {
         SessionRef::Borrowed(self)
     }

@@ -1,22 +1,22 @@
-//! What the client must know about a statement's text before it may send it a second time.
+//! Statement classification for retries.
 //!
-//! It is no parser: where it cannot tell, it takes a statement for a write, and a text for several statements,
-//! which costs a retry and never correctness.
+//! This is a conservative heuristic, not a parser. If in doubt, it classifies a statement as a write and a string as a
+//! script, which may prevent a retry but never affects correctness.
 
-/// What a text is, as far as sending it again is concerned.
+/// The possible effect of an SQL string, which determines whether it can be retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
-    /// One statement that changes nothing, for certain.
+    /// One statement that is certainly read-only.
     Read,
-    /// One statement that may change something.
+    /// One statement that may write.
     Write,
     /// One statement that begins or ends a transaction or a savepoint.
     Transaction,
-    /// Maybe several statements, of which the first ones may take effect before a later one fails.
+    /// Possibly several statements, of which the first may be applied before a later one fails.
     Script,
 }
 
-/// Classifies a text.
+/// Classifies an SQL string.
 pub(crate) fn effect(sql: &str) -> Effect {
     if !is_single(sql) {
         return Effect::Script;
@@ -31,13 +31,13 @@ pub(crate) fn effect(sql: &str) -> Effect {
     }
 }
 
-/// Whether nothing but space follows the first semicolon. A semicolon inside a string counts too.
+/// Whether only whitespace and semicolons follow the first semicolon. A semicolon inside a string literal also counts.
 fn is_single(sql: &str) -> bool {
     sql.split_once(';')
         .is_none_or(|(_, rest)| rest.trim_matches([' ', '\t', '\r', '\n', ';']).is_empty())
 }
 
-/// Whether any of the words that a writing WITH statement needs stands anywhere in the text.
+/// Whether the SQL contains any of the keywords that a writing WITH statement requires.
 fn may_write(sql: &str) -> bool {
     let lower = sql.to_ascii_lowercase();
     ["insert", "update", "delete", "replace"]
@@ -45,13 +45,13 @@ fn may_write(sql: &str) -> bool {
         .any(|word| lower.contains(word))
 }
 
-/// Whether the text names a function by which a query writes.
+/// Whether the SQL names a sequence function, through which a query can write.
 fn changes_sequence(sql: &str) -> bool {
     let lower = sql.to_ascii_lowercase();
     lower.contains("nextval") || lower.contains("setval")
 }
 
-/// The first word of a text, past spaces and comments.
+/// Returns the first word, skipping whitespace and comments.
 fn first_keyword(sql: &str) -> &str {
     let mut rest = sql;
     loop {
@@ -75,7 +75,7 @@ fn first_keyword(sql: &str) -> &str {
 mod tests {
     use super::*;
 
-    /// What is called a read must be one: a wrong answer here would let a write be sent twice.
+    /// A write must never be classified as a read, because it could then be sent twice.
     #[test]
     fn only_certain_reads_are_reads() {
         for (sql, expected) in [

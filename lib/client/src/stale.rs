@@ -1,17 +1,17 @@
-//! Reads that need not show the newest, from any server.
+//! Stale reads (follower reads) with an optional staleness bound.
 //!
-//! A read by a [`Client`] goes to the leader, which makes sure that it still leads. Where a read may show what was the
-//! newest a moment ago, any server can answer it: that takes load off the leader, saves the way to it, and goes on while
-//! there is none. How old the answer may be at most is a promise that the server keeps, or says that it cannot.
+//! A [`Client`] reads from the leader, which confirms its leadership. Any server can serve a read that tolerates
+//! slightly old data. This takes load off the leader, avoids the round trip to it, and works while there is no leader.
+//! A server either meets the staleness bound or returns an error.
 //!
-//! All connections of a [`StaleClient`] go to one server, one that does not lead if there is a choice, for as long as that
-//! answers. So what it is shown does not go back, but where it has to move on to another server.
+//! All connections of a [`StaleClient`] go to one server, preferably a follower, for as long as it responds. Reads are
+//! therefore monotonic unless the client has to switch servers.
 //!
-//! | what happened | a call is made again |
+//! | failure | retry |
 //! |---|---|
-//! | the server cannot be reached, or the connection was lost | with another server |
-//! | the server is older than allowed, does not know the database, or cannot be read from now | with another server, once with each |
-//! | a batch of the result was handed out already | no |
+//! | the server is unreachable, or the connection was lost | on another server |
+//! | the server is too stale, lacks the database, or is temporarily unreadable | on each other server once |
+//! | a batch of the result was already returned | no |
 //! | any other failure | no |
 
 use std::collections::HashSet;
@@ -31,13 +31,14 @@ use crate::session_ref::SessionRef;
 use crate::sql::Effect;
 use crate::{Client, Error, Export, FromRow, IntoParams, Result, RowStream, Session};
 
-/// How old what a stale read shows may be.
+/// The staleness bound of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Staleness {
-    /// As old as what the server has.
+    /// No bound: the read sees the server's current state.
     Unlimited,
-    /// Everything that was committed so long before the server got the statement is shown; in whole milliseconds, up to 49
-    /// days. A bound of zero makes the read linearizable, at the price of asking the leader.
+    /// The read sees everything that was committed at least this long before the server received the statement. The
+    /// bound is in whole milliseconds, up to 49 days. Zero makes the read linearizable, at the cost of a request to the
+    /// leader.
     Within(Duration),
 }
 
@@ -48,7 +49,7 @@ impl From<Duration> for Staleness {
 }
 
 impl Staleness {
-    /// What a server is told in OPEN.
+    /// Encodes the bound for the `vfs` field of OPEN.
     pub(crate) fn vfs(self) -> String {
         match self {
             Self::Unlimited => "stale".to_owned(),
@@ -59,7 +60,7 @@ impl Staleness {
         }
     }
 
-    /// The same, as it stands behind a database's name.
+    /// Encodes the bound as an option that follows a database name.
     fn option(self) -> String {
         self.vfs().replace(':', "=")
     }
@@ -90,7 +91,7 @@ pub struct StaleClient {
     pool: Arc<Pool>,
 }
 
-/// The server that the readers of a pool have found last.
+/// The server that a pool most recently selected for stale reads.
 #[derive(Debug, Default)]
 pub(crate) struct PreferredServer {
     server: Mutex<Option<String>>,
@@ -107,8 +108,7 @@ impl PreferredServer {
 }
 
 impl Client {
-    /// A client of the same cluster and database whose reads may be stale. They go to any server, one that does not lead if
-    /// there is a choice.
+    /// Returns a client for stale reads of the same database. Reads go to any server, preferably a follower.
     #[must_use]
     pub fn stale(&self, staleness: impl Into<Staleness>) -> StaleClient {
         let open_params = OpenParams {
@@ -139,7 +139,7 @@ impl StaleClient {
         let client = Self {
             pool: Pool::new(config, Arc::new(Servers::new(servers)), open_params),
         };
-        // The connection goes to the pool: a cluster that cannot be reached is noticed here.
+        // Fail early if the cluster is unreachable. The connection stays in the pool.
         drop(Search::new(&client.pool).checkout().await?);
         Ok(client)
     }
@@ -149,7 +149,7 @@ impl StaleClient {
         &self.pool.open_params.database
     }
 
-    /// How old what is read may be.
+    /// Returns the staleness bound.
     pub fn staleness(&self) -> Staleness {
         self.pool
             .open_params
@@ -157,18 +157,18 @@ impl StaleClient {
             .unwrap_or(Staleness::Unlimited)
     }
 
-    /// The server that is read from now.
+    /// Returns the address of the server that currently serves the reads.
     pub fn server(&self) -> Option<String> {
         self.pool.preferred.server()
     }
 
-    /// Takes a session for calls that must share a connection: several queries in one transaction, which see one state of the
-    /// database. It stays with its server; when it is [closed](Session::is_closed), take another. Only queries may be run in
-    /// it: a server that does not lead refuses the rest with an error for which [`Error::is_not_leader`] is true.
+    /// Opens a dedicated session, for example to run several queries on one snapshot inside a transaction. The session
+    /// never changes servers; if it is [closed](Session::is_closed), open another. It supports only queries: a follower
+    /// rejects other statements with an error for which [`Error::is_not_leader`] is true.
     ///
     /// # Errors
-    /// [`Error::NoServer`] if none can be read from within the retry deadline, and else what a server said when the database
-    /// was opened.
+    /// Returns [`Error::NoServer`] if no server is readable within the retry deadline, or the error that a server
+    /// returned when the database was opened.
     pub async fn session(&self) -> Result<Session> {
         let mut search = Search::new(&self.pool);
         loop {
@@ -183,11 +183,11 @@ impl StaleClient {
         }
     }
 
-    /// Reads the client's database as a stream of its pages, from a server that does not lead if there is a choice.
+    /// Exports the client's database as a stream of pages, preferably from a follower.
     ///
     /// # Errors
-    /// [`Error::Server`] if there is no such database; where [`Error::is_too_stale`], no server has what is new enough.
-    /// [`Error::NoServer`] if none can be read from within the retry deadline.
+    /// Returns [`Error::Server`] if the database does not exist or if no server meets the staleness bound
+    /// ([`Error::is_too_stale`]). Returns [`Error::NoServer`] if no server is readable within the retry deadline.
     pub async fn export(&self) -> Result<Export> {
         let request = Request::Export {
             name: format!("{}?{}", self.database(), self.staleness().option()),
@@ -206,11 +206,12 @@ impl StaleClient {
         }
     }
 
-    /// The databases that a server knows and this client may read. This needs no leader, and the staleness bound does not apply.
+    /// Lists the databases on a server that this client may read. This needs no leader, and the staleness bound does
+    /// not apply.
     ///
     /// # Errors
-    /// [`Error::NoServer`] if no server answers within the retry deadline. [`Error::Server`] if all are of an older release, in
-    /// which only the leader lists the databases, and none of them leads.
+    /// Returns [`Error::NoServer`] if no server responds within the retry deadline. Returns [`Error::Server`] if there
+    /// is no leader and all servers are of an older release, in which only the leader lists databases.
     pub async fn databases(&self) -> Result<Vec<DatabaseInfo>> {
         let request = Request::StaleDatabases;
         let mut search = Search::new(&self.pool);
@@ -232,9 +233,10 @@ impl StaleClient {
     /// Runs a query and collects its rows.
     ///
     /// # Errors
-    /// [`Error::Server`] if the query fails; where [`Error::is_too_stale`], no server has what is new enough. [`Error::NoServer`]
-    /// if none can be read from within the retry deadline; [`Error::Misuse`] for anything but a query; and the errors of
-    /// [`FromRow`].
+    /// - [`Error::Server`] if the query fails or no server meets the staleness bound ([`Error::is_too_stale`]).
+    /// - [`Error::NoServer`] if no server is readable within the retry deadline.
+    /// - [`Error::Misuse`] if the statement is not a query.
+    /// - The errors of [`FromRow`].
     pub async fn query<T: FromRow>(&self, sql: &str, params: impl IntoParams) -> Result<Vec<T>> {
         let mut call = Call::query(sql, params.into_params());
         let mut search = Search::new(&self.pool);
@@ -244,25 +246,25 @@ impl StaleClient {
                 .collect()
                 .await;
             match rows {
-                // Nobody has seen the rows that did come.
+                // The caller has not received any rows, so a retry is safe.
                 Err(error @ Error::ConnectionLost { .. }) => search.lost(error).await?,
                 other => return other,
             }
         }
     }
 
-    /// Runs a query for its first row.
+    /// Runs a query and returns its first row.
     ///
     /// # Errors
-    /// [`Error::NoRow`] if there is none, and as [`query`](Self::query).
+    /// Returns [`Error::NoRow`] if the result is empty. Otherwise the same as [`query`](Self::query).
     pub async fn query_one<T: FromRow>(&self, sql: &str, params: impl IntoParams) -> Result<T> {
         self.query_optional(sql, params).await?.ok_or(Error::NoRow)
     }
 
-    /// Runs a query for its first row, if there is one.
+    /// Runs a query and returns its first row, if any.
     ///
     /// # Errors
-    /// As [`query`](Self::query).
+    /// Same as [`query`](Self::query).
     pub async fn query_optional<T: FromRow>(
         &self,
         sql: &str,
@@ -271,10 +273,10 @@ impl StaleClient {
         self.query_stream(sql, params).await?.into_first().await
     }
 
-    /// Runs a query and yields its rows as they come. They are of one state of the database.
+    /// Runs a query and streams its rows, which all come from one snapshot.
     ///
     /// # Errors
-    /// As [`query`](Self::query). A stream whose connection is lost after its first batch is not begun again.
+    /// Same as [`query`](Self::query). The query is not retried if the connection is lost after the first batch.
     pub async fn query_stream(
         &self,
         sql: &str,
@@ -286,12 +288,12 @@ impl StaleClient {
     }
 }
 
-/// A call on its way to a server that can answer it, by the table at the head of this module.
+/// The retry state of one call. See the table in the module documentation.
 struct Search<'a> {
     pool: &'a Arc<Pool>,
     deadline: Instant,
     backoff: Backoff,
-    /// Servers that could not, and what the last one said.
+    /// The servers that could not serve the call, and the last error from them.
     tried: HashSet<String>,
     last_error: Option<Error>,
 }
@@ -307,20 +309,20 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// A session with a server that was not tried.
+    /// Returns a session with a server that has not been tried.
     async fn checkout(&mut self) -> Result<PooledSession> {
         let session = self
             .pool
             .checkout_excluding(&self.tried, self.deadline)
             .await;
         session.map_err(|error| match error {
-            // What a server has said tells more than that there is no other.
+            // A server's own error is more informative than "no server".
             Error::NoServer { .. } => self.last_error.take().unwrap_or(error),
             error => error,
         })
     }
 
-    /// Makes a call until its first answer is one to keep.
+    /// Retries a call and returns the first message of the final response.
     async fn run(&mut self, call: &mut Call) -> Result<(PooledSession, Response)> {
         if call.effect != Effect::Read {
             return Err(Error::Misuse(
@@ -340,14 +342,14 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// A server has answered. If another one may have a better answer, nothing is returned, and the session is closed.
+    /// Examines a response. Closes the session and returns `None` if the call should be retried on another server.
     fn refused(&mut self, session: &mut Session, answer: Response) -> Result<Option<Response>> {
         let Response::Failure { code, .. } = &answer else {
             return Ok(Some(answer));
         };
         let elsewhere = match *code {
             ErrorCode::BUSY | ErrorCode::BUSY_TOO_STALE | ErrorCode::DQLITE_NOTFOUND => true,
-            // A server that knows nothing of stale reads says so when the database is opened. Later, it is about a write.
+            // A server without stale reads returns this error on OPEN. After OPEN, it means that a write was attempted.
             ErrorCode::IOERR_NOT_LEADER => !session.is_open(),
             _ => false,
         };
@@ -361,7 +363,7 @@ impl<'a> Search<'a> {
         Ok(None)
     }
 
-    /// A connection was lost, or there was none.
+    /// Handles a connection failure: waits before the next attempt, or returns the error.
     async fn lost(&mut self, error: Error) -> Result<()> {
         let is_transient = matches!(
             error,

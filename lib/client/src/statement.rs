@@ -1,4 +1,4 @@
-//! Prepared statements of a client.
+//! Prepared statements that are independent of a connection.
 
 use std::sync::Arc;
 
@@ -8,10 +8,9 @@ use crate::session::Call;
 use crate::sql::{Effect, effect};
 use crate::{Error, ExecResult, FromRow, IntoParams, Result, RowStream};
 
-/// A statement that is parsed once per connection and run often.
+/// A prepared statement, parsed once per connection.
 ///
-/// It is not bound to a connection: each connection that runs it prepares it the first time and keeps it, so it
-/// survives a change of the leader.
+/// Each connection prepares and caches it on first use, so it survives a leader change.
 #[derive(Debug, Clone)]
 pub struct Statement {
     client: Client,
@@ -56,20 +55,20 @@ impl Statement {
         }
     }
 
-    /// The statement's text.
+    /// Returns the statement's SQL.
     pub fn sql(&self) -> &str {
         &self.sql
     }
 
-    /// How many parameters it has.
+    /// Returns the number of parameters.
     pub fn parameters(&self) -> u64 {
         self.parameters
     }
 
-    /// Runs the statement for its effect.
+    /// Executes the statement without returning rows.
     ///
     /// # Errors
-    /// As [`Client::execute`].
+    /// Same as [`Client::execute`].
     pub async fn execute(&self, params: impl IntoParams) -> Result<ExecResult> {
         self.client
             .run_exec(Call::execute_prepared(
@@ -82,33 +81,33 @@ impl Statement {
     /// Runs the statement and collects its rows.
     ///
     /// # Errors
-    /// As [`Client::query`].
+    /// Same as [`Client::query`].
     pub async fn query<T: FromRow>(&self, params: impl IntoParams) -> Result<Vec<T>> {
         self.client
             .collect(Call::query_prepared(self.sql.clone(), params.into_params()))
             .await
     }
 
-    /// Runs the statement for its first row.
+    /// Runs the statement and returns its first row.
     ///
     /// # Errors
-    /// [`Error::NoRow`] if there is none, and as [`Client::query`].
+    /// Returns [`Error::NoRow`] if the result is empty. Otherwise the same as [`Client::query`].
     pub async fn query_one<T: FromRow>(&self, params: impl IntoParams) -> Result<T> {
         self.query_optional(params).await?.ok_or(Error::NoRow)
     }
 
-    /// Runs the statement for its first row, if there is one.
+    /// Runs the statement and returns its first row, if any.
     ///
     /// # Errors
-    /// As [`Client::query`].
+    /// Same as [`Client::query`].
     pub async fn query_optional<T: FromRow>(&self, params: impl IntoParams) -> Result<Option<T>> {
         self.query_stream(params).await?.into_first().await
     }
 
-    /// Runs the statement and yields its rows as they come.
+    /// Runs the statement and streams its rows.
     ///
     /// # Errors
-    /// As [`Client::query_stream`].
+    /// Same as [`Client::query_stream`].
     pub async fn query_stream(&self, params: impl IntoParams) -> Result<RowStream<'static>> {
         self.client
             .run_stream(Call::query_prepared(self.sql.clone(), params.into_params()))

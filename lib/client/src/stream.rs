@@ -1,4 +1,4 @@
-//! Results that are read as they come.
+//! Streaming of query results.
 
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use crate::session::Call;
 use crate::session_ref::SessionRef;
 use crate::{Error, FromRow, Result, Row};
 
-/// The rows of a query, one batch in memory at a time.
+/// The rows of a query, with one batch in memory at a time.
 ///
-/// Dropping the stream before its end interrupts the query; the session stays usable, an open transaction stays
-/// open. Dropping the future of [`next`](Self::next) loses nothing: the next call goes on where it stood.
+/// Dropping the stream early interrupts the query. The session remains usable, and an open transaction stays open.
+/// [`next`](Self::next) is cancel safe.
 ///
-/// The rows of a long result are not all sent before the first ones arrive, so an error may come after rows.
+/// The first rows of a long result arrive while the query is still running, so an error can follow rows.
 #[derive(Debug)]
 pub struct RowStream<'a> {
     session: SessionRef<'a>,
@@ -40,16 +40,16 @@ impl<'a> RowStream<'a> {
         }
     }
 
-    /// The columns' names, known before the first row.
+    /// Returns the column names, which are available before the first row.
     pub fn columns(&self) -> &[String] {
         &self.columns
     }
 
-    /// The next row, or none at the end.
+    /// Returns the next row, or `None` at the end.
     ///
     /// # Errors
-    /// [`Error::Server`] if the query fails on the way or is interrupted, [`Error::ConnectionLost`] and
-    /// [`Error::Protocol`] if the connection is lost. After an error the stream has ended.
+    /// Returns [`Error::Server`] if the query fails or is interrupted, and [`Error::ConnectionLost`] or
+    /// [`Error::Protocol`] if the connection fails. An error ends the stream.
     pub async fn next(&mut self) -> Result<Option<Row>> {
         loop {
             if let Some(values) = self.batch.next() {
@@ -80,18 +80,18 @@ impl<'a> RowStream<'a> {
         }
     }
 
-    /// The next row, converted.
+    /// Returns the next row, converted to `T`.
     ///
     /// # Errors
-    /// As [`next`](Self::next), and the errors of [`FromRow`].
+    /// Same as [`next`](Self::next), and the errors of [`FromRow`].
     pub async fn next_as<T: FromRow>(&mut self) -> Result<Option<T>> {
         self.next().await?.map(T::from_row).transpose()
     }
 
-    /// Reads all rows that are left.
+    /// Collects the remaining rows.
     ///
     /// # Errors
-    /// As [`next_as`](Self::next_as).
+    /// Same as [`next_as`](Self::next_as).
     pub async fn collect<T: FromRow>(mut self) -> Result<Vec<T>> {
         let mut rows = Vec::with_capacity(self.batch.len());
         while let Some(row) = self.next_as().await? {
@@ -100,15 +100,15 @@ impl<'a> RowStream<'a> {
         Ok(rows)
     }
 
-    /// Reads one row and gives up the rest.
+    /// Returns the first row and discards the rest.
     pub(crate) async fn into_first<T: FromRow>(mut self) -> Result<Option<T>> {
         self.next_as().await
     }
 
-    /// Ends the query and waits until the server has let go of it.
+    /// Interrupts the query and waits until the server has stopped it.
     ///
     /// # Errors
-    /// [`Error::ConnectionLost`] if that takes too long: the session is then closed.
+    /// Returns [`Error::ConnectionLost`] on a timeout, which closes the session.
     pub async fn interrupt(mut self) -> Result<()> {
         self.more = false;
         self.session.connection.abandon();

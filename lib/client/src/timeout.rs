@@ -1,8 +1,8 @@
-//! Waiting for something, but not for ever.
+//! A timeout that reuses one timer across requests.
 //!
-//! A connection waits for an answer to each of its requests, which nearly always comes long before anybody would lose patience.
-//! To set a timer for each of them, and to clear it again, takes longer than to read the answer. So a connection has one timer,
-//! which goes off at the end of what was waited for some time ago, and is set anew only then.
+//! Responses nearly always arrive long before their timeout, and registering and cancelling a timer for each one costs
+//! more than reading the response. Each connection therefore keeps one timer, which stays set to the deadline of an
+//! earlier wait and is re-armed when it fires.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -11,21 +11,21 @@ use std::time::Duration;
 
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// See the [module](self).
+/// A timeout with a lazily re-armed timer.
 #[derive(Debug, Default)]
 pub(crate) struct ReusableTimeout {
     timer: Option<Pin<Box<Sleep>>>,
 }
 
-/// What was waited for did not come in time.
+/// The error for an expired timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Elapsed;
 
 impl ReusableTimeout {
-    /// Waits for `future`, for `limit` at most.
+    /// Waits for `future` for at most `limit`.
     ///
     /// # Errors
-    /// [`OutOfPatience`] when that is over.
+    /// Returns [`Elapsed`] if the limit expires.
     pub(crate) async fn wait<T>(
         &mut self,
         limit: Duration,
@@ -64,7 +64,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Protects: however the waits before it went, and however long they were to be, each wait lasts as long as it says.
+    /// Each wait honours its own limit, regardless of the limits and results of earlier waits.
     #[tokio::test(start_paused = true)]
     async fn each_wait_has_its_own_limit() {
         let mut timeout = ReusableTimeout::default();
@@ -81,7 +81,7 @@ mod tests {
             let begun = Instant::now();
             let answered = timeout.wait(limit * SECOND, sleep(answer * SECOND)).await;
             assert_eq!(answered.is_ok(), answer < limit);
-            // The runtime's timers go by milliseconds.
+            // The runtime's timers have millisecond resolution.
             let late = begun.elapsed().abs_diff(limit.min(answer) * SECOND);
             assert!(late < Duration::from_millis(3), "{late:?} for {limit}");
         }

@@ -5,15 +5,15 @@ use crate::session_ref::SessionRef;
 use crate::sql::Effect;
 use crate::{Error, ExecResult, FromRow, IntoParams, Result, RowStream};
 
-/// When a transaction takes the write lock.
+/// When a transaction acquires the write lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum TransactionMode {
-    /// At once, waiting for it up to the server's busy timeout: no later statement of the transaction can
-    /// then fail because another connection writes.
+    /// At BEGIN, waiting up to the server's busy timeout. No later statement of the transaction can then fail because
+    /// of a concurrent writer.
     #[default]
     Immediate,
-    /// With the first write, which fails as busy if another transaction has written since the first read: for
-    /// transactions that only read.
+    /// At the first write, which fails as busy if another transaction has written since the first read. Use this for
+    /// read-only transactions.
     Deferred,
 }
 
@@ -27,11 +27,10 @@ impl TransactionMode {
     }
 }
 
-/// A transaction. It is rolled back when it is dropped without having been committed.
+/// A transaction, which is rolled back if it is dropped without a commit.
 ///
-/// It belongs to one connection: if that is lost, the server rolls the transaction back, every later call fails,
-/// and the whole may be run again from its start ([`Error::is_retryable`]). Only a [`commit`](Self::commit) can
-/// end with its outcome unknown.
+/// It is bound to one connection. If the connection is lost, the server rolls back, all later calls fail, and the whole
+/// transaction can be retried ([`Error::is_retryable`]). Only [`commit`](Self::commit) can have an unknown outcome.
 #[derive(Debug)]
 pub struct Transaction<'a> {
     session: SessionRef<'a>,
@@ -40,7 +39,7 @@ pub struct Transaction<'a> {
 
 impl<'a> Transaction<'a> {
     pub(crate) fn new(mut session: SessionRef<'a>, mode: TransactionMode) -> Self {
-        // Other writers wait until it ends.
+        // Other writers wait for the write lock, so busy polling pays off.
         let has_lock = mode == TransactionMode::Immediate;
         session.connection.set_busy_poll(has_lock);
         Self {
@@ -49,20 +48,20 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Runs one or more statements for their effect.
+    /// Executes one or more statements without returning rows.
     ///
     /// # Errors
-    /// [`Error::Server`] if a statement fails; the transaction goes on, unless SQLite itself rolled it back.
-    /// [`Error::ConnectionLost`] if the connection is lost: nothing of the transaction took effect.
+    /// Returns [`Error::Server`] if a statement fails; the transaction stays open unless SQLite rolled it back. Returns
+    /// [`Error::ConnectionLost`] if the connection is lost, in which case no part of the transaction was applied.
     pub async fn execute(&mut self, sql: &str, params: impl IntoParams) -> Result<ExecResult> {
         self.run_exec(Call::execute(sql, params.into_params()))
             .await
     }
 
-    /// Like [`execute`](Self::execute), for a single statement that is run often: it is prepared once and kept.
+    /// Like [`execute`](Self::execute), but prepares a single statement once and caches it.
     ///
     /// # Errors
-    /// As [`execute`](Self::execute).
+    /// Same as [`execute`](Self::execute).
     pub async fn execute_prepared(
         &mut self,
         sql: &str,
@@ -81,7 +80,7 @@ impl<'a> Transaction<'a> {
     /// Runs a statement and collects its rows.
     ///
     /// # Errors
-    /// As [`execute`](Self::execute), and the errors of [`FromRow`].
+    /// Same as [`execute`](Self::execute), and the errors of [`FromRow`].
     pub async fn query<T: FromRow>(
         &mut self,
         sql: &str,
@@ -90,18 +89,18 @@ impl<'a> Transaction<'a> {
         self.query_stream(sql, params).await?.collect().await
     }
 
-    /// Runs a statement for its first row.
+    /// Runs a statement and returns its first row.
     ///
     /// # Errors
-    /// [`Error::NoRow`] if there is none, and as [`query`](Self::query).
+    /// Returns [`Error::NoRow`] if the result is empty. Otherwise the same as [`query`](Self::query).
     pub async fn query_one<T: FromRow>(&mut self, sql: &str, params: impl IntoParams) -> Result<T> {
         self.query_optional(sql, params).await?.ok_or(Error::NoRow)
     }
 
-    /// Runs a statement for its first row, if there is one.
+    /// Runs a statement and returns its first row, if any.
     ///
     /// # Errors
-    /// As [`query`](Self::query).
+    /// Same as [`query`](Self::query).
     pub async fn query_optional<T: FromRow>(
         &mut self,
         sql: &str,
@@ -110,10 +109,10 @@ impl<'a> Transaction<'a> {
         self.query_stream(sql, params).await?.into_first().await
     }
 
-    /// Runs a statement and yields its rows as they come.
+    /// Runs a statement and streams its rows.
     ///
     /// # Errors
-    /// As [`execute`](Self::execute).
+    /// Same as [`execute`](Self::execute).
     pub async fn query_stream(
         &mut self,
         sql: &str,
@@ -124,11 +123,11 @@ impl<'a> Transaction<'a> {
         RowStream::new(self.session.reborrow(), &call, first)
     }
 
-    /// Commits.
+    /// Commits the transaction.
     ///
     /// # Errors
-    /// [`Error::OutcomeUnknown`] if the connection or leadership is lost on the way. After any other error the
-    /// transaction is rolled back.
+    /// Returns [`Error::OutcomeUnknown`] if the connection or leadership is lost during the commit. After any other
+    /// error the transaction is rolled back.
     pub async fn commit(mut self) -> Result<()> {
         let mut call = Call::execute("COMMIT", Vec::new());
         self.session.connection.set_busy_poll(false);
@@ -137,10 +136,11 @@ impl<'a> Transaction<'a> {
         exec_result(&call, answer?).map(drop)
     }
 
-    /// Rolls back and waits until that is done.
+    /// Rolls back the transaction and waits for completion.
     ///
     /// # Errors
-    /// [`Error::Server`] if SQLite had already rolled back. A lost connection is no error: it rolls back too.
+    /// Returns [`Error::Server`] if SQLite had already rolled back. A lost connection is not an error, because it also
+    /// rolls back.
     pub async fn rollback(mut self) -> Result<()> {
         if self.session.is_closed() {
             return Ok(());
@@ -152,7 +152,7 @@ impl<'a> Transaction<'a> {
             Ok(first) => exec_result(&call, first).map(drop),
             Err(Error::ConnectionLost { .. } | Error::Closed) => Ok(()),
             Err(error) => {
-                // Whether a transaction is still open is anyone's guess: the server's end of the connection decides.
+                // The transaction state is unknown. Closing the connection guarantees a rollback.
                 self.session.connection.close();
                 Err(error)
             }

@@ -1,7 +1,7 @@
-//! Whole databases in and out, by their pages. Ferrolite extensions of the protocol.
+//! Page-level import and export of whole databases. These are Ferrolite extensions of the protocol.
 //!
-//! An import becomes visible as a whole with its commit, or not at all; an export is one consistent snapshot.
-//! Neither ever holds more than a chunk in memory.
+//! An import becomes visible atomically at its commit, and an export is a consistent snapshot. Both hold at most one
+//! chunk in memory.
 
 use bytes::Bytes;
 use ferrolite_wire::changes::FullPosition;
@@ -15,10 +15,10 @@ use crate::error::CallError;
 use crate::pool::PooledSession;
 use crate::{Error, Result};
 
-/// How much an import sends at a time, in bytes; at least one page.
+/// The size of an import chunk in bytes. A chunk always has at least one page.
 const CHUNK_BYTES: u64 = 1024 * 1024;
 
-/// What is imported, and how.
+/// The parameters of an import.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportOptions {
     /// The database's name in the cluster.
@@ -31,51 +31,52 @@ pub struct ImportOptions {
     pub replace: bool,
 }
 
-/// What may be changed in a database so that a cluster can have it.
+/// The modifications that an import may make to convert an otherwise unsupported database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConversionOptions {
-    /// Bytes that are no text where a text is may become U+FFFD.
+    /// Whether invalid encodings in TEXT values may be replaced with U+FFFD.
     pub lossy: bool,
-    /// Tables, indexes, views and triggers that are left out.
+    /// The tables, indexes, views and triggers to omit.
     pub without: Vec<String>,
 }
 
-/// How far an import is.
+/// The progress of an import.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ImportProgress {
-    /// So many pages were sent.
+    /// Pages are being uploaded.
     Sent(TransferProgress),
-    /// All were sent, and the node makes another file of them, because a cluster cannot have this one.
+    /// The upload is complete, and the node is converting the file because the cluster cannot use it as it is.
     Converting {
-        /// How much is done.
+        /// The amount of work completed.
         done: u64,
-        /// Of how much.
+        /// The total amount of work.
         total: u64,
     },
 }
 
-/// How far an import or export has come.
+/// The progress of a page transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TransferProgress {
     /// Pages transferred.
     pub pages_done: u64,
-    /// Pages in all.
+    /// The total number of pages.
     pub pages_total: u64,
     /// The size of a page in bytes.
     pub page_size: u64,
 }
 
 impl Client {
-    /// Loads a database by the pages of its file, and returns once a quorum has it.
+    /// Imports a database from the pages of its file, and waits until a quorum has committed it.
     ///
-    /// Exactly `pages` times `page_size` bytes are read. `progress` is called after every chunk. Dropping the
-    /// future gives the import up, unless its commit was sent.
+    /// Reads exactly `pages` times `page_size` bytes and calls `progress` after each chunk. Dropping the future aborts
+    /// the import, unless the commit has been sent.
     ///
     /// # Errors
-    /// [`Error::Server`] if the cluster refuses, [`Error::LocalIo`] if reading fails or ends early,
-    /// [`Error::ConnectionLost`] if nothing was imported, [`Error::OutcomeUnknown`] if the answer to the commit
-    /// never came.
+    /// - [`Error::Server`] if the cluster rejects the import.
+    /// - [`Error::LocalIo`] if the source fails or ends early.
+    /// - [`Error::ConnectionLost`] if the connection failed and nothing was imported.
+    /// - [`Error::OutcomeUnknown`] if the commit received no response.
     pub async fn import(
         &self,
         options: &ImportOptions,
@@ -91,10 +92,10 @@ impl Client {
         self.import_with(options, &nothing, source, sent).await
     }
 
-    /// [`import`](Self::import) of a database in which something may be changed.
+    /// Like [`import`](Self::import), with conversion options.
     ///
     /// # Errors
-    /// As there. A server of an earlier release refuses concessions.
+    /// Same as [`import`](Self::import). Servers of earlier releases do not support conversion options.
     pub async fn import_with(
         &self,
         options: &ImportOptions,
@@ -151,10 +152,10 @@ impl Client {
             .map_err(CallError::into_write_error)
     }
 
-    /// Reads a database as a stream of its pages.
+    /// Exports a database as a stream of pages.
     ///
     /// # Errors
-    /// [`Error::Server`] if there is no such database.
+    /// Returns [`Error::Server`] if the database does not exist.
     pub async fn export(&self, database: &str) -> Result<Export> {
         let request = Request::Export {
             name: database.to_owned(),
@@ -163,10 +164,10 @@ impl Client {
         Ok(Export::new(session, first))
     }
 
-    /// Writes a database's file. `progress` is called after every chunk; the writer is flushed at the end.
+    /// Exports a database file to a writer. Calls `progress` after each chunk and flushes the writer at the end.
     ///
     /// # Errors
-    /// As [`export`](Self::export) and [`Export::next`], and [`Error::LocalIo`] if writing fails.
+    /// Same as [`export`](Self::export) and [`Export::next`]. Also returns [`Error::LocalIo`] if writing fails.
     pub async fn export_to(
         &self,
         database: &str,
@@ -184,7 +185,7 @@ impl Client {
         target.flush().await.map_err(Error::LocalIo)
     }
 
-    /// Sends a request that changes nothing yet to the leader.
+    /// Sends the first request of a transfer to the leader. It changes nothing, so it can be retried.
     async fn begin(&self, request: &Request) -> Result<(PooledSession, Response)> {
         let deadline = self.deadline();
         let mut backoff = Backoff::new();
@@ -206,12 +207,12 @@ impl Client {
     }
 }
 
-/// A session that is closed rather than used again, so that nothing half done stays behind on it.
+/// A session that is closed instead of reused, so that no partial transfer remains on its connection.
 #[derive(Debug)]
 struct SingleUseSession(PooledSession);
 
 impl SingleUseSession {
-    /// Waits until the server has looked at an import, and converted it if it must.
+    /// Waits until the server has validated the import and, if necessary, converted it.
     async fn prepare(
         &mut self,
         conversion: &ConversionOptions,
@@ -233,7 +234,7 @@ impl SingleUseSession {
                     }
                     progress(ImportProgress::Converting { done, total });
                 }
-                // A server of an earlier release looks at it when it commits, and converts nothing.
+                // A server of an earlier release validates at commit and does not convert.
                 Response::Failure { code, .. } if code == ErrorCode::PARSE => {
                     if *conversion == ConversionOptions::default() {
                         return Ok(());
@@ -247,11 +248,11 @@ impl SingleUseSession {
         }
     }
 
-    /// Sends a request that is answered by EMPTY.
+    /// Sends a request whose response is EMPTY.
     async fn empty(&mut self, request: &Request) -> Result<(), CallError> {
         match self.0.connection.call(request).await? {
             Response::Empty => Ok(()),
-            // The server has spoken: what it refused did not happen.
+            // The server rejected the request, so it had no effect.
             other => Err(CallError::NotSent(unexpected(request, &other))),
         }
     }
@@ -263,22 +264,22 @@ impl Drop for SingleUseSession {
     }
 }
 
-/// Some pages of a database.
+/// A chunk of exported pages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExportChunk {
-    /// The number of the first page here; a file's first page is page 1.
+    /// The number of the chunk's first page. Page numbers start at 1.
     pub first_page: u64,
-    /// Whole pages, one after the other.
+    /// Consecutive whole pages.
     pub pages: Bytes,
-    /// How far the export has come with these pages.
+    /// The progress of the export, including this chunk.
     pub progress: TransferProgress,
 }
 
-/// The pages of a database, from one consistent snapshot, in order.
+/// A stream of a database's pages in order, from one consistent snapshot.
 #[derive(Debug)]
 pub struct Export {
     session: SingleUseSession,
-    /// An answer that was received and not yet handed out.
+    /// A response that was received but not yet returned.
     next: Option<Response>,
     pages_done: u64,
 }
@@ -316,11 +317,11 @@ impl Export {
         }
     }
 
-    /// The next pages, or none after the last one.
+    /// Returns the next chunk, or `None` after the last one.
     ///
     /// # Errors
-    /// [`Error::Server`] if the export fails on the way, [`Error::ConnectionLost`], and
-    /// [`Error::UnexpectedAnswer`] if the server leaves pages out.
+    /// Returns [`Error::Server`] if the export fails, [`Error::ConnectionLost`] if the connection fails, and
+    /// [`Error::UnexpectedAnswer`] if the server skips pages.
     pub async fn next(&mut self) -> Result<Option<ExportChunk>> {
         let response = match self.next.take() {
             Some(first) => first,

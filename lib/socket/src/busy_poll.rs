@@ -1,9 +1,9 @@
-//! Who in this process polls for a message instead of sleeping. Half of the processors are left to others.
+//! A process-wide limit on busy polling. At most half of the processors poll at a time.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Somebody who looks out.
+/// A permit to busy-poll, released on drop.
 pub(crate) struct BusyPollPermit;
 
 static POLLERS: AtomicUsize = AtomicUsize::new(0);

@@ -1,13 +1,13 @@
-//! A socket, in clear text or with TLS, on which one can poll for the next message before sleeping.
+//! A plaintext or TLS socket with adaptive busy polling.
 //!
-//! Waking a sleeping thread often takes longer than a small statement. In the middle of a write transaction, for which others
-//! wait, both ends of a connection therefore poll for some microseconds before they sleep, as long as that pays off: the server
-//! for the next request, the client for the answer.
+//! Waking a sleeping thread often takes longer than running a small statement. During a write transaction, which blocks
+//! other writers, both ends of a connection therefore poll for a few microseconds before they sleep, for as long as
+//! polling succeeds. The server polls for the next request, and the client for the response.
 //!
-//! Meanwhile the socket is *apart* from the runtime, which would wake another of its threads for each message, to tell it of what
-//! this one has seen already. It stays apart until somebody has to sleep.
+//! While polling, the socket is *detached* from the runtime, which would otherwise wake another thread for each message
+//! that this thread has already read. It stays detached until a caller has to sleep.
 //!
-//! With TLS all that is the same: whoever reads or writes also decrypts or encrypts, right there.
+//! TLS works the same way: the calling thread encrypts and decrypts inline.
 
 mod busy_poll;
 mod deprecated;
@@ -42,21 +42,21 @@ use crate::tls::TlsState;
 
 /// How long to poll before sleeping.
 const BUSY_POLL_DURATION: Duration = Duration::from_micros(60);
-/// How many messages are waited for asleep after polling in vain.
+/// The number of messages for which polling is skipped after an unsuccessful poll.
 const POLL_BACKOFF_MESSAGES: u32 = 32;
-/// Bytes read at once while polling.
+/// The size of one read while polling.
 const POLL_BUFFER_BYTES: usize = 4096;
-/// How long whoever is shown out may take to go, from read to read, and how many reads that may take.
+/// The timeout of each read during a lingering close, and the maximum number of reads.
 const LINGER_TIMEOUT: Duration = Duration::from_millis(200);
 const MAX_LINGER_READS: usize = 64;
 
-/// See the [module](self). It may be shared by one that reads and one that writes.
+/// A plaintext or TLS socket. One reader and one writer can share it. See the [module documentation](self).
 #[derive(Debug)]
 pub struct Socket {
-    /// Locked before the place.
+    /// Lock order: `secure` before `registration`.
     secure: Option<Box<Mutex<TlsState>>>,
     registration: Mutex<Registration>,
-    /// How many messages are still to be waited for asleep.
+    /// The number of messages for which polling is still skipped.
     polls_to_skip: AtomicU32,
 }
 
@@ -64,12 +64,12 @@ pub struct Socket {
 enum Registration {
     Runtime(Arc<TcpStream>),
     Detached(std::net::TcpStream),
-    /// It could not be moved.
+    /// Attaching or detaching the socket failed.
     Lost,
 }
 
 impl Socket {
-    /// Takes a socket that is with the runtime, to speak in clear text.
+    /// Wraps a stream for plaintext communication.
     #[must_use]
     pub fn new(stream: TcpStream) -> Self {
         Self {
@@ -79,7 +79,7 @@ impl Socket {
         }
     }
 
-    /// Takes a socket that is with the runtime, to speak TLS. Begin with the [handshake](Self::handshake).
+    /// Wraps a stream for TLS. Call [`handshake`](Self::handshake) first.
     #[must_use]
     pub fn secure(stream: TcpStream, connection: impl Into<Connection>) -> Self {
         let mut socket = Self::new(stream);
@@ -88,14 +88,14 @@ impl Socket {
         socket
     }
 
-    /// Agrees on keys with the other side, if the socket speaks TLS, and finds out whether that one is to be trusted. Whether *it*
-    /// trusts this side, a client learns with the first answer only.
+    /// Performs the TLS handshake and verifies the peer. Does nothing on a plaintext socket. A client learns whether
+    /// the server accepts its certificate only with the first response.
     ///
-    /// That takes a processor for up to some milliseconds. Where many connect at once, they do it in `turns`, so that whatever else
-    /// the runtime has to do is not behind all of them. Nobody has a turn while waiting for the other side.
+    /// A handshake uses up to a few milliseconds of CPU time. `permits` limits concurrent handshakes, so that a burst
+    /// of connections does not starve the runtime's other tasks. No permit is held while waiting for the peer.
     ///
     /// # Errors
-    /// The system's; [`ErrorKind::InvalidData`] with the [error](rustls::Error) of TLS.
+    /// Returns I/O errors, or [`ErrorKind::InvalidData`] with the [TLS error](rustls::Error).
     pub async fn handshake(&self, permits: Option<&Semaphore>) -> io::Result<()> {
         let Some(secure) = &self.secure else {
             return Ok(());
@@ -113,7 +113,7 @@ impl Socket {
                 Some(permits) => permits.acquire().await.ok(),
                 None => None,
             };
-            // Whoever has gone before the first answer was not ready to wait for it: others are.
+            // Skip the handshake if the peer has already disconnected, because other connections are waiting.
             if permits.is_some() && !has_begun {
                 has_begun = true;
                 if stream.ready(Interest::READABLE).await?.is_read_closed() {
@@ -129,10 +129,10 @@ impl Socket {
         }
     }
 
-    /// Has TCP probe the connection while it is idle, and fail it when the other host acknowledges nothing for `timeout`.
+    /// Enables TCP keepalive, and fails the connection if the peer acknowledges nothing for `timeout`.
     ///
     /// # Errors
-    /// The system's, for example on a Unix socket.
+    /// Returns an I/O error if the options cannot be set, for example on a Unix socket.
     pub fn keep_alive(&self, timeout: Duration) -> io::Result<()> {
         let stream = self.attach()?;
         let socket = SockRef::from(&*stream);
@@ -145,7 +145,7 @@ impl Socket {
         sys::set_user_timeout(&socket, timeout.min(3 * interval))
     }
 
-    /// What the other side has shown in the handshake: its own certificate first, or nothing.
+    /// Returns the peer's certificate chain, leaf first, or an empty vector if it presented none.
     #[must_use]
     pub fn certificates(&self) -> Vec<CertificateDer<'static>> {
         let secure = self.secure.as_ref().map(|secure| secure.lock());
@@ -155,13 +155,13 @@ impl Socket {
         shown.unwrap_or_default().to_vec()
     }
 
-    /// Reads what comes next to the end of `into`, and returns how many bytes that were; 0 at the end. May be dropped while it
-    /// waits.
+    /// Appends the next available bytes to `into` and returns their number, or 0 at the end of the stream. This method
+    /// is cancel safe.
     ///
     /// # Errors
-    /// The system's, and those of TLS.
+    /// Returns I/O and TLS errors.
     pub async fn read(&self, into: &mut BytesMut) -> io::Result<usize> {
-        // As long as somebody waits for it there, it stays with the runtime.
+        // Holding this reference keeps the socket attached to the runtime while the caller waits.
         let stream = self.attach()?;
         poll_fn(|context| self.poll_receive(&stream, context, into)).await
     }
@@ -189,8 +189,8 @@ impl Socket {
         }
     }
 
-    /// Reads what comes within a moment to the end of `into`, without sleeping, and says whether anything came. The end, and
-    /// errors, show in the next [`read`](Self::read).
+    /// Polls briefly without sleeping, appends any data to `into`, and returns whether data arrived. The next
+    /// [`read`](Self::read) reports errors and the end of the stream.
     pub fn busy_poll(&self, into: &mut BytesMut) -> bool {
         let sleeps = |polls_to_skip: u32| polls_to_skip.checked_sub(1);
         let relaxed = Ordering::Relaxed;
@@ -233,7 +233,7 @@ impl Socket {
     /// Writes all of `bytes`.
     ///
     /// # Errors
-    /// The system's, and those of TLS.
+    /// Returns I/O and TLS errors.
     pub async fn write_all(&self, bytes: &[u8]) -> io::Result<()> {
         let mut left = bytes;
         loop {
@@ -253,18 +253,19 @@ impl Socket {
         }
     }
 
-    /// Writes all of `bytes` if the socket takes them at once, and says whether it has. If not, the connection is of no use any more:
-    /// a part of them may be on its way.
+    /// Writes `bytes` without blocking and returns whether all were written. If not, the connection is unusable,
+    /// because some of them may have been sent.
     #[must_use]
     pub fn write_now(&self, bytes: &[u8]) -> bool {
         let written = self.try_write(&[IoSlice::new(bytes)]);
         written.is_ok_and(|len| len == bytes.len()) && self.try_flush().is_ok()
     }
 
-    /// Writes as much of `pieces` as the socket takes at once. With TLS the last of it may be left to [`try_flush`](Self::try_flush).
+    /// Writes as much of `pieces` as possible without blocking. With TLS, some data may stay buffered until
+    /// [`try_flush`](Self::try_flush).
     ///
     /// # Errors
-    /// [`ErrorKind::WouldBlock`] when it takes nothing now; the system's, and those of TLS.
+    /// Returns [`ErrorKind::WouldBlock`] if nothing can be written now, and other I/O and TLS errors.
     pub fn try_write(&self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         let mut secure = self.secure.as_ref().map(|secure| secure.lock());
         let mut registration = self.registration.lock();
@@ -276,10 +277,10 @@ impl Socket {
         }
     }
 
-    /// Sends what was written and has not been sent yet.
+    /// Sends buffered data without blocking.
     ///
     /// # Errors
-    /// [`ErrorKind::WouldBlock`] when the socket does not take all of it now; the system's.
+    /// Returns [`ErrorKind::WouldBlock`] if not all data can be sent now, and other I/O errors.
     pub fn try_flush(&self) -> io::Result<()> {
         match &self.secure {
             None => Ok(()),
@@ -287,7 +288,7 @@ impl Socket {
         }
     }
 
-    /// Says that nothing more will be sent.
+    /// Shuts down the write side.
     fn try_shutdown(&self) -> io::Result<()> {
         let mut secure = self.secure.as_ref().map(|secure| secure.lock());
         let mut registration = self.registration.lock();
@@ -300,16 +301,17 @@ impl Socket {
             Registration::Lost => Ok(()),
         };
         match ended {
-            // The other side was faster.
+            // The peer has already closed the connection.
             Err(error) if error.kind() == ErrorKind::NotConnected => Ok(()),
             ended => ended,
         }
     }
 
-    /// Ends the connection after a last word: reads away a little of what still comes, so that the word is not lost to a reset.
+    /// Shuts down the write side and discards a bounded amount of incoming data, so that a reset does not destroy the
+    /// last message sent.
     ///
     /// # Errors
-    /// The system's.
+    /// Returns I/O errors.
     pub async fn lingering_close(&self) -> io::Result<()> {
         poll_fn(|context| self.poll_writing(context, || self.try_shutdown())).await?;
         let stream = self.attach()?;
@@ -332,16 +334,17 @@ impl Socket {
         Ok(())
     }
 
-    /// Waits until the socket may take more.
+    /// Waits until the socket may be writable.
     ///
     /// # Errors
-    /// The system's.
+    /// Returns I/O errors.
     pub async fn writable(&self) -> io::Result<()> {
         let stream = self.attach()?;
         poll_fn(|context| stream.poll_write_ready(context)).await
     }
 
-    /// Whether nothing has arrived and nothing has ended, as far as can be seen without waiting. What has arrived is lost.
+    /// Checks without blocking that no data has arrived and the connection is still open. Data that has arrived is
+    /// discarded.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
         let mut secure = self.secure.as_ref().map(|secure| secure.lock());
@@ -358,7 +361,7 @@ impl Socket {
         matches!(read, Err(error) if error.kind() == ErrorKind::WouldBlock)
     }
 
-    /// The socket, with the runtime again.
+    /// Registers the socket with the runtime again if necessary, and returns it.
     fn attach(&self) -> io::Result<Arc<TcpStream>> {
         let mut registration = self.registration.lock();
         if let Registration::Detached(_) = &*registration
@@ -383,7 +386,7 @@ impl Registration {
         }
     }
 
-    /// Takes the socket from the runtime, unless somebody waits for it there.
+    /// Deregisters the socket from the runtime, unless a task is waiting on it.
     fn detach(&mut self) {
         if let Registration::Runtime(_) = self
             && let Registration::Runtime(stream) = std::mem::replace(self, Registration::Lost)
@@ -398,13 +401,13 @@ impl Registration {
 }
 
 impl Drop for Socket {
-    /// Says that nothing more will be sent, before what was not read any more makes the system reset the connection; and that
-    /// nothing more is read, so that the other end of a Unix socket cannot write into it for another moment and wait for an answer.
+    /// Shuts down both directions. The write side is shut down before unread data causes a reset. The read side is shut
+    /// down so that the peer of a Unix socket cannot still write a request and wait for a response.
     fn drop(&mut self) {
         let registration = self.registration.get_mut();
         registration.detach();
         if let Registration::Detached(stream) = registration {
-            // It may have ended already.
+            // Ignore errors: the connection may already be closed.
             if let Some(secure) = &self.secure {
                 drop(secure.lock().close(&mut RawSocket::Detached(stream)));
             }

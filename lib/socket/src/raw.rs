@@ -1,4 +1,4 @@
-//! The system's side of a socket: reads and writes that never wait.
+//! Non-blocking reads and writes on the underlying socket.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 
@@ -6,11 +6,11 @@ use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// A socket, wherever it is. Whoever would have to wait gets [`ErrorKind::WouldBlock`].
+/// A socket in any registration state. Operations that would block return [`ErrorKind::WouldBlock`].
 pub(crate) enum RawSocket<'a> {
-    /// With the runtime, which says when there is more.
+    /// Registered with the runtime, which tracks readiness.
     Runtime(&'a TcpStream),
-    /// With the runtime, which may not have noticed yet what has arrived.
+    /// Registered with the runtime, but read directly because the runtime may not have seen new data yet.
     Direct(&'a TcpStream),
     Detached(&'a mut std::net::TcpStream),
 }
@@ -35,8 +35,8 @@ impl Write for RawSocket<'_> {
         }
     }
 
-    /// An ordinary vectored write to a socket whose other end has gone sends this process a SIGPIPE, by which a host that is not
-    /// written in Rust may end.
+    /// A plain vectored write to a closed socket raises SIGPIPE, which can terminate a host program that is not written
+    /// in Rust.
     fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         let send = |socket: SockRef<'_>| crate::sys::send_vectored(socket, pieces);
         match self {
@@ -52,8 +52,8 @@ impl Write for RawSocket<'_> {
     }
 }
 
-/// Reads what has arrived, for which there is so much `room`. If that was all, the runtime is told that there is nothing more, so that
-/// whoever reads next need not ask the system in vain before it waits: whatever comes later, and the end, makes the runtime try again.
+/// Reads available data into a buffer of `capacity` bytes. A short read clears the runtime's readiness flag, which
+/// saves the next reader a futile system call. New data or the end of the stream sets the flag again.
 pub(crate) fn read_available(
     stream: &TcpStream,
     capacity: usize,

@@ -1,4 +1,4 @@
-//! A socket as a stream of tokio's, for whoever reads and writes any.
+//! Tokio's `AsyncRead` and `AsyncWrite` for [`Socket`].
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;

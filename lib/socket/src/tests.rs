@@ -11,7 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::*;
 
-/// The system's buffers are small here, so that they are full soon.
+/// Small kernel buffers, which fill up quickly.
 const SYSTEM_BYTES: usize = 32 << 10;
 
 async fn streams() -> (TcpStream, TcpStream) {
@@ -41,7 +41,7 @@ fn credentials() -> Credentials {
     Credentials::read(files).unwrap()
 }
 
-/// Two ends of a connection in clear text, and of one with TLS.
+/// Returns one plaintext socket pair and one TLS socket pair.
 async fn pairs() -> [(Socket, Socket); 2] {
     let (one, other) = streams().await;
     let clear = (Socket::new(one), Socket::new(other));
@@ -65,8 +65,8 @@ async fn answer(socket: &Socket, bytes: &mut BytesMut) {
     }
 }
 
-/// Protects: messages of any size in both directions, whether they come at once, late, or while nobody looks out, and wherever
-/// the socket is meanwhile.
+/// Messages of any size arrive in both directions, whether early, late or without polling, on attached and detached
+/// sockets.
 #[tokio::test]
 async fn messages_arrive_detached_and_attached() {
     for (one, other) in pairs().await {
@@ -78,7 +78,7 @@ async fn messages_arrive_detached_and_attached() {
             } else {
                 (&other, &one)
             };
-            // Some are looked out for in vain first.
+            // Some messages are preceded by an unsuccessful poll.
             if round % 3 == 0 {
                 assert!(!to.busy_poll(&mut received));
             }
@@ -92,7 +92,7 @@ async fn messages_arrive_detached_and_attached() {
     }
 }
 
-/// Protects: what is larger than the system's buffers, from a socket that is apart.
+/// A detached socket can write more than the kernel buffers hold.
 #[tokio::test]
 async fn a_detached_socket_waits_for_buffer_space() {
     for (one, other) in pairs().await {
@@ -111,7 +111,7 @@ async fn a_detached_socket_waits_for_buffer_space() {
     }
 }
 
-/// Protects: an answer that was sent in parts, of which none is left at its end.
+/// An empty write succeeds, as needed for the empty last part of a response.
 #[tokio::test]
 async fn nothing_can_be_written() {
     for (one, other) in pairs().await {
@@ -120,8 +120,7 @@ async fn nothing_can_be_written() {
     }
 }
 
-/// Protects: nobody waits for ever for the end of a connection because all that had arrived before it was read at once, whether
-/// it ended before that or after it.
+/// The end of the stream is seen after a short read, whether the peer closed before or after that read.
 #[tokio::test]
 async fn eof_is_seen_after_the_last_message() {
     for ends_before in [false, true] {
@@ -136,7 +135,7 @@ async fn eof_is_seen_after_the_last_message() {
                 assert!(one.read(&mut received).await.unwrap() > 0);
             }
             drop(other);
-            // Whoever asks is told before the runtime has noticed.
+            // `is_quiet` detects the close before the runtime does.
             assert!(!one.is_quiet());
             assert_eq!(one.read(&mut received).await.unwrap(), 0);
             assert!(received == b"last"[..]);
@@ -144,7 +143,7 @@ async fn eof_is_seen_after_the_last_message() {
     }
 }
 
-/// Protects: the end of a connection is seen, by whoever looks out too, and by whoever only asks.
+/// Polling, reading and `is_quiet` all handle the end of the stream.
 #[tokio::test]
 async fn the_end_is_seen() {
     for (one, other) in pairs().await {
@@ -157,7 +156,7 @@ async fn the_end_is_seen() {
     }
 }
 
-/// Protects: HTTP, and whatever else takes a stream of tokio's.
+/// The socket works as a tokio stream, as HTTP requires.
 #[tokio::test]
 async fn a_stream_like_any_other() {
     for (mut one, mut other) in pairs().await {
@@ -182,7 +181,7 @@ async fn a_stream_like_any_other() {
     }
 }
 
-/// Protects: messages between nodes, which are written in pieces from any thread, as far as the socket takes them.
+/// Vectored writes from any thread arrive in order, as messages between nodes require.
 #[tokio::test]
 async fn pieces_arrive_in_order() {
     for (one, other) in pairs().await {
@@ -195,7 +194,7 @@ async fn pieces_arrive_in_order() {
             for _ in 0..20 {
                 let pieces: Vec<_> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
                 match writing.try_write(&pieces) {
-                    // What is not taken is not sent later by itself.
+                    // Bytes that were not accepted are not sent later.
                     Ok(len) => written += len,
                     Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),
                 }
@@ -218,7 +217,7 @@ async fn pieces_arrive_in_order() {
     }
 }
 
-/// Protects: a client that asks for no more than it can be sure to have sent.
+/// `write_now` reports success only if all bytes were sent.
 #[tokio::test]
 async fn at_once_or_not_at_all() {
     for (one, other) in pairs().await {
@@ -232,7 +231,7 @@ async fn at_once_or_not_at_all() {
     }
 }
 
-/// Protects: hosts that end by SIGPIPE, when the other side has gone.
+/// Writing to a closed peer returns an error and raises no SIGPIPE, which could terminate a host program.
 #[tokio::test]
 async fn a_closed_peer_is_an_error_without_sigpipe() {
     let mut pipe = signal(SignalKind::pipe()).unwrap();
@@ -252,14 +251,14 @@ async fn a_closed_peer_is_an_error_without_sigpipe() {
         let gone = [ErrorKind::BrokenPipe, ErrorKind::ConnectionReset];
         assert!(gone.contains(&error.kind()), "{error}");
     }
-    // Signals are handed on in one go: with this one, any that came before.
+    // Pending signals are dispatched together, so an earlier SIGPIPE would be delivered with this one.
     kill_process(getpid(), Signal::USR1).unwrap();
     last.recv().await;
     let none = tokio::time::timeout(Duration::ZERO, pipe.recv()).await;
     assert!(none.is_err(), "SIGPIPE was raised");
 }
 
-/// Protects: handshakes in turns, of which none is kept by somebody who connects and says nothing more.
+/// A peer that connects and then stays silent holds no handshake permit.
 #[tokio::test]
 async fn a_silent_peer_holds_no_permit() {
     let (credentials, permits) = (credentials(), Semaphore::new(1));
@@ -284,7 +283,7 @@ async fn a_silent_peer_holds_no_permit() {
     }
 }
 
-/// Protects: those who still wait for their turn, from those who have given up: a handshake that nobody will finish is not begun.
+/// No handshake starts for a peer that has disconnected, so that it does not delay waiting peers.
 #[tokio::test]
 async fn no_handshake_starts_for_a_closed_peer() {
     let (credentials, permits) = (credentials(), Semaphore::new(0));
@@ -308,11 +307,11 @@ async fn no_handshake_starts_for_a_closed_peer() {
     permits.add_permits(1);
     let ended = server.handshake(Some(&permits)).await.unwrap_err();
     assert_eq!(ended.kind(), ErrorKind::UnexpectedEof);
-    // Nobody has read what had come.
+    // The ClientHello was never read.
     assert!(stream.try_read(&mut [0; 16]).unwrap() > 0);
 }
 
-/// Protects: a client that does not believe the server, and a server that is told so.
+/// A client rejects an untrusted server, and the server receives the alert.
 #[tokio::test]
 async fn an_untrusted_server_fails_the_handshake() {
     let (one, other) = streams().await;

@@ -1,4 +1,4 @@
-//! TLS on a socket: rustls' own connection, without a task or a thread between, and what it has encrypted.
+//! TLS state of a socket: a rustls connection, driven inline by the caller, and its ciphertext buffer.
 
 use std::io::{self, BufRead, ErrorKind, IoSlice, Write};
 
@@ -7,24 +7,24 @@ use rustls::{Connection, Error};
 
 use crate::raw::RawSocket;
 
-/// So much is encrypted before the socket has to take it.
+/// The maximum number of plaintext bytes encrypted per write.
 const MAX_WRITE_BYTES: usize = 64 << 10;
-/// Memory for encrypted bytes that is kept for the next ones.
+/// The capacity of the ciphertext buffer that is retained between writes.
 const RETAINED_BYTES: usize = 4 << 10;
 
 #[derive(Debug)]
 pub(crate) struct TlsState {
     pub(crate) connection: Connection,
-    /// Encrypted for the other side, of which so much was sent.
+    /// Outgoing ciphertext, of which `sent` bytes have been written.
     ciphertext: Vec<u8>,
     sent: usize,
-    /// Nothing more comes: the other side has ended the connection, or has broken it.
+    /// Set once the peer has closed the connection or caused a TLS error.
     closed: Option<Result<(), Error>>,
 }
 
 impl TlsState {
     pub(crate) fn new(mut connection: Connection) -> Self {
-        // What is written is bounded here.
+        // `write` enforces its own limit.
         connection.set_buffer_limit(None);
         Self {
             connection,
@@ -34,7 +34,7 @@ impl TlsState {
         }
     }
 
-    /// Puts what has arrived into `into`, and returns how much that was; 0 at the end.
+    /// Appends received plaintext to `into` and returns its length, or 0 at the end of the stream.
     pub(crate) fn receive(
         &mut self,
         into: &mut impl BufMut,
@@ -48,14 +48,14 @@ impl TlsState {
         }
     }
 
-    /// Takes what is decrypted already.
+    /// Moves already decrypted bytes to `into`.
     fn take(&mut self, into: &mut impl BufMut) -> io::Result<usize> {
         let mut taken = 0;
         while into.has_remaining_mut() {
             let mut reader = self.connection.reader();
             let chunk = match reader.fill_buf() {
                 Ok(chunk) => chunk,
-                // That the other side has gone without a word is as good an end as any: messages say where they end.
+                // A close without `close_notify` counts as a normal end, because messages are self-delimiting.
                 Err(error)
                     if matches!(
                         error.kind(),
@@ -77,7 +77,8 @@ impl TlsState {
         Ok(taken)
     }
 
-    /// Reads once from the socket, and answers what TLS itself has to answer. Says whether there can be more.
+    /// Reads once from the socket, processes the TLS records and sends any replies that TLS requires. Returns false at
+    /// the end of the stream.
     pub(crate) fn read_records(&mut self, raw: &mut RawSocket<'_>) -> io::Result<bool> {
         match &self.closed {
             None => {}
@@ -89,7 +90,8 @@ impl TlsState {
             return Ok(false);
         }
         let processed = self.connection.process_new_packets();
-        // Also an alert that says what is wrong. What cannot be sent now goes with the next write, which also shows why.
+        // This also sends alerts. Anything that cannot be sent now goes out with the next write, which reports any
+        // error.
         drop(self.flush(raw));
         match processed {
             Ok(_) => Ok(true),
@@ -101,7 +103,8 @@ impl TlsState {
         }
     }
 
-    /// Encrypts what can be sent at once, and returns how much that was. The last of it may be left to [`flush`](Self::flush).
+    /// Encrypts up to [`MAX_WRITE_BYTES`] and returns the number of bytes consumed. Some ciphertext may stay buffered
+    /// until [`flush`](Self::flush).
     pub(crate) fn write(
         &mut self,
         pieces: &[IoSlice<'_>],
@@ -132,7 +135,7 @@ impl TlsState {
         }
     }
 
-    /// Sends what is encrypted.
+    /// Sends the buffered ciphertext.
     pub(crate) fn flush(&mut self, raw: &mut RawSocket<'_>) -> io::Result<()> {
         while self.connection.wants_write() {
             self.connection.write_tls(&mut self.ciphertext)?;
@@ -151,12 +154,12 @@ impl TlsState {
         Ok(())
     }
 
-    /// Gives memory back after the handshake, whose messages are larger than most that follow.
+    /// Frees the buffer after the handshake, whose messages are larger than most later ones.
     pub(crate) fn release_buffer(&mut self) {
         self.ciphertext = Vec::new();
     }
 
-    /// Says that nothing more will be sent.
+    /// Sends `close_notify`.
     pub(crate) fn close(&mut self, raw: &mut RawSocket<'_>) -> io::Result<()> {
         self.connection.send_close_notify();
         self.flush(raw)

@@ -1,17 +1,17 @@
-/* Ferrolite behind the interface of dqlite: a replicated SQLite node inside of a C program.
+/* dqlite's C interface, implemented by Ferrolite: a replicated SQLite node embedded in a C program.
  *
  *     create, then settings, then set_bind_address, then start … stop, destroy
  *
- * A node that was stopped is not started again: create another on the same directory. Clients talk to a node over its bind
- * address, in dqlite's wire protocol.
+ * A stopped node cannot be restarted; create another on the same directory. Clients connect to a node's bind address
+ * and use dqlite's wire protocol.
  *
- * Functions that return an int return 0 when they have done what they say, and else one of the codes below; dqlite_node_errmsg
- * says more. They may be called from any thread and in any order: what makes no sense is refused with DQLITE_MISUSE, also a node
- * that was destroyed. Texts end with a NUL, and are copied. What no library can check is up to the caller: that a pointer to a text,
- * an array or a place for a result leads to one.
+ * Functions that return an int return 0 on success and one of the codes below on failure; dqlite_node_errmsg gives
+ * details. They can be called from any thread and in any order. An invalid call, including one on a destroyed node,
+ * returns DQLITE_MISUSE. Strings are NUL-terminated and are copied. The caller must ensure that pointers to strings,
+ * arrays and output parameters are valid.
  *
- * The library is silent unless FERROLITE_LOG is set: to error, warn, info, debug or trace. LIBDQLITE_TRACE means debug.
- */
+ * The library logs nothing unless FERROLITE_LOG is set to error, warn, info, debug or trace. LIBDQLITE_TRACE selects
+ * debug. */
 #ifndef DQLITE_H
 #define DQLITE_H
 
@@ -19,7 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Programs written for dqlite may rely on getting SQLite's header with this one. Nothing here needs it. */
+/* Programs written for dqlite may rely on this header to include SQLite's. This header does not need it. */
 #if defined(__has_include)
 #if __has_include(<sqlite3.h>)
 #include <sqlite3.h>
@@ -33,13 +33,13 @@ extern "C" {
 /* Return codes. */
 enum {
 	DQLITE_OK = 0,
-	DQLITE_ERROR = 1,  /* it failed */
-	DQLITE_MISUSE = 2, /* an argument, or the moment, is wrong */
+	DQLITE_ERROR = 1,  /* the operation failed */
+	DQLITE_MISUSE = 2, /* invalid argument or state */
 	DQLITE_NOMEM = 3
 };
 
-/* What a statement's answer may have as its code, beyond those of SQLite: this node does not lead; and it stopped leading before it
- * was certain whether the statement takes effect. */
+/* Result codes in addition to SQLite's: the node is not the leader; and the node lost leadership before the outcome
+ * of the statement was known. */
 #ifndef SQLITE_IOERR_NOT_LEADER
 #define SQLITE_IOERR_NOT_LEADER (10 | (40 << 8))
 #endif
@@ -47,52 +47,55 @@ enum {
 #define SQLITE_IOERR_LEADERSHIP_LOST (10 | (41 << 8))
 #endif
 
-/* The version of dqlite whose interface this is: major * 10000 + minor * 100 + release. */
+/* The version of dqlite whose interface this library implements: major * 10000 + minor * 100 + release. */
 int dqlite_version_number(void);
 extern const char *dqlite_version_string;
 
 typedef struct dqlite_node dqlite_node;
 typedef unsigned long long dqlite_node_id;
 
-/* Makes a node that runs in this process once it is started. It has its own number, not 0, and an address: the name under which the
- * other members know it, which nobody has to be able to resolve. Its files go into the folder `ferrolite` of `data_dir`, which must
- * exist; nothing is read, locked or written before the node is started.
+/* Creates a node that runs in this process once it is started. `id` must be unique and not 0. `address` is the name
+ * by which the other members know the node; it need not be resolvable. The node stores its files in the subdirectory
+ * `ferrolite` of `data_dir`, which must exist. Nothing is read, locked or written before the node is started.
  *
- * A node with the number 1 or 0x2dc171858c3155be founds a cluster if its directory is empty. Any other waits to be added to one.
+ * A node with the id 1 or 0x2dc171858c3155be bootstraps a cluster if its directory is empty. Any other node waits to
+ * be added to one.
  *
- * `*n` is set in any case where `n` is not NULL, so that dqlite_node_errmsg can tell what is wrong; destroy it in any case. */
+ * If `n` is not NULL, `*n` is set even on failure, so that dqlite_node_errmsg can report the error. Always destroy
+ * the node. */
 int dqlite_node_create(dqlite_node_id id, const char *address, const char *data_dir, dqlite_node **n);
 
-/* Frees a node and all texts that came from it. One that still runs is stopped first. */
+/* Frees a node and all strings obtained from it. A running node is stopped first. */
 void dqlite_node_destroy(dqlite_node *n);
 
-/* Where the node listens: `IP:PORT`, `[IP]:PORT`, or `IP` with port 8080; port 0 lets the system choose one. `@NAME` is an abstract
- * Unix socket, and `@` one whose name the system chooses; there only this process is let in. The last call counts. A node without a
- * bind address listens on its address. */
+/* Sets the bind address: `IP:PORT`, `[IP]:PORT`, or `IP` for port 8080. With port 0 the system chooses a port.
+ * `@NAME` is an abstract Unix socket, and `@` is one whose name the system chooses; these accept connections only
+ * from this process. The last call takes effect. A node without a bind address listens on its own address. */
 int dqlite_node_set_bind_address(dqlite_node *n, const char *address);
 
-/* The bind address with the port or name that the system has chosen, or NULL if there is none yet. */
+/* Returns the bind address, including the port or name that the system chose, or NULL if there is none yet. */
 const char *dqlite_node_get_bind_address(dqlite_node *n);
 
-/* How the node reaches other members: `f` is given `arg` and the address of one, and returns 0 and a connected stream socket, which
- * the node then owns, or anything else. It may block, and is called from several threads of the node's, in which all signals are
- * blocked. When dqlite_node_stop or dqlite_node_destroy returns, no call is under way; so `f` should end in time, and must not
- * wait for them. Without it, nodes are reached at their addresses by TCP. */
+/* Sets the callback for connecting to other members. `f` receives `arg` and a member's address. On success it
+ * returns 0 and stores a connected stream socket, which the node then owns; on failure it returns nonzero. It may
+ * block, and is called from several of the node's threads, with all signals blocked. dqlite_node_stop and
+ * dqlite_node_destroy wait for calls in progress, so `f` should return promptly and must not wait for those
+ * functions. Without a callback, the node connects to the members' addresses by TCP. */
 int dqlite_node_set_connect_func(dqlite_node *n, int (*f)(void *arg, const char *address, int *fd), void *arg);
 
-/* The time that a message takes between two nodes, from 1 ms to an hour. Without a leader for 15 to 30 times as long, another is
- * elected. */
+/* Sets the one-way network latency between nodes, from 1 ms to one hour. An election starts after 15 to 30 times
+ * this latency without a leader. */
 int dqlite_node_set_network_latency(dqlite_node *n, unsigned long long nanoseconds);
 int dqlite_node_set_network_latency_ms(dqlite_node *n, unsigned milliseconds);
 
-/* A number that nodes share which may fail together. Clients can ask for it. */
+/* Sets the failure domain, a number shared by nodes that may fail together. Clients can query it. */
 int dqlite_node_set_failure_domain(dqlite_node *n, unsigned long long code);
 
-/* How long a writer waits for its turn. */
+/* Sets how long a writer waits for the write lock. */
 int dqlite_node_set_busy_timeout(dqlite_node *n, unsigned msecs);
 
-/* These are checked, and change nothing: Ferrolite decides by itself how much of its log it keeps, writes databases to files always,
- * and works with its own threads and blocks. */
+/* These settings are validated but have no effect. Ferrolite manages its own log retention, threads and block size,
+ * and always stores databases in files. */
 enum {
 	DQLITE_SNAPSHOT_TRAILING_STATIC = 0,
 	DQLITE_SNAPSHOT_TRAILING_DYNAMIC = 1
@@ -106,27 +109,29 @@ int dqlite_node_set_pool_thread_count(dqlite_node *n, unsigned thread_count);
 int dqlite_node_set_auto_recovery(dqlite_node *n, bool enabled);
 int dqlite_node_enable_disk_mode(dqlite_node *n);
 
-/* Has the node, when it leads, keep so many voters (3) and standbys (3): it gives members their roles that leave them to the cluster,
- * such as servers (below), and replaces voters that are gone. Nodes that a client has added get their roles from clients. All of it is off
- * unless it is enabled: programs that use go-dqlite's package `app` do it themselves. */
+/* Enables role management. While it is the leader, the node maintains the target numbers of voters (default 3) and
+ * standbys (default 3). It assigns roles to members that leave their role to the cluster, such as servers (see
+ * below), and replaces failed voters. Nodes that a client has added get their roles from clients. Role management is
+ * off by default, because programs that use go-dqlite's `app` package manage roles themselves. */
 int dqlite_node_enable_role_management(dqlite_node *n);
 int dqlite_node_set_target_voters(dqlite_node *n, int voters);
 int dqlite_node_set_target_standbys(dqlite_node *n, int standbys);
 
-/* Starts the node, and returns when it listens. If it has a vote and no other does, it leads by then; others may have no leader for a while
- * yet. */
+/* Starts the node and returns when it is listening. If it is the only voter, it is the leader by then. Other nodes
+ * may have no leader yet. */
 int dqlite_node_start(dqlite_node *n);
 
-/* Has another voter lead, if this node does: for a node that is about to stop. */
+/* Transfers leadership to another voter, if this node is the leader. Call it before stopping the node. */
 int dqlite_node_handover(dqlite_node *n);
 
-/* Stops the node. Its threads, sockets and memory are freed on return; its files stay. */
+/* Stops the node. Its threads, sockets and memory are released on return; its files remain. */
 int dqlite_node_stop(dqlite_node *n);
 
-/* What went wrong last, or why a node that runs has given up; empty if nothing has. The text lives until the node is destroyed. */
+/* Returns the last error message, or the reason why a running node has halted, or an empty string. The string is
+ * valid until the node is destroyed. */
 const char *dqlite_node_errmsg(dqlite_node *n);
 
-/* A random number for a new node. */
+/* Returns a random id for a new node. */
 dqlite_node_id dqlite_generate_node_id(const char *address);
 
 /* Roles of members. */
@@ -150,45 +155,47 @@ struct dqlite_node_info_ext {
 };
 typedef struct dqlite_node_info_ext dqlite_node_info_ext;
 
-/* When a majority of the members is gone for good: what the directory of this node has goes on as a new cluster of these members.
- * Call it between create and start, on the one node whose dqlite_node_describe_last_entry says the highest term, and among those
- * the highest index; then copy its directory to the other members, or let them start with an empty one. All that its log holds counts
- * as committed then. In an empty directory it founds a cluster. The first form makes all of them voters. */
+/* Recovers from a permanent loss of quorum: the data in this node's directory becomes a new cluster with these
+ * members. Call it between create and start, only on the node for which dqlite_node_describe_last_entry reports the
+ * highest term and, within that term, the highest index. Then copy its directory to the other members, or start them
+ * with empty directories. All entries in its log then count as committed. In an empty directory it bootstraps a
+ * cluster. The first form makes all members voters. */
 int dqlite_node_recover(dqlite_node *n, dqlite_node_info infos[], int n_info);
 int dqlite_node_recover_ext(dqlite_node *n, dqlite_node_info_ext infos[], int n_info);
 
-/* The index and the term of the last entry in the log of a node that does not run; both are 0 if there is none. */
+/* Returns the index and term of the last log entry of a node that is not running. Both are 0 if the log is empty. */
 int dqlite_node_describe_last_entry(dqlite_node *n, uint64_t *last_entry_index, uint64_t *last_entry_term);
 
-/* A server is a node that looks after itself: it founds its cluster or joins it, keeps who it is in the file `server-info` of its
- * directory, and gives members their roles when it leads. dqlite calls these functions experimental. They return 0, or anything else if
- * they fail; why is in the log (FERROLITE_LOG).
+/* A server is a self-managing node. It bootstraps or joins its cluster, stores its identity in the file
+ * `server-info` in its directory, and assigns roles while it is the leader. dqlite marks these functions as
+ * experimental. They return 0 on success and nonzero on failure; the reason is logged (see FERROLITE_LOG).
  *
  *     create, then set_address and auto_bootstrap or auto_join, then start … handover, stop, destroy */
 typedef struct dqlite_server dqlite_server;
 typedef int (*dqlite_connect_func)(void *arg, const char *addr, int *fd);
 
-/* `path` is a directory that exists. */
+/* `path` must be an existing directory. */
 int dqlite_server_create(const char *path, dqlite_server **server);
 
-/* What a new server needs, and what has no effect on one that was a member already: the address by which others reach it, where port 0
- * lets the system choose one; whether it founds the cluster, which one server has to; and the addresses of members, which are asked by
- * TCP to take it in. */
+/* Settings for a new server, ignored if it has already been a member: its advertised address, where port 0 lets the
+ * system choose; whether it bootstraps the cluster, which one server must do; and the addresses of members that it
+ * contacts by TCP to join. */
 int dqlite_server_set_address(dqlite_server *server, const char *address);
 int dqlite_server_set_auto_bootstrap(dqlite_server *server, bool on);
 int dqlite_server_set_auto_join(dqlite_server *server, const char *const *addrs, unsigned n);
 
-/* As for a node. */
+/* Same as the corresponding node functions. */
 int dqlite_server_set_bind_address(dqlite_server *server, const char *addr);
 int dqlite_server_set_connect_func(dqlite_server *server, dqlite_connect_func f, void *arg);
 
-/* Starts the server. A new one is a member when this returns, and has failed if no cluster takes it in within half a minute. */
+/* Starts the server. A new server is a member when this returns; the call fails if it cannot join a cluster within
+ * 30 seconds. */
 int dqlite_server_start(dqlite_server *server);
 
-/* The server's number, or 0 if it was not started. */
+/* Returns the server's id, or 0 if it has not been started. */
 dqlite_node_id dqlite_server_get_id(dqlite_server *server);
 
-/* As for a node. */
+/* Same as the corresponding node functions. */
 int dqlite_server_handover(dqlite_server *server);
 int dqlite_server_stop(dqlite_server *server);
 void dqlite_server_destroy(dqlite_server *server);

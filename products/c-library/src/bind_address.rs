@@ -1,14 +1,14 @@
-//! Where a node listens, as C says it.
+//! Parsing of bind addresses in dqlite's syntax.
 
 use std::net::{IpAddr, SocketAddr};
 
 use crate::error::Error;
 
-/// The port of an address without one.
+/// The default port.
 const PORT: u16 = 8080;
 
-/// What [`Listener::bind`](ferrolite_node::Listener::bind) takes for an address of dqlite's: `@NAME`, `IP:PORT` or `IP`. Names of hosts are
-/// not resolved.
+/// Converts a dqlite bind address (`@NAME`, `IP:PORT` or `IP`) to the form that
+/// [`Listener::bind`](ferrolite_node::Listener::bind) accepts. Host names are not resolved.
 pub(crate) fn parse(given: &str) -> Result<String, Error> {
     if given.starts_with('@') {
         return Ok(given.to_owned());
@@ -35,7 +35,7 @@ mod tests {
 
     use super::*;
 
-    /// Protects: programs may write addresses as dqlite takes them.
+    /// The address forms that dqlite accepts are accepted, and others are rejected.
     #[test]
     fn addresses_are_those_of_dqlite() {
         for (given, meant) in [

@@ -1,4 +1,4 @@
-//! What the library asks a node of its own, as a client does.
+//! A minimal blocking client for requests from the library to its own node.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -11,7 +11,7 @@ use ferrolite_wire::{ErrorCode, Header, Request, Response, Version, decode_respo
 
 use crate::error::Error;
 
-/// Has the node that listens at `address` make another voter the leader, if it leads.
+/// Makes the node at `address` transfer leadership to another voter, if it is the leader.
 pub(crate) fn hand_over(address: &str) -> Result<(), Error> {
     let answer = call(address, &Request::Transfer { id: 0 });
     match answer.map_err(|error| Error::failed(format!("the node does not answer: {error}")))? {
@@ -40,7 +40,8 @@ fn call(address: &str, request: &Request) -> io::Result<Response> {
     decode_response(header, body.into()).map_err(io::Error::other)
 }
 
-/// A stream to a [bind address](crate::bind_address). Of a Unix socket nothing is used here that TCP does not have.
+/// Connects to a [bind address](crate::bind_address). A Unix socket is wrapped in a `TcpStream`, because only
+/// operations common to both are used.
 fn connect(address: &str) -> io::Result<TcpStream> {
     let Some(name) = address.strip_prefix('@') else {
         return TcpStream::connect(address);

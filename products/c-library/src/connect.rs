@@ -1,7 +1,7 @@
-//! Connections to other nodes that the program makes.
+//! Peer connections through the host program's connect callback.
 //!
-//! Its connect function may block, and what it uses may be gone once the node has stopped. So the calls are counted, and who stops the
-//! node waits for the last one to return.
+//! The callback may block, and its data may be freed once the node has stopped. Calls are therefore counted, and
+//! stopping the node waits for the last one to return.
 
 use std::cell::Cell;
 use std::ffi::CString;
@@ -15,11 +15,11 @@ use parking_lot::{Condvar, Mutex};
 use crate::ffi::Connector;
 
 thread_local! {
-    /// The calls of which this thread is one.
+    /// The call counter of the callback that this thread is running, or null.
     static INSIDE: Cell<*const Calls> = const { Cell::new(std::ptr::null()) };
 }
 
-/// A program's way to other nodes.
+/// A connect callback with its in-flight calls.
 #[derive(Debug, Clone)]
 pub(crate) struct Connect {
     connector: Connector,
@@ -67,8 +67,7 @@ impl Connect {
         Ok(stream)
     }
 
-    /// Lets no more calls begin, and waits for the last one to return; but a connect function that stops its own node does not wait for
-    /// itself.
+    /// Rejects new calls and waits for those in flight. A callback that stops its own node does not wait for itself.
     pub(crate) fn close(&self) {
         let own = usize::from(INSIDE.get() == Arc::as_ptr(&self.calls));
         let mut state = self.calls.state.lock();

@@ -1,23 +1,23 @@
-//! What a function answers that does not do what it was called for.
+//! Errors and their C return codes.
 
 use std::ffi::c_int;
 
 pub(crate) const OK: c_int = 0;
-/// It has failed.
+/// The operation failed.
 pub(crate) const ERROR: c_int = 1;
-/// An argument, or the moment, is wrong.
+/// An argument is invalid, or the call is not allowed in the current state.
 pub(crate) const MISUSE: c_int = 2;
 
-/// Why something was not done.
+/// An error from an exported function.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    /// The caller has to do something else.
+    /// The caller used the interface incorrectly.
     #[error("{0}")]
     Misuse(String),
-    /// It has failed.
+    /// The operation failed.
     #[error("{0}")]
     Failed(String),
-    /// The node.
+    /// An error from the node.
     #[error(transparent)]
     Node(#[from] ferrolite_node::Error),
 }
@@ -31,7 +31,7 @@ impl Error {
         Self::Failed(message.into())
     }
 
-    /// What C is told.
+    /// Returns the C return code.
     pub(crate) fn code(&self) -> c_int {
         match self {
             Self::Misuse(_) => MISUSE,

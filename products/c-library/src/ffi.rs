@@ -1,8 +1,8 @@
-//! Pointers that come from C, and calls into C: all that Rust cannot check.
+//! The unsafe FFI boundary: pointers from C and calls into C.
 //!
-//! Values of these types are made by C alone, which hands them to the [exported functions](crate). `include/dqlite.h` asks callers for
-//! what is relied on here: what is not NULL leads to what the types say, for as long as the call lasts. Each value lives no longer than
-//! that.
+//! Only C creates values of these types, as arguments of the [exported functions](crate). `include/dqlite.h` states the
+//! contract that this module relies on: a non-NULL pointer is valid for its type for the duration of the call. No such
+//! value outlives the call.
 
 use std::ffi::{CStr, OsStr, c_char, c_int, c_ulonglong, c_void};
 use std::fmt;
@@ -13,20 +13,20 @@ use std::path::Path;
 
 use crate::error::Error;
 
-/// What C takes for a node. It is never followed: see [`handles`](crate::handles).
+/// The pointee type of a handle. It is never dereferenced; see [`handles`](crate::handles).
 #[derive(Debug)]
 #[repr(C)]
 pub(crate) struct Opaque {
     _private: [u8; 0],
 }
 
-/// Where a result is to go, if anywhere.
+/// An output parameter, which may be NULL.
 pub(crate) type OutPtr<'call, T> = Option<&'call mut MaybeUninit<T>>;
 
-/// C's `bool`. Of a value that is neither 0 nor 1 Rust's own could not even be looked at.
+/// C's `bool`. Rust's `bool` would be undefined behaviour for values other than 0 and 1.
 pub(crate) type Flag = u8;
 
-/// A text of the caller's, or NULL.
+/// A string borrowed from the caller, or NULL.
 #[derive(Debug, Clone, Copy)]
 #[repr(transparent)]
 pub(crate) struct CStrPtr(*const c_char);
@@ -36,12 +36,13 @@ impl CStrPtr {
         if self.0.is_null() {
             return None;
         }
-        // SAFETY: callers hand over NULL or a text that ends with a NUL and lasts as long as the call, as this value does.
+        // SAFETY: callers pass a NUL-terminated string that is valid for the whole call, and this value does not
+        // outlive the call.
         let text = unsafe { CStr::from_ptr(self.0) };
         Some(text.to_bytes())
     }
 
-    /// The text, which is called `name` where it is missing or none.
+    /// Copies the string. `name` describes it in the error if it is NULL or not UTF-8.
     pub(crate) fn read(&self, name: &str) -> Result<String, Error> {
         let bytes = self
             .bytes()
@@ -52,7 +53,7 @@ impl CStrPtr {
             .to_owned())
     }
 
-    /// The same for a path, which may be any bytes.
+    /// Borrows the string as a path, which need not be UTF-8.
     pub(crate) fn read_path(&self, name: &str) -> Result<&Path, Error> {
         let bytes = self
             .bytes()
@@ -61,7 +62,7 @@ impl CStrPtr {
     }
 }
 
-/// A member, as `dqlite_node_info` has it.
+/// A member, with the layout of `dqlite_node_info`.
 #[derive(Debug)]
 #[repr(C)]
 pub(crate) struct NodeInfo {
@@ -69,7 +70,7 @@ pub(crate) struct NodeInfo {
     pub(crate) address: CStrPtr,
 }
 
-/// A member, as `dqlite_node_info_ext` has it.
+/// A member, with the layout of `dqlite_node_info_ext`.
 #[derive(Debug)]
 #[repr(C)]
 pub(crate) struct NodeInfoExt {
@@ -81,23 +82,24 @@ pub(crate) struct NodeInfoExt {
 
 impl NodeInfoExt {
     pub(crate) fn address(&self) -> CStrPtr {
-        // What does not fit can be no pointer, and so leads nowhere.
+        // A value that does not fit into a pointer is treated as NULL.
         let address = usize::try_from(self.address).unwrap_or(0);
         CStrPtr(std::ptr::with_exposed_provenance(address))
     }
 }
 
-/// The first item of an array of the caller's, or NULL.
+/// A pointer to the first element of the caller's array, or NULL.
 #[derive(Debug, Clone, Copy)]
 #[repr(transparent)]
 pub(crate) struct Array<T>(*const T);
 
 impl<T> Array<T> {
-    /// The items, which are `count` as the caller says. There are none if that is negative.
+    /// Returns the `count` elements that the caller declared, or none if `count` is negative.
     pub(crate) fn items(&self, count: impl TryInto<usize>) -> &[T] {
         match count.try_into() {
             Ok(count) if !self.0.is_null() => {
-                // SAFETY: callers hand over NULL or an array of this length, which lasts as long as the call, as this value does.
+                // SAFETY: callers pass an array of this length that is valid for the whole call, and this value does
+                // not outlive the call.
                 unsafe { std::slice::from_raw_parts(self.0, count) }
             }
             _ => &[],
@@ -105,19 +107,20 @@ impl<T> Array<T> {
     }
 }
 
-/// How a program connects to other nodes; NULL for none of its own.
+/// The host program's callback for connecting to other nodes, or NULL for the default.
 pub(crate) type ConnectFunction = Option<
     unsafe extern "C" fn(argument: *mut c_void, address: *const c_char, fd: *mut c_int) -> c_int,
 >;
 
-/// A connect function and what it wants to be called with.
+/// A connect callback and its user argument.
 #[derive(Clone, Copy)]
 pub(crate) struct Connector {
     function: unsafe extern "C" fn(*mut c_void, *const c_char, *mut c_int) -> c_int,
     argument: *mut c_void,
 }
 
-// SAFETY: the header says that the function is called from several threads of the node's, with this argument. Nothing here follows it.
+// SAFETY: the header documents that several of the node's threads call the function with this argument. Rust never
+// dereferences the argument.
 unsafe impl Send for Connector {}
 // SAFETY: as above.
 unsafe impl Sync for Connector {}
@@ -133,15 +136,16 @@ impl Connector {
         function.map(|function| Self { function, argument })
     }
 
-    /// Has the program connect to the node at `address`. `None` if it cannot.
+    /// Calls the callback to connect to the node at `address`. Returns `None` if it fails.
     pub(crate) fn connect(&self, address: &CStr) -> Option<OwnedFd> {
         let mut fd = -1;
-        // SAFETY: the program has given the function for being called so, until `dqlite_node_stop` has returned, which waits for it.
+        // SAFETY: the program registered the function for such calls until `dqlite_node_stop` returns, and that waits
+        // for this call.
         let status = unsafe { (self.function)(self.argument, address.as_ptr(), &raw mut fd) };
         if status != 0 || fd < 0 {
             return None;
         }
-        // SAFETY: the function has opened it, and leaves it to the library.
+        // SAFETY: the callback opened the descriptor and transfers its ownership to the library.
         Some(unsafe { OwnedFd::from_raw_fd(fd) })
     }
 }

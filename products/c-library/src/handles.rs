@@ -1,7 +1,6 @@
-//! What C holds of an object: a number in the shape of a pointer, which no memory has.
+//! A handle table. C receives integer ids in the form of pointers.
 //!
-//! No number is given twice. So what C hands over is looked up, never followed, and an object that was destroyed, or never was, is told
-//! from one that is there.
+//! Handles are looked up, never dereferenced, and never reused. A destroyed or invalid handle is therefore detected.
 
 use std::collections::BTreeMap;
 use std::ptr::without_provenance_mut;
@@ -11,12 +10,12 @@ use parking_lot::Mutex;
 
 use crate::ffi::Opaque;
 
-/// The first number. Those below look like mistakes to some runtimes, as Go's.
+/// The first handle. Some runtimes, such as Go's, treat smaller pointers as invalid.
 const FIRST: usize = 0x10000;
-/// Pointers to objects are aligned, and so these are.
+/// The distance between handles, which makes them look like aligned pointers.
 const STEP: usize = 16;
 
-/// The objects of one kind that C holds.
+/// The live objects of one type.
 #[derive(Debug)]
 pub(crate) struct Handles<T> {
     registry: Mutex<Registry<T>>,
@@ -38,7 +37,7 @@ impl<T> Handles<T> {
         }
     }
 
-    /// Keeps an object until it is [taken out](Self::remove).
+    /// Stores an object until it is [removed](Self::remove), and returns its handle.
     pub(crate) fn insert(&self, object: T) -> *mut Opaque {
         let mut registry = self.registry.lock();
         let number = registry.next;
@@ -60,7 +59,7 @@ impl<T> Handles<T> {
 mod tests {
     use super::*;
 
-    /// Protects: a handle that C keeps after it has destroyed the object does not lead to another one.
+    /// The handle of a destroyed object never refers to another object.
     #[test]
     fn a_number_is_never_given_twice() {
         let handles = Handles::new();

@@ -1,4 +1,4 @@
-//! What each exported function does. `include/dqlite.h` tells it to those who call them.
+//! The implementations of the exported functions, which `include/dqlite.h` documents.
 
 pub(crate) mod recovery;
 pub(crate) mod servers;
@@ -19,10 +19,10 @@ static NODES: Handles<Embedded> = Handles::new();
 
 const MS_PER_HOUR: u64 = 3_600_000;
 const NS_PER_MS: u64 = 1_000_000;
-/// The least that dqlite keeps of its log.
+/// dqlite's minimum number of trailing log entries.
 const MIN_TRAILING: c_uint = 4;
 
-/// Has `work` done with a node, and keeps why it failed.
+/// Runs `work` on a node, and stores the error message if it fails.
 fn with(node: *mut Opaque, work: impl FnOnce(&Embedded) -> Result<(), Error>) -> c_int {
     match NODES.get(node) {
         Some(node) => node.return_code(work(&node)),
@@ -34,7 +34,8 @@ fn set(node: *mut Opaque, change: impl FnOnce(&mut Settings) -> Result<(), Error
     with(node, |node| node.set(change))
 }
 
-/// For what changes nothing here: whether dqlite would take it, and at this time.
+/// Validates a setting that has no effect here. The call succeeds only if dqlite would accept the value in the current
+/// state.
 fn check(node: *mut Opaque, is_right: bool, rule: &str) -> c_int {
     set(node, |_| {
         if is_right {
@@ -49,7 +50,7 @@ pub(crate) fn version_number() -> c_int {
     VERSION
 }
 
-/// dqlite makes it of the address and the time; nobody may rely on that.
+/// dqlite derives the id from the address and the time, but callers may not rely on that.
 pub(crate) fn generate_node_id(_address: CStrPtr) -> c_ulonglong {
     random_id()
 }
@@ -111,7 +112,8 @@ pub(crate) fn node_set_network_latency_ms(node: *mut Opaque, milliseconds: c_uin
     set_latency(node, milliseconds.into(), true)
 }
 
-/// dqlite elects another leader after 15 to 30 latencies without one, a node after 40 to 80 of what it calls so.
+/// dqlite starts an election after 15 to 30 latencies without a leader, and Ferrolite after 40 to 80, so the value is
+/// scaled by 3/8.
 fn set_latency(node: *mut Opaque, ms: u64, is_exact: bool) -> c_int {
     set(node, |settings| {
         if !is_exact || !(1..=MS_PER_HOUR).contains(&ms) {
@@ -122,7 +124,7 @@ fn set_latency(node: *mut Opaque, ms: u64, is_exact: bool) -> c_int {
     })
 }
 
-/// A running node takes it without a word, as dqlite does, and goes on with what it has.
+/// As in dqlite, a running node accepts the call and ignores the new value.
 pub(crate) fn node_set_failure_domain(node: *mut Opaque, code: c_ulonglong) -> c_int {
     with(node, |node| {
         if node.is_running() {

@@ -1,21 +1,21 @@
-//! Ferrolite behind the C interface of dqlite: a library that takes the place of `libdqlite.so.0` or `libcowsql.so.0` under programs
-//! that were built for them.
+//! dqlite's C interface for Ferrolite: a drop-in replacement for `libdqlite.so.0` and `libcowsql.so.0`.
 //!
-//! `include/dqlite.h` says what each function does; `docs/c-library.md` how to install and use the library. This crate is thin: what
-//! a node does is in [`ferrolite_node`].
+//! `include/dqlite.h` documents the functions, and `docs/c-library.md` covers installation and use. This crate is a
+//! thin wrapper around [`ferrolite_node`].
 //!
-//! # What holds for every function
+//! # Guarantees
 //!
-//! - **Nothing of it is the host's trouble.** No panic leaves it, no signal is delivered to a thread of it, and it writes to standard
-//!   error only if it is asked to. What takes long is done on a [thread of its own](apart).
-//! - **Any order will do.** What C holds of a node is [a number](handles), which is looked up; so a call that comes too late, too
-//!   early or twice is refused.
-//! - **Nothing happens when the library is loaded.** The first node that is created sets up what all share.
+//! - **The host is not affected.** No panic crosses the interface, no signal is delivered to a library thread, and
+//!   nothing is written to standard error unless logging is enabled. Long operations run on a
+//!   [separate thread](threads).
+//! - **Calls are safe in any order.** A node is referenced by a [handle](handles), which is looked up, so a call that
+//!   is too early, too late or repeated is rejected.
+//! - **Loading the library has no side effects.** Creating the first node initializes the shared state.
 //!
 //! # `unsafe`
 //!
-//! is allowed in this crate alone, and used in [`foreign`] alone: to follow pointers that came from C, and to call C. The names of the
-//! exported functions, below, are the other thing that Rust cannot check: no other function of the process may have them.
+//! This is the only crate that allows `unsafe`. It is used only in [`ffi`], to dereference pointers from C and to call
+//! C. The exported symbol names below are also unchecked: no other function in the process may have them.
 #![allow(rustdoc::private_intra_doc_links)]
 
 mod bind_address;
@@ -37,7 +37,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use ffi::{Array, CStrPtr, ConnectFunction, Flag, NodeInfo, NodeInfoExt, Opaque, OutPtr};
 use interface::{recovery, servers};
 
-/// What a function returns after a panic, which is a bug of ours.
+/// The value that a function returns after a panic, which indicates a bug in the library.
 trait AfterPanic {
     const VALUE: Self;
 }
@@ -132,11 +132,11 @@ export! {
     fn server_destroy(server: *mut Opaque) -> ();
 }
 
-/// The version of dqlite whose interface this is, as a number and as a text. go-dqlite refuses a library that is older than what it was
-/// built for.
+/// The version of dqlite whose interface this library implements. go-dqlite rejects a library that is older than the
+/// one it was built for.
 const VERSION: c_int = 11_806;
 
-/// A pointer to the first character, as C has it.
+/// The version as a C string pointer.
 #[unsafe(export_name = "dqlite_version_string")]
 static DQLITE_VERSION: &[u8; 17] = b"1.18.6-ferrolite\0";
 #[unsafe(export_name = "cowsql_version_string")]

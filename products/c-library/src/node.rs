@@ -1,7 +1,8 @@
-//! A node as C has it: it is created, set, started and stopped, in this order, whatever the program calls.
+//! The lifecycle of an embedded node: create, configure, start, stop. This order is enforced regardless of the
+//! program's calls.
 //!
-//! No lock is held while a node starts or stops, which may take long: the [phase](Phase) says that it does, and who wants something else
-//! of it is refused.
+//! No lock is held during a start or stop, which can be slow. The [phase](Phase) is `Busy` instead, and conflicting
+//! calls are rejected.
 
 use std::collections::BTreeSet;
 use std::ffi::{CString, c_char, c_int};
@@ -17,28 +18,28 @@ use crate::error::{self, Error};
 use crate::settings::{Identity, Settings};
 use crate::threads;
 
-/// How often it is looked whether a node has become a member.
+/// The polling interval while waiting for membership.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// See the [module](self).
+/// A node that is embedded in a C program. See the [module documentation](self).
 #[derive(Debug)]
 pub(crate) struct Embedded {
     identity: Option<Identity>,
     phase: Mutex<Phase>,
     settled: Condvar,
-    /// Why the last call that failed has.
+    /// The error message of the last failed call.
     failure: Mutex<String>,
-    /// Where it listens, or has listened.
+    /// The current or most recent bind address.
     bound: Mutex<Option<String>>,
-    /// What C was given. It may look at any of it until the node is destroyed.
+    /// The strings returned to C, which must stay valid until the node is destroyed.
     c_strings: Mutex<BTreeSet<CString>>,
 }
 
 #[derive(Debug)]
 enum Phase {
-    /// It may be set, and started.
+    /// The node can be configured and started.
     Created(Box<Settings>),
-    /// A thread does something with it that takes long.
+    /// A thread is running a long operation on the node.
     Busy,
     Running(Box<Running>),
     Stopped,
@@ -48,12 +49,12 @@ enum Phase {
 struct Running {
     node: Node,
     connect: Option<Connect>,
-    /// Threads stay behind when a process forks.
+    /// The process that started the node. Its threads do not exist in a forked child.
     process: u32,
 }
 
 impl Phase {
-    /// Why what does not fit into this phase is not done.
+    /// Returns the error for a call that is not allowed in this phase.
     fn refusal(&self) -> Error {
         Error::misuse(match self {
             Self::Created(_) => "the node does not run",
@@ -67,7 +68,7 @@ impl Phase {
 impl Running {
     fn stop(self: Box<Self>, hand_over: bool) -> Result<(), Error> {
         if self.process != std::process::id() {
-            // There is nothing to be stopped here, and its sockets and files are those of the other process as well.
+            // A forked child has no threads to stop, and it shares the sockets and files with its parent.
             std::mem::forget(self);
             return Err(Error::misuse(
                 "the node runs in the process from which this one was forked",
@@ -83,7 +84,7 @@ impl Running {
 }
 
 impl Embedded {
-    /// A node with this identity, or one that can only say why it has none.
+    /// Creates a node with this identity, or one that can only report why the identity is invalid.
     pub(crate) fn new(identity: Result<Identity, Error>) -> Self {
         let (identity, failure) = match identity {
             Ok(identity) => (Some(identity), String::new()),
@@ -100,13 +101,13 @@ impl Embedded {
     }
 
     fn identity(&self) -> Result<&Identity, Error> {
-        // What is wrong stays to be read.
+        // Repeat the creation error, so that it stays available as the error message.
         self.identity
             .as_ref()
             .ok_or_else(|| Error::misuse(self.failure.lock().clone()))
     }
 
-    /// Changes settings, which only a node takes that was not started yet.
+    /// Changes the settings. This is allowed only before the node is started.
     pub(crate) fn set(
         &self,
         change: impl FnOnce(&mut Settings) -> Result<(), Error>,
@@ -118,7 +119,7 @@ impl Embedded {
         }
     }
 
-    /// Listens on an address. The last one counts.
+    /// Binds to an address, replacing any earlier one.
     pub(crate) fn bind(&self, address: &str) -> Result<(), Error> {
         self.set(|settings| {
             *self.bound.lock() = Some(settings.bind(address)?);
@@ -126,7 +127,8 @@ impl Embedded {
         })
     }
 
-    /// Makes the node busy, and gives what `take` wants of the phase that it was in. It hands back one that does not fit.
+    /// Enters the `Busy` phase and returns what `take` extracts from the previous phase. If `take` returns the phase as
+    /// an error, it is restored.
     fn enter<T>(&self, take: impl FnOnce(Phase) -> Result<T, Phase>) -> Result<T, Error> {
         let mut phase = self.phase.lock();
         take(std::mem::replace(&mut *phase, Phase::Busy)).map_err(|before| {
@@ -141,7 +143,8 @@ impl Embedded {
         self.settled.notify_all();
     }
 
-    /// Starts the node, and returns when it listens, and leads if there is no other voter. One that does not start can be set otherwise, and tried again.
+    /// Starts the node. Returns when it is listening and, if it is the only voter, is the leader. After a failure it
+    /// can be reconfigured and started again.
     pub(crate) fn start(&self) -> Result<(), Error> {
         let identity = self.identity()?;
         let mut settings = self.enter(|phase| match phase {
@@ -177,12 +180,12 @@ impl Embedded {
         Ok(())
     }
 
-    /// Its number, and the address by which others know it.
+    /// Returns the node's id and advertised address.
     pub(crate) fn name(&self) -> Result<(u64, String), Error> {
         self.with_running(|node| (node.id(), node.address().to_owned()))
     }
 
-    /// Something about the node, which has to run.
+    /// Applies a function to the node, which must be running.
     fn with_running<T>(&self, at: impl FnOnce(&Node) -> T) -> Result<T, Error> {
         match &*self.phase.lock() {
             Phase::Running(running) => Ok(at(&running.node)),
@@ -194,7 +197,7 @@ impl Embedded {
         matches!(&*self.phase.lock(), Phase::Running(_))
     }
 
-    /// Has another voter lead, if this node does.
+    /// Transfers leadership to another voter, if this node is the leader.
     pub(crate) fn hand_over(&self) -> Result<(), Error> {
         self.identity()?;
         self.with_running(|_| ())?;
@@ -202,7 +205,7 @@ impl Embedded {
         threads::run(|| client::hand_over(&address)).flatten()
     }
 
-    /// Stops the node, and returns when nothing of it is left but its files.
+    /// Stops the node, and returns when all its resources are released.
     pub(crate) fn stop(&self, hand_over: bool) -> Result<(), Error> {
         self.identity()?;
         let running = self.enter(|phase| match phase {
@@ -214,7 +217,7 @@ impl Embedded {
         stopped
     }
 
-    /// Stops the node if it runs, and lets nobody start it any more.
+    /// Stops the node if it is running, and prevents any later start.
     pub(crate) fn end(&self) {
         let mut phase = self.phase.lock();
         self.settled
@@ -228,7 +231,7 @@ impl Embedded {
         }
     }
 
-    /// Does something with the directory of a node that does not run.
+    /// Runs an operation on the directory of a node that is not running.
     pub(crate) fn with_directory<T: Send>(
         &self,
         work: impl FnOnce(&Identity) -> Result<T, Error> + Send,
@@ -243,7 +246,7 @@ impl Embedded {
         done
     }
 
-    /// The code that C gets for what was done. Why something failed is kept.
+    /// Converts a result to a C return code, and stores the error message.
     pub(crate) fn return_code(&self, done: Result<(), Error>) -> c_int {
         match done {
             Ok(()) => error::OK,
@@ -254,7 +257,7 @@ impl Embedded {
         }
     }
 
-    /// Why the node has given up, if it has, or why the last call failed that has.
+    /// Returns the reason why a running node has halted, or else the message of the last failed call.
     pub(crate) fn failure(&self) -> *const c_char {
         let given_up = match &*self.phase.lock() {
             Phase::Running(running) => running.node.failure(),
@@ -266,7 +269,7 @@ impl Embedded {
         }
     }
 
-    /// Where the node listens, or NULL.
+    /// Returns the bind address, or NULL.
     pub(crate) fn bind_address(&self) -> *const c_char {
         let bound = self.bound.lock();
         bound
@@ -274,9 +277,9 @@ impl Embedded {
             .map_or(ptr::null(), |bound| self.intern(bound))
     }
 
-    /// A text that C may read until the node is destroyed.
+    /// Returns a C string that is valid until the node is destroyed.
     fn intern(&self, text: &str) -> *const c_char {
-        // A NUL would end it.
+        // An embedded NUL would truncate the string.
         let text = CString::new(text.replace('\0', " ")).unwrap_or_default();
         let mut c_strings = self.c_strings.lock();
         if let Some(same) = c_strings.get(&text) {

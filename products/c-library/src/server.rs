@@ -1,4 +1,5 @@
-//! A server: a node that founds its cluster or joins it by itself, and knows from one start to the next who it is.
+//! The `dqlite_server` implementation: a node that bootstraps or joins its cluster automatically and persists its
+//! identity.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -16,14 +17,15 @@ use crate::error::Error;
 use crate::node::Embedded;
 use crate::settings::{BOOTSTRAP_ID, Identity, random_id};
 
-/// Where a server notes who it is, as one of dqlite does: three lines, the format, its address and its number.
+/// The file with the server's identity, in dqlite's format: three lines with the format version, the address and the
+/// id.
 const INFO: &str = "server-info";
 const INFO_NEW: &str = "server-info-tmp";
 const FORMAT: &str = "v1";
-/// How long a new server tries to become a member.
+/// The timeout for a new server to become a member.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// See the [module](self).
+/// A self-managing node. See the [module documentation](self).
 #[derive(Debug)]
 pub(crate) struct Server {
     directory: PathBuf,
@@ -33,11 +35,11 @@ pub(crate) struct Server {
 #[derive(Debug, Default)]
 struct State {
     plan: ServerConfig,
-    /// Once it was started, and its number.
+    /// The node id and the node, once the server has been started.
     node: Option<(u64, Arc<Embedded>)>,
 }
 
-/// What can be set before a server starts.
+/// The settings of a server, which can be changed until it starts.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ServerConfig {
     pub(crate) address: Option<String>,
@@ -55,7 +57,7 @@ impl Server {
         }
     }
 
-    /// Changes what it starts with.
+    /// Changes the settings.
     pub(crate) fn plan(&self, change: impl FnOnce(&mut ServerConfig)) -> Result<(), Error> {
         let mut state = self.state.lock();
         if state.node.is_some() {
@@ -65,7 +67,7 @@ impl Server {
         Ok(())
     }
 
-    /// Starts it. A new one is a member of its cluster on return.
+    /// Starts the server. A new server is a cluster member when this returns.
     pub(crate) fn start(&self) -> Result<(), Error> {
         let (node, is_new) = self.prepare()?;
         let started = node.start().and_then(|()| {
@@ -114,7 +116,7 @@ impl Server {
         Ok((node, is_new))
     }
 
-    /// Who a new server is to be.
+    /// Chooses the identity of a new server.
     fn identify(&self, plan: &ServerConfig) -> Result<Identity, Error> {
         let address = plan.address.clone();
         let address = address.ok_or_else(|| Error::misuse("a new server needs an address"))?;
@@ -124,14 +126,14 @@ impl Server {
             random_id()
         };
         let mut identity = Identity::new(id, address, &self.directory)?;
-        // It may have been started before, and not have become a member in time.
+        // Reuse the id of an earlier start that timed out before the server became a member.
         if let Some(owner) = recovery::owner(&identity.files())? {
             identity.id = owner;
         }
         Ok(identity)
     }
 
-    /// Number and address of a server that was a member already.
+    /// Returns the stored id and address of a server that has already been a member.
     fn known(&self) -> Result<Option<(u64, String)>, Error> {
         let path = self.directory.join(INFO);
         let text = match fs::read_to_string(&path) {
@@ -147,7 +149,7 @@ impl Server {
         let mut lines = text.lines();
         match (lines.next(), lines.next(), lines.next().map(str::parse)) {
             (Some(FORMAT), Some(address), Some(Ok(id))) => Ok(Some((id, address.to_owned()))),
-            // dqlite makes the file before it has anything to write.
+            // dqlite creates the file before it has anything to write.
             (None, ..) => Ok(None),
             _ => Err(Error::failed(format!(
                 "{} does not say who this server is",
@@ -168,12 +170,12 @@ impl Server {
             .map_err(|error| Error::failed(format!("writing {}: {error}", path.display())))
     }
 
-    /// Its number, or 0 if it was not started.
+    /// Returns the node id, or 0 if the server has not been started.
     pub(crate) fn id(&self) -> u64 {
         self.state.lock().node.as_ref().map_or(0, |(id, _)| *id)
     }
 
-    /// The node, once the server was started.
+    /// Returns the node of a started server.
     pub(crate) fn node(&self) -> Result<Arc<Embedded>, Error> {
         let state = self.state.lock();
         let node = state.node.as_ref().map(|(_, node)| Arc::clone(node));

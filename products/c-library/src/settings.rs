@@ -1,4 +1,4 @@
-//! What a node is created with, what can be set before it starts, and how both make a node of `ferrolite-node`.
+//! The identity and settings of an embedded node, and their translation to a `ferrolite-node` node.
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
@@ -9,20 +9,20 @@ use crate::bind_address;
 use crate::connect::Connect;
 use crate::error::Error;
 
-/// Where a node's files are, in the directory that the program gives. Others have theirs beside it.
+/// The subdirectory of the data directory that holds the node's files. The data directory may contain other files.
 const FOLDER: &str = "ferrolite";
-/// The number of a node that founds a cluster, in programs that use go-dqlite's `app`.
+/// The id of the bootstrap node in programs that use go-dqlite's `app` package.
 pub(crate) const BOOTSTRAP_ID: u64 = 0x2dc1_7185_8c31_55be;
-/// Nodes with these numbers found a cluster if they have no data.
+/// Nodes with these ids bootstrap a cluster if they have no data.
 const BOOTSTRAP_IDS: [u64; 2] = [1, BOOTSTRAP_ID];
 
-/// A number for a new node. It fits into SQLite's integers, and is neither 0 nor a founder's.
+/// Generates an id for a new node. It fits into SQLite's integers, and is neither 0 nor a bootstrap id.
 pub(crate) fn random_id() -> u64 {
     // The hasher's keys are random.
     RandomState::new().hash_one(()) >> 1 | 1 << 62
 }
 
-/// What a node is created with.
+/// The arguments with which a node is created.
 #[derive(Debug)]
 pub(crate) struct Identity {
     pub(crate) id: u64,
@@ -30,20 +30,20 @@ pub(crate) struct Identity {
     directory: PathBuf,
 }
 
-/// What can be set before a node starts.
+/// The settings that can be changed before a node starts.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     pub(crate) options: Options,
     listener: Option<Listener>,
     pub(crate) connect: Option<Connect>,
-    /// Servers of the cluster that the node joins by itself. A founder does not look at them.
+    /// The servers through which the node joins a cluster. A bootstrap node ignores them.
     pub(crate) join: Vec<String>,
 }
 
 impl Default for Settings {
     fn default() -> Self {
         let mut options = Options::default();
-        // Programs with go-dqlite's `app` do that.
+        // Programs that use go-dqlite's `app` package manage roles themselves.
         options.manage_roles = false;
         Self {
             options,
@@ -55,7 +55,7 @@ impl Default for Settings {
 }
 
 impl Identity {
-    /// Checks what a node is to be created with. Nothing is changed, or locked.
+    /// Validates the arguments without changing or locking anything.
     pub(crate) fn new(id: u64, address: String, directory: &Path) -> Result<Self, Error> {
         if id == 0 {
             return Err(Error::misuse("a node's number cannot be 0"));
@@ -63,7 +63,7 @@ impl Identity {
         if address.is_empty() {
             return Err(Error::misuse("a node's address cannot be empty"));
         }
-        // The program may go to another directory before it starts the node.
+        // Use an absolute path, because the program may change its working directory before it starts the node.
         let found = std::path::absolute(directory).and_then(|path| Ok((path.metadata()?, path)));
         let shown = directory.display();
         match found {
@@ -81,17 +81,17 @@ impl Identity {
         }
     }
 
-    /// Where the program has its data, and where those of a dqlite node may be.
+    /// Returns the program's data directory, which may contain the files of a dqlite node.
     pub(crate) fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Where the node's files are.
+    /// Returns the directory of the node's own files.
     pub(crate) fn files(&self) -> PathBuf {
         self.directory.join(FOLDER)
     }
 
-    /// Starts the node, which listens on return.
+    /// Starts the node. It is listening when this returns.
     pub(crate) fn launch(&self, settings: &mut Settings) -> Result<Node, Error> {
         if settings.listener.is_none() {
             settings.bind(&self.address).map_err(|error| {
@@ -119,7 +119,7 @@ impl Identity {
 }
 
 impl Settings {
-    /// Listens on an address, and on no other any more. Returns the actual one.
+    /// Binds to an address, replacing any earlier one. Returns the actual address.
     pub(crate) fn bind(&mut self, address: &str) -> Result<String, Error> {
         let on = bind_address::parse(address)?;
         let listener = match self.listener.take() {
@@ -131,7 +131,7 @@ impl Settings {
         Ok(actual)
     }
 
-    /// An address of the node with the port that the system has chosen, if it is one where the node listens.
+    /// Replaces port 0 in `address` with the port that the system chose, if the node listens on that host.
     fn actual(&self, address: &str) -> String {
         let bound = self.bound().unwrap_or_default();
         match (address.rsplit_once(':'), bound.rsplit_once(':')) {
@@ -140,7 +140,7 @@ impl Settings {
         }
     }
 
-    /// Where it listens, if it does yet.
+    /// Returns the bind address, if the node is bound.
     pub(crate) fn bound(&self) -> Option<String> {
         let listener = self.listener.as_ref();
         listener.map(|bound| bound.address().to_owned())

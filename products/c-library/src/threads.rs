@@ -1,8 +1,8 @@
-//! Threads of our own inside of somebody else's process.
+//! Library threads with all signals blocked.
 //!
-//! Signals are the host's: a thread that the node starts must never be the one on which a handler of the host's runs, and a write to a
-//! socket that was closed must not end the process. So whatever a node does is done on threads in which all signals are blocked. They
-//! inherit that from the thread that starts them, and the first one from here.
+//! Signals belong to the host program: its handlers must never run on a thread of the node, and a write to a closed
+//! socket must not terminate the process. All of a node's work therefore runs on threads that block all signals.
+//! Threads inherit the mask from their parent, and the first one is started here.
 
 use std::thread;
 
@@ -10,7 +10,7 @@ use nix::sys::signal::{SigSet, SigmaskHow};
 
 use crate::error::Error;
 
-/// Does `work` on a thread of its own, and waits for it. A panic is an error.
+/// Runs `work` on a new thread with all signals blocked, and waits for it. A panic becomes an error.
 pub(crate) fn run<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, Error> {
     thread::scope(|scope| {
         let before = SigSet::all()
@@ -38,7 +38,7 @@ mod tests {
 
     use super::*;
 
-    /// Protects: the host gets its signals, and the node none; a bug of ours is an error.
+    /// Signals are blocked on library threads but not on the caller's, and a panic becomes an error.
     #[test]
     fn signals_are_blocked_there_and_not_here() {
         let blocked = || SigSet::thread_get_mask().unwrap().contains(Signal::SIGTERM);

@@ -1,4 +1,4 @@
-//! The library as programs in C see it: installed, built against with a C compiler, and run with nothing of Rust around it.
+//! Tests of the installed library from C programs. They require C and C++ compilers, binutils and valgrind.
 #![allow(clippy::unwrap_used, clippy::expect_used, missing_docs)]
 
 use std::fs::{self, File};
@@ -10,13 +10,13 @@ use std::time::SystemTime;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// Nothing of a test waits for time to pass: one that takes so many seconds hangs.
+/// The timeout for a test program. No test waits for time to pass, so a program that reaches it is hung.
 const TIMEOUT_SECONDS: &str = "300";
-/// What may be linked with the library.
+/// The linker arguments for the shared and the static library.
 const SHARED: &[&str] = &["-ldqlite"];
 const STATIC: &[&str] = &["-l:libdqlite.a", "-lgcc_s", "-lm"];
 
-/// An installed library, and room for a program.
+/// An installed library and a scratch directory for a program.
 struct Fixture {
     prefix: PathBuf,
     scratch: tempfile::TempDir,
@@ -59,7 +59,7 @@ impl Fixture {
         program
     }
 
-    /// A command that does not run for longer than the limit.
+    /// Returns a command that is killed after the timeout.
     fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new("timeout");
         command.args(["--signal=KILL", TIMEOUT_SECONDS]).args(words);
@@ -78,7 +78,7 @@ fn own(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
-/// What `install` makes of the library that cargo has built beside this test. It is made once for all.
+/// Runs `install` on the library that cargo built next to this test, once for all tests, and returns the prefix.
 fn installed() -> PathBuf {
     let prefix = Path::new(env!("CARGO_TARGET_TMPDIR")).join("c-library");
     fs::create_dir_all(&prefix).unwrap();
@@ -119,7 +119,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// The program in `tests/c`.
+/// Returns the source files of the program in `tests/c`.
 fn contract() -> Vec<PathBuf> {
     let files = fs::read_dir(own("tests/c")).unwrap();
     let files = files.map(|entry| entry.unwrap().path());
@@ -128,7 +128,7 @@ fn contract() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Protects: programs written for dqlite find what they rely on. There is a test for each line of it.
+/// The library behaves as programs written for dqlite expect. Each line that the C program lists is one test.
 #[test]
 fn the_contract_holds() {
     let fixture = Fixture::new();
@@ -148,13 +148,13 @@ fn the_contract_holds() {
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
 
-/// Protects: memory of the host that is not ours, and memory of ours that nobody can free any more.
+/// The library makes no invalid memory accesses and has no definite leaks.
 #[test]
 fn valgrind_finds_nothing() {
     const CHECK: [&str; 7] = [
         "valgrind",
         "--quiet",
-        // Optimised Rust compares what was never set where it does not matter what comes of it.
+        // Optimized Rust code compares uninitialized values where the result does not matter.
         "--undef-value-errors=no",
         "--error-exitcode=3",
         "--leak-check=full",
@@ -186,7 +186,7 @@ fn valgrind_finds_nothing() {
     }
 }
 
-/// Protects: the first program that people try.
+/// The example in the README compiles and runs.
 #[test]
 fn the_documented_program_runs() {
     let fixture = Fixture::new();
@@ -213,13 +213,13 @@ fn the_documented_program_runs() {
         printed.starts_with("clients find the node at 127.0.0.1:"),
         "{printed}"
     );
-    // It is passed on to the program.
+    // `timeout` forwards the signal to the program.
     let process = Pid::from_raw(node.id().try_into().unwrap());
     kill(process, Signal::SIGTERM).unwrap();
     assert!(node.wait().unwrap().success());
 }
 
-/// Protects: programs that have the library inside, and functions of their own with names that something in it has, too.
+/// Static linking works even if the program defines a symbol that also exists inside the library.
 #[test]
 fn a_program_can_have_the_library_inside() {
     let fixture = Fixture::new();
@@ -243,7 +243,8 @@ fn a_program_can_have_the_library_inside() {
     assert!(output.status.success(), "{output:?}");
 }
 
-/// Protects: programs find the library by its name, and none of their own functions is replaced by one of ours.
+/// The libraries have the expected sonames and export only their interface, so that they override none of the program's
+/// functions.
 #[test]
 fn names_are_those_of_dqlite_and_cowsql() {
     let library = installed().join("lib");
@@ -255,7 +256,7 @@ fn names_are_those_of_dqlite_and_cowsql() {
     let header = include_str!("../include/dqlite.h");
     let declared = header.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let declared: Vec<&str> = declared.collect();
-    // What is called by the header is a function, but for the type of one.
+    // A name followed by a parenthesis is a function. The function pointer typedef does not match.
     let functions = header.match_indices('(').map(|(at, _)| &header[..at]);
     let functions = functions.filter_map(|before| {
         let mut words = before.rsplit(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -287,7 +288,7 @@ fn names_are_those_of_dqlite_and_cowsql() {
     }
 }
 
-/// Protects: the header is one of C and of C++, with the layouts that programs were built for.
+/// The header compiles as C and C++, with the structure layouts that existing programs were built for.
 #[test]
 fn the_header_stands_alone() {
     let source = r#"

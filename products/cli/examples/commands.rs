@@ -1,5 +1,4 @@
-//! The client-side commands as a program of their own, without the node: the `ferrolite` program embeds
-//! them in the same way.
+//! An example of embedding the client commands in a program without the node, as the `ferrolite` program does.
 //!
 //! ```text
 //! cargo run -p ferrolite-cli --example commands -- shell --servers 127.0.0.1:9001

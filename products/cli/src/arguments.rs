@@ -1,10 +1,9 @@
-//! The command line as people type it: options may stand before the command that they belong to, as in
-//! `ferrolite --servers db1:9001 status`.
+//! Command-line preprocessing. Options may precede their subcommand, as in `ferrolite --servers db1:9001 status`.
 //!
-//! With options that clap calls global, each would stand in the help of every command, also of those that have no use for it, and
-//! none could mean another thing somewhere else. So the words are put in order before clap sees them.
+//! Clap's global options would appear in the help of every subcommand, including those that do not use them, and could
+//! not have different meanings in different subcommands. The arguments are therefore reordered before clap parses them.
 //!
-//! The shell also takes the options of sqlite3 for how results look, which have one dash: `-csv`, `-header`.
+//! The shell also accepts sqlite3's single-dash output options, such as `-csv` and `-header`.
 
 use std::ffi::OsString;
 
@@ -13,10 +12,10 @@ use clap::{Arg, Command, Parser};
 use crate::help;
 use crate::render::Mode;
 
-/// Reads a program's arguments. The help that is asked for, and what is wrong, are errors as clap has them.
+/// Parses a program's arguments.
 ///
 /// # Errors
-/// See [`clap::Error::exit`].
+/// Returns a clap error for invalid arguments and for help requests. See [`clap::Error::exit`].
 pub fn parse<P: Parser>(given: impl IntoIterator<Item = OsString>) -> Result<P, clap::Error> {
     let mut program = help::fitted(P::command());
     let given = in_order(&program, given);
@@ -24,7 +23,7 @@ pub fn parse<P: Parser>(given: impl IntoIterator<Item = OsString>) -> Result<P, 
     P::from_arg_matches(&matches).map_err(|error| error.format(&mut program))
 }
 
-/// Puts options that stand before a command behind it. What makes no sense stays as it is, for clap to say so.
+/// Moves options that precede a subcommand to after it. Invalid arguments are left for clap to report.
 pub fn in_order(program: &Command, given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let ordered = move_after_subcommand(program, given);
     match ordered.get(1) {
@@ -33,7 +32,7 @@ pub fn in_order(program: &Command, given: impl IntoIterator<Item = OsString>) ->
     }
 }
 
-/// Replaces the options that sqlite3 has for the same.
+/// Translates sqlite3's options to their equivalents.
 fn translate_sqlite3_options(words: Vec<OsString>) -> Vec<OsString> {
     let mut are_options = true;
     let own = |word: OsString| {
@@ -44,7 +43,7 @@ fn translate_sqlite3_options(words: Vec<OsString>) -> Vec<OsString> {
             Some("header" | "headers") => vec!["--headers"],
             Some("noheader" | "noheaders") => vec!["--no-headers"],
             Some("nullvalue") => vec!["--null-value"],
-            // So it is anyway.
+            // These are the default behaviour.
             Some("bail" | "batch") => Vec::new(),
             Some(name) => match Mode::ALL.iter().find(|mode| mode.name() == name) {
                 Some(mode) => vec!["--mode", mode.name()],
@@ -67,7 +66,7 @@ fn move_after_subcommand(
     let mut command = program;
     while command.has_subcommands() {
         let Some(word) = words.next() else {
-            // Then the command is what is missing, not the place of its options.
+            // Drop the options, so that clap reports the missing subcommand and not a misplaced option.
             return ordered;
         };
         if let Some(option) = option_below(command, &word.to_string_lossy()) {
@@ -91,7 +90,7 @@ fn move_after_subcommand(
     ordered
 }
 
-/// The option of a command below this one that a word names.
+/// Finds the option that `word` names in any subcommand of `command`.
 fn option_below<'c>(command: &'c Command, word: &str) -> Option<&'c Arg> {
     let is_meant = |option: &&Arg| match word.strip_prefix("--") {
         Some(long) => option.get_long() == long.split('=').next(),
@@ -106,7 +105,7 @@ fn option_below<'c>(command: &'c Command, word: &str) -> Option<&'c Arg> {
     })
 }
 
-/// Whether the value of an option is a word of its own.
+/// Whether the option's value is the next argument.
 fn is_value_next(option: &Arg, word: &OsString) -> bool {
     let word = word.to_string_lossy();
     let is_bare = match word.strip_prefix("--") {
@@ -131,7 +130,7 @@ mod tests {
         _command: crate::Command,
     }
 
-    /// Protects: options on either side of a command, with the values that belong to them, and the words of clap for what is wrong.
+    /// Options and their values are accepted on either side of a subcommand, and mistakes are left for clap to report.
     #[test]
     fn options_find_their_command() {
         for (typed, ordered) in [
@@ -158,7 +157,7 @@ mod tests {
             // A value may look like a command.
             ("--user status status", "status --user status"),
             ("--yes drop shop", "drop --yes shop"),
-            // What is wrong is still there, and nothing that would be taken for the mistake.
+            // The invalid argument remains, and valid options that clap could blame instead are removed.
             ("--servers a:1", ""),
             ("--servers a:1 --frob status", "--frob status"),
             ("--servers a:1 frob", "frob"),

@@ -1,7 +1,6 @@
-//! `ferrolite cluster`: the nodes, their roles, and which one leads.
+//! `ferrolite cluster`: cluster membership, roles and leadership.
 //!
-//! Every command goes to the leader, except what a node says about itself, for which that node is asked.
-//! A node is named by its id or by its address.
+//! Requests go to the leader, except those for a node's own metadata. A node is identified by its id or its address.
 
 use std::time::{Duration, Instant};
 
@@ -16,9 +15,9 @@ use crate::probe;
 use crate::report::{Report, ReportFormat};
 use crate::servers::{Servers, parse_address};
 
-/// How long to wait for an answer that only Ferrolite nodes give.
+/// The timeout for requests that only Ferrolite nodes respond to.
 pub const EXTENSION_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long to wait for a node that has just been added.
+/// The timeout for connecting to a node that has just been added.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The arguments of `ferrolite cluster`.
@@ -126,7 +125,7 @@ pub enum ClusterCommand {
     },
 }
 
-/// A role, as it is typed.
+/// A role as given on the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum RoleName {
     /// Replicates and votes
@@ -162,10 +161,10 @@ impl ClusterCommand {
     }
 }
 
-/// Runs a command of `ferrolite cluster`.
+/// Runs a subcommand of `ferrolite cluster`.
 ///
 /// # Errors
-/// When the cluster cannot be reached or refuses, or no such node exists.
+/// Fails if the cluster is unreachable or rejects the request, or if the node does not exist.
 pub async fn run(args: ClusterArgs) -> Result<()> {
     Interrupts::listen()
         .or_interrupt(execute(args.command))
@@ -179,7 +178,7 @@ async fn execute(command: ClusterCommand) -> Result<()> {
     }
     let client = connect(&servers).await?;
     let report = match command {
-        // Done above.
+        // Already handled above.
         ClusterCommand::List { .. } => nodes_report(&client).await?,
         ClusterCommand::Leader { .. } => {
             let leader = leader(&client).await?;
@@ -192,7 +191,8 @@ async fn execute(command: ClusterCommand) -> Result<()> {
         } => {
             let failed = Error::client(format!("cannot add node {id} ({address})"));
             client.add(id, &address).await.map_err(failed)?;
-            // It may run later, and others may reach what this machine cannot. But more often the address is wrong.
+            // Only a warning: the node may start later, or be reachable only from other nodes. Usually, however, the
+            // address is wrong.
             if !matches!(
                 timeout(PROBE_TIMEOUT, client.node(&address)).await,
                 Ok(Ok(_))
@@ -212,7 +212,7 @@ async fn execute(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Remove { node, .. } => {
             let id = find(&client, &node).await?.id;
             let removed = client.remove(id).await;
-            // A leader that is removed may be gone before it has said so; the next one then knows no such node.
+            // A leader that removes itself may stop before it responds. The next leader then no longer lists the node.
             let is_gone =
                 removed.is_err() && nodes(&client).await?.iter().all(|node| node.id != id);
             if !is_gone {
@@ -246,7 +246,7 @@ async fn execute(command: ClusterCommand) -> Result<()> {
     report.print(format)
 }
 
-/// Lists the nodes as the leader knows them, or without one as those do that answer.
+/// Lists the nodes as known to the leader or, if there is none, to the nodes that respond.
 async fn list(servers: &Servers, format: ReportFormat) -> Result<()> {
     let started = Instant::now();
     let probe = probe::run(servers, false).await?;
@@ -273,10 +273,10 @@ async fn list(servers: &Servers, format: ReportFormat) -> Result<()> {
     }
 }
 
-/// A client for requests that need no database.
+/// Connects a client for requests that need no database.
 ///
 /// # Errors
-/// When no leader is found.
+/// Fails if no leader is found.
 pub async fn connect(servers: &Servers) -> Result<Client> {
     let builder = servers.access.builder()?;
     let builder = builder
@@ -288,11 +288,11 @@ pub async fn connect(servers: &Servers) -> Result<Client> {
         .map_err(Error::client("cannot connect"))
 }
 
-/// The databases of the cluster: a request that only Ferrolite knows. dqlite leaves such requests without any
-/// answer, so that this is also the way to find out with whom one speaks.
+/// Lists the databases of the cluster. dqlite does not respond to this request, so it also detects whether the server
+/// is Ferrolite.
 ///
 /// # Errors
-/// When the leader cannot be reached, or does not know the request.
+/// Fails if the leader is unreachable or does not support the request.
 pub async fn databases(client: &Client) -> Result<Vec<DatabaseInfo>> {
     match timeout(EXTENSION_TIMEOUT, client.databases()).await {
         Ok(listed) => listed.map_err(Error::client("cannot list the databases")),
@@ -306,10 +306,10 @@ pub async fn databases(client: &Client) -> Result<Vec<DatabaseInfo>> {
     }
 }
 
-/// Who leads.
+/// Returns the current leader.
 ///
 /// # Errors
-/// When nobody does, or it cannot be reached.
+/// Fails if there is no leader or it is unreachable.
 pub async fn leader(client: &Client) -> Result<Leader> {
     client
         .leader()
@@ -317,10 +317,10 @@ pub async fn leader(client: &Client) -> Result<Leader> {
         .map_err(Error::client("cannot ask for the leader"))
 }
 
-/// The nodes, by their ids.
+/// Returns the nodes, sorted by id.
 ///
 /// # Errors
-/// When the leader cannot be reached.
+/// Fails if the leader is unreachable.
 pub async fn nodes(client: &Client) -> Result<Vec<NodeInfo>> {
     let mut nodes = client
         .cluster()
@@ -333,7 +333,7 @@ pub async fn nodes(client: &Client) -> Result<Vec<NodeInfo>> {
 /// The nodes as a table.
 ///
 /// # Errors
-/// As [`nodes`].
+/// Same as [`nodes`].
 pub async fn nodes_report(client: &Client) -> Result<Report> {
     let nodes = nodes(client).await?;
     let leader = leader(client).await?;
@@ -365,7 +365,7 @@ async fn assign(client: &Client, id: u64, role: Role) -> Result<()> {
     client.assign(id, role).await.map_err(failed)
 }
 
-/// The node with this id or address.
+/// Finds the node with this id or address.
 async fn find(client: &Client, name: &str) -> Result<NodeInfo> {
     let nodes = nodes(client).await?;
     let id = name.parse::<u64>().ok();
@@ -384,7 +384,7 @@ async fn find(client: &Client, name: &str) -> Result<NodeInfo> {
     })
 }
 
-/// What the nodes say about themselves. One that cannot be reached is listed with the reason.
+/// Builds a table of the nodes' metadata. An unreachable node is listed with the error.
 async fn describe(client: &Client, nodes: &[NodeInfo]) -> Report {
     let mut report = Report::new(&["id", "address", "role", "failure_domain", "weight", "error"]);
     for node in nodes {

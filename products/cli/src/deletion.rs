@@ -1,6 +1,7 @@
-//! `ferrolite drop`: a database, deleted on all nodes.
+//! `ferrolite drop`: deletes a database on all nodes.
 //!
-//! There is no way back, so a person is asked, with the name and the size of what will be gone; a script has to say `--yes`.
+//! Deletion is irreversible, so the command shows the database's name and size and asks for confirmation. Scripts must
+//! pass `--yes`.
 
 use std::io::{BufRead, IsTerminal, Write};
 
@@ -13,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
 use crate::servers::Servers;
 
-/// More databases than this are not all named in a message.
+/// The maximum number of databases listed in a message.
 const MAX_NAMES: usize = 12;
 
 /// The arguments of `ferrolite drop`.
@@ -38,7 +39,8 @@ pub struct DropArgs {
 /// Runs `ferrolite drop`.
 ///
 /// # Errors
-/// When there is no such database, nobody confirms, or the cluster cannot be reached or refuses.
+/// Fails if the database does not exist, the deletion is not confirmed, or the cluster is unreachable or rejects the
+/// request.
 pub async fn run(args: DropArgs) -> Result<()> {
     let mut interrupts = Interrupts::listen();
     let finding = async {
@@ -60,10 +62,10 @@ pub async fn run(args: DropArgs) -> Result<()> {
     Ok(())
 }
 
-/// The database of that name.
+/// Finds a database by name.
 ///
 /// # Errors
-/// When there is none, with the names that there are.
+/// Fails if it does not exist. The advice lists the existing databases.
 pub async fn find(client: &Client, name: &str) -> Result<DatabaseInfo> {
     let mut listed = cluster::databases(client).await?;
     if let Some(at) = listed.iter().position(|database| database.name == name) {
@@ -86,7 +88,7 @@ pub async fn find(client: &Client, name: &str) -> Result<DatabaseInfo> {
 /// Deletes a database.
 ///
 /// # Errors
-/// When the cluster cannot be reached or refuses.
+/// Fails if the cluster is unreachable or rejects the request.
 pub async fn delete(client: &Client, name: &str) -> Result<()> {
     match client.drop_database(name).await {
         Err(error) if error.server_code() == Some(ErrorCode::PARSE) => Err(Error::Input {

@@ -1,7 +1,7 @@
-//! What can go wrong in a command, said so that a person can act on it.
+//! Command errors with actionable messages.
 //!
-//! Every error has up to three parts: what failed and why (its `Display`), and what to do about it
-//! ([`Error::advice`]). [`Error::report`] joins them for standard error.
+//! An error has up to three parts: what failed and why (its `Display`), and the remedy ([`Error::advice`]).
+//! [`Error::report`] combines them for standard error.
 
 use std::io;
 use std::path::PathBuf;
@@ -15,79 +15,79 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The cluster, or the way there.
+    /// A cluster or network error.
     #[error("{doing}: {source}")]
     Client {
-        /// What was being done, for instance "cannot list the nodes".
+        /// The failed action, for example "cannot list the nodes".
         doing: String,
-        /// What the client reported.
+        /// The client error.
         source: ferrolite_client::Error,
     },
-    /// A statement of the user's: the server's own words say it all.
+    /// A statement that the user entered failed. The server's message needs no further context.
     #[error("{0}")]
     Statement(#[source] ferrolite_client::Error),
-    /// A statement of a script.
+    /// A statement in a script failed.
     #[error("{script} line {line}: {source}")]
     Script {
         /// The script's name.
         script: String,
-        /// The line on which the statement begins, from 1.
+        /// The one-based line on which the statement begins.
         line: u64,
-        /// What is wrong with it.
+        /// The statement's error.
         source: Box<Error>,
     },
-    /// An error with a place in the statement, or another way to say it.
+    /// An error with a pointer to its position in the statement, or with a suggestion.
     #[error("{source}")]
     Pointed {
-        /// What is wrong.
+        /// The underlying error.
         source: Box<Error>,
-        /// Whole lines that stand below the error.
+        /// The lines to print below the error.
         pointer: String,
     },
-    /// A local file.
+    /// An operation on a local file failed.
     #[error("{doing} {}: {source}", path.display())]
     File {
-        /// What was being done, for instance "cannot read".
+        /// The failed action, for example "cannot read".
         doing: &'static str,
         /// The file.
         path: PathBuf,
-        /// What the system reported.
+        /// The I/O error.
         source: io::Error,
     },
-    /// Standard input or output, or the terminal.
+    /// An operation on standard input, standard output or the terminal failed.
     #[error("{doing}: {source}")]
     Terminal {
-        /// What was being done.
+        /// The failed action.
         doing: &'static str,
-        /// What the system reported.
+        /// The I/O error.
         source: io::Error,
     },
-    /// The command as given makes no sense, or its input does not.
+    /// The command or its input is invalid.
     #[error("{message}")]
     Input {
-        /// What is wrong.
+        /// The error message.
         message: String,
-        /// What to do instead, if that is known.
+        /// The remedy, if one is known.
         advice: Option<String>,
     },
-    /// A script went on after errors, each of which was reported.
+    /// A script continued after errors, each of which has been reported.
     #[error("{failures} of the script's statements failed")]
     ScriptFailures {
-        /// How many.
+        /// The number of failed statements.
         failures: u64,
     },
-    /// Several databases were to be imported, and the others were. Each failure was reported.
+    /// Some of several databases could not be imported. Each failure has been reported.
     #[error("{failures} of the databases were not imported")]
     ImportFailures {
-        /// How many.
+        /// The number of failed imports.
         failures: usize,
     },
-    /// Too few nodes answer.
+    /// Too few nodes respond.
     #[error("{}", unhealthy(*agreeing, *voters))]
     Unhealthy {
-        /// Voters that answer and name the same leader.
+        /// The number of voters that respond and report the same leader.
         agreeing: usize,
-        /// Voters in all.
+        /// The total number of voters.
         voters: usize,
     },
     /// The nodes belong to different clusters.
@@ -96,7 +96,7 @@ pub enum Error {
     /// More than one node reports that it is the leader.
     #[error("more than one node is the leader: {0}")]
     SeveralLeaders(String),
-    /// Nodes answer, and none of them leads.
+    /// Some nodes respond, but none is the leader.
     #[error("no node leads: this is what those that answer know; `ferrolite status` shows which")]
     Leaderless,
     /// The user pressed Ctrl-C.
@@ -105,13 +105,13 @@ pub enum Error {
 }
 
 impl Error {
-    /// An error of the client, with what was being done.
+    /// Returns a function that wraps a client error with the failed action.
     pub fn client(doing: impl Into<String>) -> impl FnOnce(ferrolite_client::Error) -> Self {
         let doing = doing.into();
         move |source| Self::Client { doing, source }
     }
 
-    /// An error of a local file, with what was being done to it.
+    /// Returns a function that wraps an I/O error with the failed action and the file's path.
     pub fn file(doing: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |source| Self::File {
@@ -121,7 +121,7 @@ impl Error {
         }
     }
 
-    /// An error of standard output.
+    /// Wraps an error from writing to standard output.
     pub fn output(source: io::Error) -> Self {
         Self::Terminal {
             doing: "cannot write the output",
@@ -129,7 +129,7 @@ impl Error {
         }
     }
 
-    /// Input that cannot be used, without advice.
+    /// Creates an invalid-input error without advice.
     pub fn input(message: impl Into<String>) -> Self {
         Self::Input {
             message: message.into(),
@@ -137,7 +137,7 @@ impl Error {
         }
     }
 
-    /// Whether the reader of the output has gone (`ferrolite shell … | head`), which is no failure.
+    /// Whether the output pipe was closed (`ferrolite shell … | head`), which is not a failure.
     pub fn is_broken_pipe(&self) -> bool {
         match self {
             Self::Terminal { source, .. } => source.kind() == io::ErrorKind::BrokenPipe,
@@ -164,8 +164,8 @@ impl Error {
         }
     }
 
-    /// The exit status that belongs to the error: 130 after Ctrl-C as shells have it, 0 for a closed
-    /// pipe, 2 for a command that makes no sense, else 1.
+    /// Returns the exit status: 130 after Ctrl-C, by shell convention; 0 for a closed pipe; 2 for invalid input;
+    /// otherwise 1.
     pub fn exit_status(&self) -> u8 {
         match self {
             _ if self.is_interrupted() => 130,
@@ -175,7 +175,7 @@ impl Error {
         }
     }
 
-    /// What the user can do, where something is known that the message does not say already.
+    /// Returns a remedy, if one is known and the message does not already contain it.
     pub fn advice(&self) -> Option<String> {
         match self {
             Self::Input { advice, .. } => advice.clone(),
@@ -203,7 +203,7 @@ impl Error {
         }
     }
 
-    /// The whole story, for standard error. Control characters are escaped: the server's words quote
+    /// Formats the full report for standard error. Control characters are escaped, because server messages quote
     /// statements and data.
     pub fn report(&self) -> String {
         let mut text = format!("error: {}", strip_os_error_codes(&self.to_string()));
@@ -219,7 +219,7 @@ impl Error {
     }
 }
 
-/// Leaves out the numbers that the system's errors have beside their words.
+/// Removes the `(os error N)` suffixes from a message.
 fn strip_os_error_codes(text: &str) -> String {
     let mut pieces = text.split(" (os error ");
     let mut plain = pieces.next().unwrap_or_default().to_owned();
@@ -273,7 +273,7 @@ fn client_advice(error: &ferrolite_client::Error) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    /// Protects: who reads a message of the system, and texts that only look like one.
+    /// OS error codes are removed, and text that only resembles them is kept.
     #[test]
     fn errors_of_the_system_have_no_numbers() {
         for (text, plain) in [

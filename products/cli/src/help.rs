@@ -1,24 +1,24 @@
-//! `--help` that fits the window, and whose examples can be copied from it.
+//! Help text layout that fits the terminal and keeps examples copyable.
 //!
-//! What a command's help has below the options are paragraphs, and lines that begin with blanks. Those are commands, `# comments` on them,
-//! or words with their meaning behind two blanks or more. clap breaks any line where the window ends; a command that is copied after
-//! that runs as two. So everything is laid out before clap sees it.
+//! The help after a command's options consists of paragraphs and indented lines. An indented line is a command, a
+//! `# comment`, or a term and its description separated by at least two spaces. Clap wraps any line at the terminal
+//! width, which would split a copied command in two, so the text is laid out before clap sees it.
 
 use std::iter::repeat_n;
 
 use clap::Command;
 
-/// Longer lines are hard to read, however wide the window is.
+/// The maximum line width. Longer lines are hard to read.
 const MAX_COLUMNS: usize = 100;
 const MIN_COLUMNS: usize = 20;
-/// A narrower window has no room for what options mean beside them.
+/// Below this width, an option's description goes on the next line.
 const BESIDE_COLUMNS: usize = 60;
-/// The narrowest column for what a word means.
+/// The minimum width of the description column.
 const MEANING_COLUMNS: usize = 24;
-/// How far what belongs to the line above is indented.
+/// The indentation of continuation lines.
 const STEP: usize = 4;
 
-/// The program, with help for the window that it runs in.
+/// Lays out the program's help for the current terminal.
 #[must_use]
 pub fn fitted(program: Command) -> Command {
     let window = terminal_size::terminal_size().map(|(width, _)| usize::from(width.0));
@@ -27,7 +27,7 @@ pub fn fitted(program: Command) -> Command {
     for_columns(program, columns)
 }
 
-/// The program, with help for a window of this width.
+/// Lays out the program's help for a terminal of this width.
 #[must_use]
 pub fn for_columns(program: Command, columns: usize) -> Command {
     let columns = columns.clamp(MIN_COLUMNS, MAX_COLUMNS);
@@ -62,7 +62,7 @@ fn lay_out(text: &str, columns: usize) -> String {
     lines.join("\n").trim_end().to_owned()
 }
 
-/// Lines of whole words, each behind `before`.
+/// Wraps words into lines, each prefixed with `before`.
 fn wrap<'w>(words: impl IntoIterator<Item = &'w str>, before: &str, columns: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in words {
@@ -77,7 +77,7 @@ fn wrap<'w>(words: impl IntoIterator<Item = &'w str>, before: &str, columns: usi
     lines
 }
 
-/// One line that begins with blanks, as several if it is too long.
+/// Wraps one indented line if it is too long.
 fn fit(line: &str, columns: usize) -> Vec<String> {
     if width(line) <= columns {
         return vec![line.to_owned()];
@@ -109,7 +109,7 @@ fn fit(line: &str, columns: usize) -> Vec<String> {
     lines
 }
 
-/// A command as `sh` takes it over several lines.
+/// Splits a command over several lines with `sh` line continuations.
 fn break_command(command: &str, indent: usize, columns: usize) -> Vec<String> {
     let mut quote = None;
     let words = command.split(|c| {
@@ -123,7 +123,7 @@ fn break_command(command: &str, indent: usize, columns: usize) -> Vec<String> {
     let available = columns.saturating_sub(" \\".len());
     let mut pieces: Vec<String> = Vec::new();
     for word in words {
-        // An option and its value stay together if a line has room for both.
+        // Keep an option and its value together if both fit on a line.
         let begins = |piece: &&mut String| {
             let is_value = !word.starts_with(['-', '&', '|', '<', '>']);
             let is_bare = piece.starts_with('-') && !piece.contains(' ');
@@ -158,7 +158,7 @@ fn blanks(count: usize) -> String {
 mod tests {
     use super::*;
 
-    /// Protects: commands that are copied from a narrow window, and the look of everything around them.
+    /// Help fits a narrow terminal, and wrapped commands remain valid.
     #[test]
     fn help_fits_the_window() {
         let text = "\

@@ -1,20 +1,19 @@
-//! Ctrl-C.
+//! Ctrl-C handling.
 //!
-//! From the first use on, Ctrl-C no longer ends the program but is counted, and whoever runs something
-//! long waits for the count to move. A command then decides what it means: an open query is interrupted, a
-//! half-written file removed.
+//! After the first use, Ctrl-C increments a counter instead of terminating the process. Long operations wait for the
+//! counter to change, and each command decides how to react, for example by interrupting a query or removing a partial
+//! file.
 
 use tokio::sync::watch;
 
-/// Waits for Ctrl-C. Clones see every one.
+/// A listener for Ctrl-C. Every clone sees every interrupt.
 #[derive(Debug, Clone)]
 pub struct Interrupts {
     count: watch::Receiver<u64>,
 }
 
 impl Interrupts {
-    /// Takes Ctrl-C over from the system. Where the system does not allow that, it goes on ending the
-    /// program.
+    /// Installs the Ctrl-C handler. If that fails, Ctrl-C still terminates the process.
     pub fn listen() -> Self {
         let (sender, count) = watch::channel(0);
         tokio::spawn(async move {
@@ -28,23 +27,23 @@ impl Interrupts {
         Self { count }
     }
 
-    /// Forgets those that came before now.
+    /// Marks all earlier interrupts as seen.
     pub fn forget(&mut self) {
         self.count.borrow_and_update();
     }
 
-    /// Waits for one that has not been seen yet.
+    /// Waits for an interrupt that has not been seen yet.
     pub async fn next(&mut self) {
         if self.count.changed().await.is_err() {
-            // Nobody listens any more, so none will come.
+            // The listening task has ended, so no interrupt can arrive.
             std::future::pending::<()>().await;
         }
     }
 
-    /// Runs `work` until it is done or Ctrl-C comes; then it is dropped.
+    /// Runs `work` to completion, or drops it when Ctrl-C is pressed.
     ///
     /// # Errors
-    /// [`Error::Interrupted`](crate::Error::Interrupted), or the error of `work`.
+    /// Returns [`Error::Interrupted`](crate::Error::Interrupted) or the error of `work`.
     pub async fn or_interrupt<T>(
         &mut self,
         work: impl Future<Output = crate::Result<T>>,

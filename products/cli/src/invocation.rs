@@ -17,7 +17,7 @@ impl Invocation {
     /// Runs the command.
     ///
     /// # Errors
-    /// As [`run`](crate::run).
+    /// Same as [`run`](crate::run).
     pub async fn run(self) -> Result<()> {
         match self.command {
             Command::Changes(args) => changes::run_in(args, self.history).await,

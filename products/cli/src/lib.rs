@@ -1,25 +1,21 @@
-//! The commands of the `ferrolite` program that are clients of a cluster.
+//! The client commands of the `ferrolite` program.
 //!
-//! Everything here speaks the client protocol over a socket and nothing else: no engine, no log, no
-//! files of a node. So the same code drives a Ferrolite cluster and a dqlite cluster, and it can be
-//! built, tested and embedded without the SQL engine.
+//! This crate uses only the client protocol, and has no access to the SQL engine, the log or a node's files. The same
+//! code therefore drives Ferrolite and dqlite clusters, and can be built, tested and embedded without the SQL engine.
 //!
-//! The commands, one module each:
+//! The commands:
 //!
-//! - [`shell`]: an interactive SQL shell, and the runner of SQL scripts. Another program opens it through
-//!   [`shell::run`].
-//! - [`cluster`]: the nodes, their roles, who leads.
+//! - [`shell`]: an interactive SQL shell and script runner. Other programs can embed it with [`shell::run`].
+//! - [`cluster`]: membership, roles and leadership.
 //! - [`status`]: a health check.
-//! - [`mod@bench`]: how fast a cluster is.
-//! - [`transfer`]: whole databases in and out, as SQLite files.
-//! - [`changes`]: what changes in a database.
-//! - [`deletion`]: a database deleted.
-//! - [`users`]: who may use the cluster, and for what.
+//! - [`mod@bench`]: a benchmark.
+//! - [`transfer`]: import and export of databases as SQLite files.
+//! - [`changes`]: change data capture.
+//! - [`deletion`]: deletion of a database.
+//! - [`users`]: users and permissions.
 //!
-//! Around them: [`arguments`] reads the command line, [`help`] says what can stand there.
-//!
-//! Below them: [`sql`] is the little that a shell has to know of SQL's grammar, [`render`] writes results,
-//! [`error`] says what went wrong so that a person can act on it.
+//! Supporting modules: [`arguments`] parses the command line, [`help`] lays out the help text, [`sql`] tokenizes and
+//! splits SQL, [`render`] formats results, and [`error`] defines the error messages.
 //!
 //! ```
 //! use ferrolite_cli::sql::Splitter;
@@ -93,10 +89,10 @@ pub enum Command {
     Bench(bench::BenchArgs),
 }
 
-/// Runs a command. From then on Ctrl-C does not end the program by itself.
+/// Runs a command. From then on, Ctrl-C no longer terminates the process directly.
 ///
 /// # Errors
-/// What the command reports.
+/// Returns the command's error.
 pub async fn run(command: Command) -> Result<()> {
     match command {
         Command::Shell(args) => shell::run(args.into()).await,
@@ -113,7 +109,7 @@ pub async fn run(command: Command) -> Result<()> {
     }
 }
 
-/// Reports a command's error on standard error, and the exit status that belongs to it.
+/// Prints a command's error to standard error, and returns the exit status.
 pub fn exit_code(result: Result<()>) -> ExitCode {
     let Err(error) = result else {
         return ExitCode::SUCCESS;

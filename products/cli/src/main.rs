@@ -1,4 +1,4 @@
-//! The program `ferrolite-cli`: the commands of `ferrolite` that talk to a cluster, for machines that run no node.
+//! The `ferrolite-cli` program: the client commands of `ferrolite`, for machines that run no node.
 
 use std::process::ExitCode;
 
@@ -32,7 +32,7 @@ fn main() -> ExitCode {
         }
     };
     let result = runtime.block_on(program.command.run());
-    // A thread that reads a terminal cannot be woken; it must not keep the program.
+    // A thread that is blocked on the terminal cannot be woken, and must not delay the exit.
     runtime.shutdown_background();
     ferrolite_cli::exit_code(result)
 }

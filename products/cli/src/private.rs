@@ -15,7 +15,7 @@ pub fn file() -> OpenOptions {
 /// Creates a directory and its missing parents with mode 0700. Existing directories keep their modes.
 ///
 /// # Errors
-/// If the file system reports one.
+/// Returns any file system error.
 pub fn create_dir_all(path: &Path) -> io::Result<()> {
     sys::private_directory_builder()
         .recursive(true)

@@ -1,8 +1,8 @@
-//! What the nodes of a cluster say, each for itself, whether or not one of them leads.
+//! Cluster probing: collects each node's own view, with or without a leader.
 //!
-//! All servers that were named are asked at the same time, and so is every member that any of them names, as soon as it
-//! does. There is one end for all: who has not answered by then is silent. What comes out is a picture of the cluster even when
-//! it has no leader, which is when somebody wants to see one.
+//! All given servers are probed concurrently, and so is each member as soon as any node reports it. All probes share
+//! one deadline, after which a node counts as unresponsive. The result describes the cluster even when it has no
+//! leader, which is when an operator needs it most.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -15,40 +15,40 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::servers::{Access, Servers};
 
-/// How long the nodes have to answer, whatever they are asked.
+/// The deadline for all requests of a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
-/// So long the nodes are asked again if none of them leads: they may be electing one.
+/// How long to repeat the probe if there is no leader, because an election may be in progress.
 const ELECTION_WAIT: Duration = Duration::from_millis(1000);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// A node that knows how to tell its state does so within this, and as many of its other answers as there are.
+/// The timeout of the status request: at least this duration, or this multiple of the node's round-trip time.
 const STATUS_TIMEOUT: (Duration, u32) = (Duration::from_millis(300), 5);
-/// Who waits for a cluster is told after this why.
+/// The delay before a waiting user is told why the cluster is unavailable.
 const NOTICE_DELAY: Duration = Duration::from_secs(1);
 
-/// What a node answered.
+/// The information that a node reported.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct NodeReport {
     pub(crate) round_trip: Duration,
-    /// Who leads, by this node's word.
+    /// The leader according to this node.
     pub(crate) leader: Option<Leader>,
-    /// The members, by this node's word.
+    /// The members according to this node.
     pub(crate) members: Vec<NodeInfo>,
-    /// Its state, where it is a Ferrolite node and was asked for that.
+    /// The node's status, if it is a Ferrolite node and the status was requested.
     pub(crate) state: Option<Json>,
 }
 
-/// One node, and what became of asking it.
+/// The result of probing one node.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeProbe {
-    /// Where it was found, or expected.
+    /// The address at which the node was found or expected.
     pub(crate) address: String,
-    /// Its entry in the list of the members, if it is in one.
+    /// The node's entry in the member list, if any.
     pub(crate) member: Option<NodeInfo>,
     pub(crate) result: Result<NodeReport, String>,
 }
 
 impl NodeProbe {
-    /// The node's number, from whoever tells it.
+    /// Returns the node id, from the member list or from the node itself.
     pub(crate) fn id(&self) -> Option<u64> {
         let known = self.member.as_ref().map(|member| member.id);
         known.or_else(|| own_id(&self.result))
@@ -56,19 +56,18 @@ impl NodeProbe {
 }
 
 impl NodeReport {
-    /// The number that the node has by its own word.
+    /// Returns the id that the node reported for itself.
     fn id(&self) -> Option<u64> {
         self.state.as_ref()?.get("id")?.as_u64()
     }
 
-    /// Whether the node that was asked at `address` says that it leads.
+    /// Whether the node that was probed at `address` reports itself as the leader.
     pub(crate) fn leads(&self, address: &str) -> bool {
         let is_it = |leader: &Leader| leader.address == address || self.id() == Some(leader.id);
         self.leader.as_ref().is_some_and(is_it)
     }
 
-    /// Whether this is what a member says, asked under a name that the others do not know: `localhost`, or a socket of its
-    /// machine.
+    /// Whether this report comes from `member`, reached under an alias such as `localhost` or a Unix socket.
     fn is_of(&self, member: &NodeInfo) -> bool {
         let mut known = self.members.iter();
         self.id() == Some(member.id)
@@ -76,24 +75,24 @@ impl NodeReport {
     }
 }
 
-/// The number that a node has by its own word.
+/// Returns the id that a node reported for itself.
 fn own_id(result: &Result<NodeReport, String>) -> Option<u64> {
     result.as_ref().ok()?.id()
 }
 
-/// What all nodes say together.
+/// The combined result of probing all nodes.
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterProbe {
-    /// The node that says of itself that it leads, and that most others name.
+    /// The node that reports itself as the leader and that the most nodes follow.
     pub(crate) leader: Option<Leader>,
-    /// By their numbers; those without one come last.
+    /// Sorted by node id. Nodes without an id come last.
     pub(crate) answers: Vec<NodeProbe>,
 }
 
-/// Asks all nodes, and for a moment again if none of them leads. It takes less than two seconds.
+/// Probes all nodes, and retries briefly if there is no leader. Takes less than two seconds.
 ///
 /// # Errors
-/// When it is not clear who asks.
+/// Fails if the login credentials are unavailable.
 pub(crate) async fn run(servers: &Servers, wants_state: bool) -> crate::Result<ClusterProbe> {
     let builder = servers.access.builder()?;
     let started = Instant::now();
@@ -107,7 +106,7 @@ pub(crate) async fn run(servers: &Servers, wants_state: bool) -> crate::Result<C
     }
 }
 
-/// For who waits until there is a leader: tells after a second why that takes so long, and then nothing more.
+/// Runs alongside a connection attempt: after one second, prints why no leader is available. Never completes.
 pub(crate) async fn report_unreachable_nodes(addresses: &[String], access: &Access) -> Infallible {
     sleep(NOTICE_DELAY).await;
     if let Ok(builder) = access.builder() {
@@ -193,7 +192,7 @@ async fn ask(
         leader,
         ..NodeReport::default()
     };
-    // A leader without a quorum does not answer this; that it has answered the first is enough.
+    // A leader without a quorum does not respond to this request. Its first response is enough.
     let members = timeout_at(end, node.cluster()).await;
     let is_in_order = members.is_ok();
     reported.members = members.ok().and_then(Result::ok).unwrap_or_default();
@@ -202,7 +201,7 @@ async fn ask(
         .iter()
         .any(|member| member.address == address);
     if is_in_order && (wants_state || !is_member) {
-        // Nor does a dqlite node answer this.
+        // A dqlite node does not respond to this request.
         let (least, times) = STATUS_TIMEOUT;
         let time_limit = round_trip.saturating_mul(times).max(least);
         let state = timeout_at(end.min(Instant::now() + time_limit), node.status()).await;
@@ -212,7 +211,7 @@ async fn ask(
     (address, Ok(reported))
 }
 
-/// Why a node does not answer, for a line in which its address stands already. The error's code would not help.
+/// Returns why a node did not respond, without its address and the error code.
 fn short_reason(error: &ferrolite_client::Error) -> String {
     let reason = reason(error);
     let (words, code) = reason.rsplit_once(" [").unwrap_or((&reason, ""));
@@ -233,7 +232,7 @@ fn reason(error: &ferrolite_client::Error) -> String {
     }
 }
 
-/// Puts together what was heard.
+/// Combines the nodes' reports.
 fn merge_reports(reported: BTreeMap<String, Result<NodeReport, String>>) -> ClusterProbe {
     let all = || {
         reported
@@ -258,7 +257,7 @@ fn merge_reports(reported: BTreeMap<String, Result<NodeReport, String>>) -> Clus
     let mut members: BTreeMap<u64, NodeInfo> = BTreeMap::new();
     match from_leader {
         Some(known) => members.extend(known.into_iter().map(|member| (member.id, member))),
-        // Nobody knows better than the others; where they differ, a node's own word on itself counts.
+        // Without a leader no report is authoritative. If they differ, a node's entry for itself takes precedence.
         None => {
             for (address, reported) in all() {
                 for member in &reported.members {
@@ -346,8 +345,8 @@ mod tests {
         )
     }
 
-    /// Protects: the picture when nobody leads. Every node is there with what is known of it, also one that no member
-    /// knows, and one that does not answer.
+    /// Without a leader, every node is listed with what is known about it, including non-members and unresponsive
+    /// nodes.
     #[test]
     fn without_a_leader() {
         let known = [(1, "a"), (2, "b"), (3, "c")];
@@ -363,7 +362,7 @@ mod tests {
         assert_eq!(found.answers[3].address, "d");
     }
 
-    /// Protects: nodes that have moved are found by what they say of themselves.
+    /// Nodes that have moved are identified by the ids that they report.
     #[test]
     fn members_elsewhere() {
         let mut moved = node_report(None, &[(1, "a"), (2, "b")]);
@@ -376,7 +375,7 @@ mod tests {
         assert_eq!(addresses, ["c", "b"]);
     }
 
-    /// Protects: a node that is asked by another name than the others know is one node, and known for what it does.
+    /// A node that is probed under an alias is listed once, with the correct role.
     #[test]
     fn a_node_by_another_name() {
         let known = [(1, "a"), (2, "b")];
@@ -407,8 +406,7 @@ mod tests {
         assert_eq!(found.leader.unwrap().id, 1);
     }
 
-    /// Protects: whom to believe. Of two that say they lead it is the one that others follow, and its list of the members
-    /// counts.
+    /// If two nodes claim leadership, the one with more followers is chosen and its member list is used.
     #[test]
     fn the_leader_that_others_follow() {
         let old = [(1, "a"), (2, "b"), (3, "c")];
@@ -424,7 +422,7 @@ mod tests {
         assert!(found.answers[3].member.is_none());
     }
 
-    /// Protects: who waits for a cluster learns whether to start a node or to wait.
+    /// The message distinguishes stopped nodes from a pending election.
     #[test]
     fn silence_has_a_reason() {
         let refused = || Err("Connection refused".to_owned());

@@ -1,23 +1,23 @@
-//! Progress bars: on standard error, and only where a person watches.
+//! Progress bars, shown on standard error if that is a terminal.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// A progress bar that goes away with its value, also when Ctrl-C drops the work it belongs to.
+/// A progress bar that is cleared on drop, including when Ctrl-C cancels its operation.
 #[derive(Debug)]
 pub struct Bar(ProgressBar);
 
 impl Bar {
-    /// How much is done, in bytes.
+    /// Sets the number of bytes completed.
     pub fn set_position(&self, bytes: u64) {
         self.0.set_position(bytes);
     }
 
-    /// Says something where the bar is.
+    /// Prints a message without disturbing the bar.
     pub fn note(&self, text: &str) {
         self.0.suspend(|| eprintln!("{text}"));
     }
 
-    /// How much there is to do, in bytes.
+    /// Sets the total number of bytes.
     pub fn set_length(&self, bytes: u64) {
         self.0.set_length(bytes);
     }
@@ -29,12 +29,11 @@ impl Drop for Bar {
     }
 }
 
-/// A bar for a number of bytes, with the rate and the time left. Where standard error is no terminal it
-/// draws nothing.
+/// Creates a bar that shows bytes, rate and remaining time. Nothing is drawn unless standard error is a terminal.
 pub fn bytes_bar(total_bytes: u64, what: &'static str) -> Bar {
     let bar = ProgressBar::with_draw_target(Some(total_bytes), ProgressDrawTarget::stderr());
     let template = "{msg} {bar:30} {binary_bytes:>10}/{binary_total_bytes} {binary_bytes_per_sec:>12} {eta:>4} left";
-    // A template that does not parse leaves the default style, which serves too.
+    // If the template is invalid, the default style is used.
     if let Ok(style) = ProgressStyle::with_template(template) {
         bar.set_style(style.progress_chars("█▉▊▋▌▍▎▏ "));
     }
@@ -42,7 +41,7 @@ pub fn bytes_bar(total_bytes: u64, what: &'static str) -> Bar {
     Bar(bar)
 }
 
-/// An amount of bytes for people: `1.5 MiB`, `640 KiB`.
+/// Formats a size in binary units: `1.5 MiB`, `640 KiB`.
 pub fn bytes(amount: u64) -> String {
     let mut unit = "B";
     let mut tenths = u128::from(amount) * 10;
@@ -63,7 +62,7 @@ pub fn bytes(amount: u64) -> String {
 mod tests {
     use super::*;
 
-    /// Protects: sizes that people read at a glance.
+    /// Sizes are rounded to a readable precision.
     #[test]
     fn sizes_are_rounded() {
         for (amount, shown) in [

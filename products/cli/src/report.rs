@@ -1,6 +1,6 @@
-//! Small tables of the program's own: the nodes of a cluster, its databases.
+//! Small tables that commands generate, such as lists of nodes or databases.
 //!
-//! They are shown like results, in any [`Format`]; JSON keeps numbers and truth values as such.
+//! They are rendered like query results in any [`Format`]. JSON preserves numbers and booleans.
 
 use std::io::{self, Write};
 
@@ -9,7 +9,7 @@ use serde_json::{Map, Value as Json};
 
 use crate::render::{Format, Mode, Renderer};
 
-/// How a command writes what it has to say.
+/// The output format of a command's report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum ReportFormat {
     /// A table, for people.
@@ -58,14 +58,14 @@ impl Report {
     /// Writes the table.
     ///
     /// # Errors
-    /// What `out` reports.
+    /// Returns any error from `out`.
     pub fn write(&self, format: &Format, out: &mut dyn Write) -> io::Result<()> {
         if format.mode == Mode::Json {
             let rows: Vec<String> = self.to_json().iter().map(Json::to_string).collect();
             return writeln!(out, "[{}]", rows.join(",\n"));
         }
         let mut renderer = Renderer::new(format, &self.columns);
-        // A node's id may need all 64 bits, which a value has not; such a column is text, all of it.
+        // A node id may not fit into an `i64`. In that case the whole column is rendered as text.
         let fits = |json: &Json| !json.is_u64() || json.is_i64();
         let numeric: Vec<bool> = (0..self.columns.len())
             .map(|index| self.rows.iter().filter_map(|row| row.get(index)).all(fits))
@@ -78,10 +78,10 @@ impl Report {
         renderer.finish(out)
     }
 
-    /// Writes the table to standard output, as a command's answer.
+    /// Writes the table to standard output.
     ///
     /// # Errors
-    /// When that cannot be written.
+    /// Fails if the output cannot be written.
     pub fn print(&self, format: ReportFormat) -> crate::Result<()> {
         let mut output = crate::shell::output::Output::standard();
         let format = Format {
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// Protects: ids of 64 bits, and what scripts read.
+    /// Both formats preserve 64-bit ids.
     #[test]
     fn both_formats() {
         let mut report = Report::new(&["id", "leader", "note"]);

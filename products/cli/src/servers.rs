@@ -1,4 +1,4 @@
-//! Where the cluster is, and how to get in: the options that every command has.
+//! Connection options shared by all commands: server addresses, TLS and authentication.
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -10,9 +10,9 @@ use ferrolite_client::{Builder, Certificates};
 use crate::users::read_hidden;
 use crate::{Error, Result};
 
-/// The variable with the password of `--user`: an argument would show in the list of processes.
+/// The environment variable with the password of `--user`. An argument would be visible in the process list.
 const PASSWORD: &str = "FERROLITE_PASSWORD";
-/// The variable with a token, which says itself whose it is.
+/// The environment variable with a token, which identifies its user.
 const TOKEN: &str = "FERROLITE_TOKEN";
 
 /// The servers to ask for the leader.
@@ -58,10 +58,10 @@ pub struct Access {
 }
 
 impl Access {
-    /// Begins with the settings of a client that gets in like this.
+    /// Returns a client builder with these TLS and login settings.
     ///
     /// # Errors
-    /// When there is no password for the user.
+    /// Fails if a user is named and no password is available.
     pub fn builder(&self) -> Result<Builder> {
         let mut builder = Builder::default();
         match (&self.tls_ca, &self.tls_cert, &self.tls_key) {
@@ -100,7 +100,7 @@ impl Access {
     }
 }
 
-/// Checks an address at which a node is to be asked.
+/// Validates a server address, which may name a Unix socket.
 fn parse_server(text: &str) -> Result<String, String> {
     let text = text.trim();
     let socket = text
@@ -151,7 +151,7 @@ mod tests {
         servers: Servers,
     }
 
-    /// Protects: who gives half of what TLS needs is told so, instead of speaking in clear text; and no password is an argument.
+    /// Incomplete TLS options are rejected instead of falling back to plaintext, and no option accepts a password.
     #[test]
     fn ways_to_get_in() {
         let parse = |words: &str| Command::try_parse_from(format!("x {words}").trim().split(' '));
@@ -173,7 +173,7 @@ mod tests {
         }
     }
 
-    /// Protects: the message for a mistyped address, which would otherwise be a name that does not resolve.
+    /// A mistyped address gets a specific message instead of a name resolution error.
     #[test]
     fn addresses_are_checked() {
         for good in ["127.0.0.1:9001", " db.example:1 ", "[::1]:9001"] {

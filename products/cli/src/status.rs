@@ -1,8 +1,8 @@
-//! `ferrolite status`: is the cluster well?
+//! `ferrolite status`: a cluster health check.
 //!
-//! Every node is asked at the same time whether it answers and whom it takes for the leader, whether or not there is one
-//! (`survey.rs`). The table shows what each says, and below it stands what that comes to. The exit status is 0 if a majority of the voters answers and agrees on a leader, else 1, so that the command
-//! serves as a health check.
+//! All nodes are probed concurrently for their view of the leader, even if there is none (`probe.rs`). The table shows
+//! each node's state, followed by a summary. The exit status is 0 if a majority of the voters responds and agrees on a
+//! leader, and 1 otherwise.
 
 mod split;
 mod webhook;
@@ -23,9 +23,9 @@ use crate::servers::Servers;
 use crate::shell::runner::counted;
 use crate::{cluster, progress};
 
-/// When the answer is there, whatever happens.
+/// The time budget of the whole command.
 const TOTAL_TIMEOUT: Duration = Duration::from_millis(1700);
-/// How long of that the leader may take to tell how large the databases are.
+/// The part of that budget in which the leader must report the database sizes.
 const SIZES_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The arguments of `ferrolite status`.
@@ -51,17 +51,17 @@ pub struct StatusArgs {
 /// Runs `ferrolite status`.
 ///
 /// # Errors
-/// When no majority answers and agrees on a leader, or the nodes are split.
+/// Fails if no majority responds and agrees on a leader, or if the nodes report several leaders or clusters.
 pub async fn run(args: StatusArgs) -> Result<()> {
     Interrupts::listen().or_interrupt(status(args)).await
 }
 
 async fn status(args: StatusArgs) -> Result<()> {
-    // A password may be typed at leisure.
+    // Prompt for a password before the timeout starts.
     drop(args.servers.access.builder()?);
     let started = Instant::now();
     let mut probe = probe::run(&args.servers, true).await?;
-    // During a failover the old leader may have answered just before the new one.
+    // During a failover, the old leader may have responded just before the new one.
     if split::leaders(&probe).is_some() {
         probe = probe::run(&args.servers, true).await?;
     }
@@ -98,7 +98,7 @@ async fn status(args: StatusArgs) -> Result<()> {
     check_health(&probe)
 }
 
-/// Whether this is the node that leads.
+/// Whether this node is the leader.
 fn leads(answer: &NodeProbe, probe: &ClusterProbe) -> bool {
     let leader = probe.leader.as_ref();
     leader.is_some_and(|leader| answer.id() == Some(leader.id))
@@ -109,7 +109,7 @@ fn role(answer: &NodeProbe) -> Json {
     member.map_or(Json::Null, |member| json!(member.role.name()))
 }
 
-/// What a node says: whom it follows, or why it says nothing.
+/// Describes a node's state: the leader that it follows, or why it did not respond.
 fn node_state(answer: &NodeProbe, probe: &ClusterProbe) -> String {
     let reported = match &answer.result {
         Ok(reported) => reported,
@@ -137,7 +137,7 @@ fn node_state(answer: &NodeProbe, probe: &ClusterProbe) -> String {
     }
 }
 
-/// The number in a node's state that these names lead to.
+/// Returns the number at this path in a node's status JSON.
 fn number(answer: &NodeProbe, names: [&str; 2]) -> Option<u64> {
     let mut found = answer.result.as_ref().ok()?.state.as_ref()?;
     for name in names {
@@ -146,7 +146,7 @@ fn number(answer: &NodeProbe, names: [&str; 2]) -> Option<u64> {
     found.as_u64()
 }
 
-/// How many entries of the log a node has not applied yet that the cluster has committed.
+/// Returns the number of committed log entries that a node has not yet applied.
 fn replication_lag(answer: &NodeProbe, probe: &ClusterProbe) -> Option<u64> {
     let committed = probe.answers.iter();
     let committed = committed.filter_map(|answer| number(answer, ["log", "committed"]));
@@ -193,7 +193,7 @@ fn voters(probe: &ClusterProbe) -> impl Iterator<Item = &NodeProbe> {
     probe.answers.iter().filter(is_voter)
 }
 
-/// Who has to come back, where too few voters answer.
+/// Lists the voters that must return if too few respond for a quorum.
 fn missing(probe: &ClusterProbe) -> Option<String> {
     if probe.answers.iter().all(|answer| answer.result.is_err()) {
         return Some("no node answers. Do they run, does --servers name them, and do both sides speak TLS or neither?"
@@ -214,7 +214,7 @@ fn missing(probe: &ClusterProbe) -> Option<String> {
     ))
 }
 
-/// Whose disk has too little room for writes.
+/// Returns a warning for each node with too little disk space for writes.
 fn full_disks(probe: &ClusterProbe) -> impl Iterator<Item = String> {
     let is_full = |answer: &&NodeProbe| {
         let free = number(answer, ["disk", "free_bytes"]);
@@ -231,7 +231,7 @@ fn full_disks(probe: &ClusterProbe) -> impl Iterator<Item = String> {
     })
 }
 
-/// How much data there is. What is wrong with that is no reason to call the cluster ill.
+/// Summarizes the database sizes. A failure here does not make the cluster unhealthy.
 async fn sizes(servers: &Servers, time_limit: Duration) -> String {
     let asking = async { cluster::databases(&cluster::connect(servers).await?).await };
     match timeout(time_limit, asking).await {
@@ -252,7 +252,7 @@ fn states(probe: &ClusterProbe) -> impl Iterator<Item = &Json> + Clone {
     answers.filter_map(|answer| answer.result.as_ref().ok()?.state.as_ref())
 }
 
-/// How the backup is doing, by the word of the node that sees to it.
+/// Describes the backup state, as reported by the node that uploads the backup.
 fn backup(probe: &ClusterProbe) -> Option<String> {
     let backups = states(probe).filter_map(|state| state.get("backup"));
     let ships = |backup: &&Json| backup.get("ships").and_then(Json::as_bool) == Some(true);
@@ -363,7 +363,7 @@ mod tests {
         check_health(&ClusterProbe { leader, answers }).is_ok()
     }
 
-    /// Protects: the exit status of the health check; only voters count, and only those that agree.
+    /// The health check counts only voters that agree on the leader.
     #[test]
     fn a_majority_of_voters_must_agree() {
         use Role::{Standby, Voter};
@@ -383,7 +383,7 @@ mod tests {
         assert!(!is_healthy(false, without));
     }
 
-    /// Protects: the words that people act on when a cluster does not work.
+    /// The output tells the operator which nodes must return.
     #[test]
     fn the_table_lists_missing_voters() {
         use Role::Voter;

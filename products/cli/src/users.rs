@@ -1,7 +1,7 @@
-//! `ferrolite user`: who may use a cluster, and for what.
+//! `ferrolite user`: management of users and permissions.
 //!
-//! Users are rows of a [database](ferrolite_users::schema), which is changed here by plain SQL, in one transaction for each command. A
-//! password is hashed before it is sent.
+//! Users are rows in a [database](ferrolite_users::schema). Each command changes it with plain SQL in one transaction.
+//! Passwords are hashed before they are sent.
 
 mod edit;
 mod password_prompt;
@@ -144,7 +144,7 @@ pub enum UserCommand {
     },
 }
 
-/// What somebody may do, as it is typed.
+/// An access level as given on the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LevelName {
     /// Nothing
@@ -183,10 +183,10 @@ impl UserCommand {
     }
 }
 
-/// Runs a command of `ferrolite user`.
+/// Runs a subcommand of `ferrolite user`.
 ///
 /// # Errors
-/// When the cluster cannot be reached or refuses, or the command would leave it without an administrator.
+/// Fails if the cluster is unreachable or rejects the change, or if the change would leave it without an administrator.
 pub async fn run(args: UserArgs) -> Result<()> {
     Interrupts::listen()
         .or_interrupt(execute(args.command))
@@ -195,9 +195,10 @@ pub async fn run(args: UserArgs) -> Result<()> {
 
 async fn execute(command: UserCommand) -> Result<()> {
     let Common { servers, format } = command.common().clone();
-    // First, so that nobody types a password for a cluster that is not there.
+    // Connect first, so that the user is not prompted for a password if the cluster is unreachable.
     let client = cluster::connect(&servers).await?.with_database(DATABASE);
-    // A dqlite cluster would keep users, and not ask who anybody is. And who opens a database makes it.
+    // List the databases first: this rejects a dqlite cluster, which would store users without enforcing them, and
+    // avoids creating the users database just by opening it.
     let databases = cluster::databases(&client).await?;
     if matches!(command, UserCommand::List { .. }) {
         let exists = databases.iter().any(|database| database.name == DATABASE);
@@ -205,7 +206,7 @@ async fn execute(command: UserCommand) -> Result<()> {
     }
     let prepared = prepare(&command).await?;
     let summary = match &command {
-        // Those may do it who may do nothing else to the users.
+        // Users may change their own password without any other permission on the users database.
         UserCommand::Passwd { name, .. } => change_password(&client, name, prepared.hash).await?,
         _ => {
             let mut users = UserEditor::begin(&client).await?;
@@ -227,7 +228,7 @@ async fn execute(command: UserCommand) -> Result<()> {
     Ok(())
 }
 
-/// What a command needs from here, besides its arguments.
+/// The local inputs of a command other than its arguments.
 #[derive(Default)]
 struct Prepared {
     /// The hash of a new password.
@@ -270,7 +271,7 @@ fn unusable(file: &Path, error: &dyn std::fmt::Display) -> Error {
     Error::input(format!("cannot use {}: {error}", file.display()))
 }
 
-/// The users, with what each may do.
+/// Lists the users and their permissions.
 async fn list(client: &Client, exists: bool) -> Result<Report> {
     const NO_USERS: &str =
         "there are no users: unless nodes ask for certificates, everybody may do everything";
@@ -328,7 +329,7 @@ mod tests {
         Ok(Program::try_parse_from(line.split(' '))?.user.command)
     }
 
-    /// Protects: the lines that the documentation shows, and that no password can be given where others see it.
+    /// The documented command lines parse, and no argument accepts a password, which other users could see.
     #[test]
     fn arguments() {
         for line in [

@@ -1,4 +1,4 @@
-//! `ferrolite bench` and Ctrl-C. Alone in its file: the signal goes to the whole process.
+//! Ctrl-C during `ferrolite bench`. This is a separate test program because the signal goes to the whole process.
 
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
@@ -19,7 +19,7 @@ struct Line {
     command: Command,
 }
 
-/// Protects: Ctrl-C in the midst of a phase ends the run, drops the tables, and writes the report.
+/// Ctrl-C during a phase ends the run, drops the tables and writes the report.
 #[tokio::test]
 async fn ctrl_c_drops_the_tables_and_reports() {
     let directory = tempfile::tempdir().unwrap();

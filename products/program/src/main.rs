@@ -1,6 +1,6 @@
-//! The program `ferrolite`: a node on the command line, a playground, and the tools for a running cluster.
+//! The `ferrolite` program: the node, a playground, and the tools for a running cluster.
 //!
-//! Without the feature `shell` it only runs nodes, which is enough for a device that others look after.
+//! Without the `shell` feature it only runs nodes, which is enough for a device that is administered remotely.
 
 mod commands;
 mod sys;
@@ -24,7 +24,7 @@ const START_HERE: &str = if cfg!(feature = "shell") {
     arg_required_else_help = true,
     after_help = START_HERE
 )]
-// The program's own restore does what that name stands for elsewhere, and more.
+// This program has its own `restore` command, a superset of the `restore` alias of `import`.
 #[cfg_attr(feature = "shell", command(mut_subcommand("import", |import| import.visible_alias(None::<&str>))))]
 struct Program {
     #[command(subcommand)]
@@ -70,7 +70,8 @@ fn main() -> ExitCode {
     // The SQL engine requests huge pages for the buffers of each database, so even an empty one would take 2 MiB. If this fails,
     // the node keeps fewer databases open.
     sys::disable_transparent_huge_pages();
-    // Clients, databases and long logs need more than the 1024 that shells and systemd begin with.
+    // Clients, databases and long logs need more than the 1024 file descriptors that shells and systemd allow by
+    // default.
     if let Err(error) = ferrolite_node::raise_descriptor_limit() {
         eprintln!("ferrolite: the limit of open files stays as it is: {error}");
     }
@@ -111,7 +112,7 @@ fn main() -> ExitCode {
             Command::Client(command) => ferrolite_cli::exit_code(command.run().await),
         }
     });
-    // A thread that reads a terminal cannot be woken; it must not keep the program.
+    // A thread that is blocked on the terminal cannot be woken, and must not delay the exit.
     runtime.shutdown_background();
     status
 }
@@ -124,13 +125,13 @@ mod tests {
 
     use super::*;
 
-    /// A command, and all that are below it.
+    /// Returns a command and all its subcommands.
     fn with_those_below(command: &clap::Command) -> Vec<clap::Command> {
         let below = command.get_subcommands().flat_map(with_those_below);
         std::iter::once(command.clone()).chain(below).collect()
     }
 
-    /// Protects: who reads the help in a narrow window, or a wide one.
+    /// The help fits terminals of any width.
     #[test]
     fn help_fits_every_window() {
         for columns in [50, 59, 60, 80, 100, 200] {
@@ -138,7 +139,7 @@ mod tests {
             program.build();
             for mut command in with_those_below(&program) {
                 let text = command.render_long_help().to_string();
-                // The usage is one line, which the window may break where it likes.
+                // The usage is a single line, which the terminal may wrap anywhere.
                 let lines = text.lines().filter(|line| !line.starts_with("Usage: "));
                 for line in lines {
                     let is_short = line.chars().count() <= columns.min(100);
@@ -154,7 +155,7 @@ mod tests {
         }
     }
 
-    /// Protects: who copies an example.
+    /// Every example in the help is a valid command line.
     #[test]
     fn examples_are_commands() {
         let mut count = 0;

@@ -1,4 +1,4 @@
-//! Getting in: who the client says it is, and what it does when it is not let in.
+//! Authentication, and the handling of denied access.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -10,7 +10,7 @@ use ferrolite_wire::{Request, Secret};
 
 use crate::scripted::{Act, Leadership, Server, failure};
 
-/// Whoever is not told at once waits for longer than any test may take.
+/// The retry deadline exceeds any test's run time, so a client that retries wrongly hangs the test.
 fn builder(servers: &[&Server]) -> Builder {
     Client::builder()
         .servers(servers.iter().map(|server| &server.address))
@@ -26,7 +26,7 @@ fn logins(server: &Server) -> Vec<Request> {
     log.filter(is_login).collect()
 }
 
-/// Each connection begins with the login, and none comes without.
+/// Every connection begins with a login.
 #[tokio::test]
 async fn logs_in_on_each_connection() {
     let server = Server::start(&Leadership::default(), |_, _| None).await;
@@ -48,7 +48,7 @@ async fn logs_in_on_each_connection() {
     assert_eq!(logins(&server).pop(), Some(expected));
 }
 
-/// A wrong password does not get right by being tried again, and each attempt makes the next one slower.
+/// A wrong password is not retried: it cannot succeed, and each attempt increases the server's throttling.
 #[tokio::test]
 async fn a_denied_client_does_not_retry() {
     let leadership = Leadership::default();
@@ -65,7 +65,7 @@ async fn a_denied_client_does_not_retry() {
     assert_eq!((logins(&one).len(), logins(&other).len()), (1, 1));
 }
 
-/// A server that has too much to do to check a password now is asked again.
+/// A login is retried if the server is too busy to verify the password.
 #[tokio::test]
 async fn a_busy_server_is_asked_again() {
     let seen = AtomicUsize::new(0);
@@ -79,7 +79,7 @@ async fn a_busy_server_is_asked_again() {
     assert_eq!(logins(&server).len(), 2);
 }
 
-/// A server that understands something else at that port says so, and is believed.
+/// A protocol mismatch that the server reports is final.
 #[tokio::test]
 async fn a_port_for_something_else() {
     let server = Server::start(&Leadership::default(), |_, _| {
@@ -92,7 +92,7 @@ async fn a_port_for_something_else() {
     assert!(error.to_string().contains("this port speaks TLS"));
 }
 
-/// Files that are not there are the client's own matter: no server is asked.
+/// Missing certificate files are a local error, reported before any server is contacted.
 #[tokio::test]
 async fn certificates_that_are_missing() {
     let server = Server::start(&Leadership::default(), |_, _| None).await;

@@ -1,4 +1,4 @@
-//! A stream of changes: from which server it comes, and where it goes on.
+//! Change streams: server selection and resumption.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -10,7 +10,7 @@ use ferrolite_wire::{Request, Response};
 
 use crate::scripted::{Act, Leadership, Server, failure};
 
-/// A message with so many changes of a transaction, which ends with them.
+/// Returns a message with the last `count` changes of a transaction.
 fn changes(index: u64, count: u64, more: bool) -> Act {
     let changes = Changes {
         index,
@@ -36,7 +36,7 @@ async fn client(servers: &[&Server]) -> Client {
     builder.connect().await.unwrap()
 }
 
-/// Where a server was asked to begin.
+/// Returns the start positions that were requested from a server.
 fn asked(server: &Server) -> Vec<ChangesFrom> {
     let log = server.log().into_iter();
     let asked = log.filter_map(|(_, request)| match request {
@@ -46,7 +46,8 @@ fn asked(server: &Server) -> Vec<ChangesFrom> {
     asked.collect()
 }
 
-/// When a server dies the stream goes on behind what was handed out, even if nothing was: "now" is what the first server took for it.
+/// After a server failure the stream resumes after the last returned change. If there was none, it resumes at the
+/// position that the first server resolved "now" to.
 #[tokio::test]
 async fn resumes_at_its_position() {
     let leadership = Leadership::default();
@@ -78,7 +79,7 @@ async fn resumes_at_its_position() {
     assert_eq!(begun.last(), Some(&after(9)));
 }
 
-/// What the leader does not have any more another server may have; only when none does is it an error, and the leader's words are told.
+/// Another server may retain changes that the leader has discarded. If none does, the leader's error is returned.
 #[tokio::test]
 async fn another_server_may_have_it() {
     for has_it in [true, false] {
@@ -109,7 +110,7 @@ async fn another_server_may_have_it() {
     }
 }
 
-/// Servers of an earlier release do not know the request. That is said in words.
+/// Servers of an earlier release do not support the request, and the error explains this.
 #[tokio::test]
 async fn servers_that_do_not_know_it() {
     let leadership = Leadership::default();
@@ -125,7 +126,8 @@ async fn servers_that_do_not_know_it() {
     }
 }
 
-/// A position of another history is refused for good: a server of an earlier release would accept it without a check.
+/// The rejection of a position from another history is final, because a server of an earlier release would accept it
+/// unchecked.
 #[tokio::test]
 async fn another_history_is_final() {
     let leadership = Leadership::default();

@@ -1,4 +1,4 @@
-//! Finding the leader, following it, and making again what is safe to make again, and only that.
+//! Leader discovery, failover and the retry policy.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -25,7 +25,7 @@ fn sql(request: &Request) -> &str {
     }
 }
 
-/// Answers the first request with this text so, and all others as usual.
+/// Responds with `acts` to the first request with this SQL, and normally to all others.
 fn first_time(
     text: &'static str,
     acts: Vec<Act>,
@@ -36,7 +36,7 @@ fn first_time(
     }
 }
 
-/// A client that knows one server reaches the leader it names, and learns all members from that.
+/// A client with one seed server reaches the leader that it names, and learns all members from the leader.
 #[tokio::test]
 async fn follows_the_name_of_the_leader() {
     let leadership = Leadership::default();
@@ -55,7 +55,7 @@ async fn follows_the_name_of_the_leader() {
     assert_eq!(client.leader().await.unwrap().address, b.address);
 }
 
-/// A search goes on past servers that are gone and rounds in which nobody leads.
+/// Discovery continues past dead servers and rounds without a leader.
 #[tokio::test]
 async fn waits_for_an_election() {
     let leadership = Leadership::default();
@@ -80,7 +80,7 @@ async fn waits_for_an_election() {
     Client::builder().servers(servers).connect().await.unwrap();
 }
 
-/// Without a leader the search ends with an error that says what every server answered.
+/// Without a leader, discovery fails with an error that lists each server's response.
 #[tokio::test]
 async fn gives_up_at_the_deadline() {
     let leadership = Leadership::default();
@@ -99,7 +99,7 @@ async fn gives_up_at_the_deadline() {
     ));
 }
 
-/// A server that lost its office says so before it does anything: the write goes to the new leader, once.
+/// A former leader rejects a write before executing it, so the write is sent to the new leader exactly once.
 #[tokio::test]
 async fn a_refused_write_goes_to_the_new_leader() {
     let leadership = Leadership::default();
@@ -119,7 +119,7 @@ async fn a_refused_write_goes_to_the_new_leader() {
     assert_eq!((a.sql().len(), b.sql().len()), (1, 2));
 }
 
-/// A write whose connection broke after it was sent is not sent again: whether it took effect is unknown.
+/// A write whose connection failed after sending is not retried, because its outcome is unknown.
 #[tokio::test]
 async fn a_lost_write_is_not_repeated() {
     for lost in [
@@ -139,7 +139,7 @@ async fn a_lost_write_is_not_repeated() {
     }
 }
 
-/// Whoever says that writes may be repeated has them repeated.
+/// A lost write is retried if `retry_writes` is enabled.
 #[tokio::test]
 async fn a_lost_write_is_repeated_if_allowed() {
     let leadership = Leadership::default();
@@ -149,7 +149,7 @@ async fn a_lost_write_is_repeated_if_allowed() {
     assert_eq!(a.sql().len(), 2);
 }
 
-/// A read changes nothing, so it is made again, even when it broke after its first batch.
+/// A read is retried even if it failed after its first batch.
 #[tokio::test]
 async fn a_lost_read_is_repeated() {
     for lost in [
@@ -176,7 +176,7 @@ async fn a_lost_read_is_repeated() {
     }
 }
 
-/// A stream is not begun again once its rows have been seen, and its loss is no unknown outcome.
+/// A stream is not retried once it has returned rows, and its failure is not an unknown outcome.
 #[tokio::test]
 async fn a_lost_stream_reports_an_error() {
     let leadership = Leadership::default();
@@ -196,8 +196,8 @@ async fn a_lost_stream_reports_an_error() {
     );
 }
 
-/// An idle connection that the server closed is replaced before anything is sent over it. The server closes in
-/// the same breath as it answers, so the client can know by its next call.
+/// An idle connection that the server closed is replaced before a request is sent on it. The server closes together
+/// with its response, so the client can detect that by the next call.
 #[tokio::test]
 async fn a_dead_idle_connection_is_replaced() {
     let leadership = Leadership::default();
@@ -218,7 +218,7 @@ async fn a_dead_idle_connection_is_replaced() {
     assert_eq!(a.sql().len(), 5);
 }
 
-/// The first statements of a script may have taken effect before it was refused: it is not sent again.
+/// A rejected script is not retried, because its first statements may have been applied.
 #[tokio::test]
 async fn a_refused_script_is_not_repeated() {
     let leadership = Leadership::default();
@@ -232,7 +232,7 @@ async fn a_refused_script_is_not_repeated() {
     assert_eq!(a.sql().len(), 1);
 }
 
-/// A failed statement is an error with SQLite's code, made once, on a connection that lives on.
+/// A failed statement returns SQLite's error code, is not retried, and leaves the connection usable.
 #[tokio::test]
 async fn a_failed_statement_keeps_the_connection() {
     let leadership = Leadership::default();
@@ -263,7 +263,7 @@ async fn a_script_that_was_not_begun_is_sent_again() {
     assert_eq!(a.sql().len(), 2);
 }
 
-/// A server that says nothing is given up after the answer timeout.
+/// A request to a silent server fails after the response timeout.
 #[tokio::test]
 async fn a_silent_server_is_given_up() {
     let leadership = Leadership::default();
@@ -285,7 +285,7 @@ async fn a_silent_server_is_given_up() {
     );
 }
 
-/// Nonsense and announced lengths beyond the limit end the connection, not the program.
+/// Malformed or oversized messages close the connection without a panic.
 #[tokio::test]
 async fn a_broken_server_is_an_error() {
     let huge = [0xff, 0xff, 0xff, 0xff, 7, 0, 0, 0];
@@ -304,7 +304,7 @@ async fn a_broken_server_is_an_error() {
     }
 }
 
-/// Membership changes are sent again only where the server refused them for not leading.
+/// Membership changes are retried only after a not-leader response.
 #[tokio::test]
 async fn a_lost_membership_change_is_not_repeated() {
     let leadership = Leadership::default();

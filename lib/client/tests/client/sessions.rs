@@ -1,5 +1,4 @@
-//! Streams, interrupts, transactions and dropped futures: a connection never hands out an answer that belongs to
-//! somebody else.
+//! Streams, interrupts, transactions and cancellation: a connection never returns the response to another request.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -12,7 +11,7 @@ use ferrolite_wire::{Request, Response};
 
 use crate::scripted::{Act, Leadership, MAX_REQUEST_BYTES, Server, failure, rows};
 
-/// A server that knows a few statements.
+/// A server script that supports a few statements.
 fn script(_: usize, request: &Request) -> Option<Vec<Act>> {
     let sql = match request {
         Request::ExecSql { sql, .. } | Request::QuerySql { sql, .. } => sql.as_str(),
@@ -53,7 +52,7 @@ async fn start() -> (Server, Client) {
     (server, client)
 }
 
-/// Polls a future until this text has reached the server, then drops it.
+/// Polls a future until this SQL has reached the server, then drops the future.
 async fn drop_when_running<T>(server: &Server, text: &str, future: impl Future<Output = T>) {
     let mut future = Box::pin(future);
     while !server.sql().iter().any(|(_, sql)| sql == text) {
@@ -67,7 +66,7 @@ async fn drop_when_running<T>(server: &Server, text: &str, future: impl Future<O
     }
 }
 
-/// Rows come batch by batch; a failure after rows is an error after those rows.
+/// Rows arrive in batches, and a failure is reported after the rows that preceded it.
 #[tokio::test]
 async fn a_stream_fails_after_its_rows() {
     let (server, client) = start().await;
@@ -90,7 +89,7 @@ async fn a_stream_fails_after_its_rows() {
     assert_eq!(server.sql().len(), 2);
 }
 
-/// A dropped stream interrupts its query; the connection goes on with the right answers.
+/// Dropping a stream interrupts its query, and later requests on the connection get the correct responses.
 #[tokio::test]
 async fn a_dropped_stream_is_interrupted() {
     let (server, client) = start().await;
@@ -105,7 +104,7 @@ async fn a_dropped_stream_is_interrupted() {
     );
 }
 
-/// An explicit interrupt returns once the server has let go.
+/// An explicit interrupt returns once the server has stopped the query.
 #[tokio::test]
 async fn an_interrupt_ends_a_stream() {
     let (server, client) = start().await;
@@ -118,8 +117,8 @@ async fn an_interrupt_ends_a_stream() {
     );
 }
 
-/// The future of a statement may be dropped before any answer came: the statement is interrupted, and the next
-/// answer belongs to the next question.
+/// Dropping a statement's future before any response interrupts the statement, and the next request gets its own
+/// response.
 #[tokio::test]
 async fn a_dropped_call_is_interrupted() {
     let (server, client) = start().await;
@@ -145,7 +144,7 @@ async fn a_dropped_call_is_interrupted() {
     );
 }
 
-/// A statement of a transaction that nobody waits for stops at once, not with the next statement.
+/// A cancelled statement in a transaction is interrupted immediately, not at the next statement.
 #[tokio::test]
 async fn a_dropped_call_stops_at_once() {
     let (server, client) = start().await;
@@ -173,7 +172,7 @@ async fn next_may_be_dropped() {
     let (_server, client) = start().await;
     let mut stream = client.query_stream("SELECT forever", ()).await.unwrap();
     for n in 0..300i64 {
-        // Mostly too short for a batch to arrive.
+        // One poll is usually too short for a batch to arrive.
         let mut next = Box::pin(stream.next());
         let polled = next.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         drop(next);
@@ -239,8 +238,8 @@ async fn a_dropped_stream_keeps_its_transaction() {
     assert_eq!(server.sql().last().unwrap(), &(0, "COMMIT".to_owned()));
 }
 
-/// A transaction whose connection is lost took no effect, whatever was sent of it: it may be run again. Its
-/// server rolls it back, so nothing more is sent.
+/// A transaction whose connection is lost was not applied and can be retried. The server rolls it back, so the client
+/// sends nothing more.
 #[tokio::test]
 async fn a_lost_transaction_may_be_run_again() {
     let (server, client) = start().await;
@@ -258,7 +257,7 @@ async fn a_lost_transaction_may_be_run_again() {
     assert_eq!(server.sql().len(), 2);
 }
 
-/// Only a commit that was sent and never answered leaves the outcome open.
+/// Only a commit that was sent and received no response has an unknown outcome.
 #[tokio::test]
 async fn a_lost_commit_is_unknown() {
     let close_on_commit = |_: usize, request: &Request| {
@@ -276,7 +275,7 @@ async fn a_lost_commit_is_unknown() {
     assert!(error.is_outcome_unknown(), "{error}");
 }
 
-/// A session keeps its connection for whatever SQLite ties to one, and says when it is gone.
+/// A session keeps one connection, and reports when it is closed.
 #[tokio::test]
 async fn a_session_is_one_connection() {
     let (server, client) = start().await;
@@ -299,7 +298,7 @@ async fn a_session_is_one_connection() {
     assert!(session.is_closed());
 }
 
-/// A statement is prepared once per connection; when too many are kept, the one unused for longest goes.
+/// A statement is prepared once per connection. A full cache evicts the least recently used statement.
 #[tokio::test]
 async fn statements_stay_prepared() {
     let (server, client) = start().await;
@@ -338,7 +337,7 @@ async fn statements_stay_prepared() {
     ));
 }
 
-/// Calls beyond the maximum of connections wait for one to come free.
+/// Calls beyond the connection limit wait for a free connection.
 #[tokio::test]
 async fn calls_share_the_connections() {
     let server = Server::start(&Leadership::default(), script).await;
@@ -357,7 +356,7 @@ async fn calls_share_the_connections() {
     assert_eq!(server.sql().last().unwrap(), &(0, "SELECT 42".to_owned()));
 }
 
-/// An import sends whole pages in order and reports how far it is; a source that ends early commits nothing.
+/// An import sends whole pages in order and reports progress. A truncated source commits nothing.
 #[tokio::test]
 async fn an_import_sends_all_pages() {
     let (server, client) = start().await;
@@ -409,7 +408,7 @@ async fn an_import_sends_all_pages() {
     ));
 }
 
-/// An export hands out pages in order, and notices if the server leaves some out.
+/// An export returns pages in order and detects missing pages.
 #[tokio::test]
 async fn an_export_is_complete_or_an_error() {
     let pages = |first_page: u64, count: usize, more: bool| {
@@ -474,7 +473,7 @@ fn everything_is_send() {
     let _ = check;
 }
 
-/// Protects: who sends more than a server takes at once learns that, and not that the connection broke.
+/// An oversized request fails with the server's reason, not with a connection error.
 #[tokio::test]
 async fn a_request_that_is_too_large_is_refused_with_a_reason() {
     let (_server, client) = start().await;
@@ -487,8 +486,7 @@ async fn a_request_that_is_too_large_is_refused_with_a_reason() {
     );
 }
 
-/// Protects: who reaches a cluster through a tunnel, or by the ports that a container's host forwards: the leader is known to the others
-/// by an address that leads nowhere from here.
+/// The leader is found through a tunnel or forwarded ports, where its cluster address is unreachable.
 #[tokio::test]
 async fn a_leader_behind_a_tunnel_is_found() {
     let inside = "127.0.0.1:1";

@@ -1,4 +1,4 @@
-//! Reads that may be stale: which server they go to, when another one is asked, and what is never sent.
+//! Stale reads: server selection, failover, and the rejection of writes.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -18,7 +18,7 @@ fn builder(servers: &[&Server]) -> Builder {
         .retry_deadline(Duration::from_secs(20))
 }
 
-/// Answers each query with the server's own number, and everything else as usual.
+/// Responds to each query with the server's number, and normally to everything else.
 fn numbered(number: i64) -> impl Fn(usize, &Request) -> Option<Vec<Act>> + Send + Sync {
     move |_, request| {
         let is_query = matches!(request, Request::QuerySql { .. });
@@ -26,7 +26,7 @@ fn numbered(number: i64) -> impl Fn(usize, &Request) -> Option<Vec<Act>> + Send 
     }
 }
 
-/// Answers OPEN, or each query, with a failure.
+/// Responds to OPEN, or to each query, with a failure.
 fn failing(
     at_open: bool,
     answer: Response,
@@ -45,7 +45,7 @@ fn too_stale() -> Response {
     failure(ErrorCode::BUSY_TOO_STALE, "too stale")
 }
 
-/// Reads go to a server that does not lead, and all to the same one; it is told how stale they may be.
+/// All reads go to the same follower, which receives the staleness bound.
 #[tokio::test]
 async fn reads_away_from_the_leader() {
     let leadership = Leadership::default();
@@ -72,7 +72,7 @@ async fn reads_away_from_the_leader() {
     assert!(opened.eq(vec![("app".to_owned(), "stale:500".to_owned()); 12]));
 }
 
-/// Without any leader there is somebody to read from, and with nobody else the leader is.
+/// Reads work without a leader, and use the leader if it is the only server.
 #[tokio::test]
 async fn reads_from_any_available_server() {
     let leadership = Leadership::default();
@@ -95,7 +95,7 @@ async fn reads_from_any_available_server() {
     );
 }
 
-/// A server that cannot answer is left for another, once; when none can, the reason is told.
+/// Each server that cannot serve a read is tried once. If none can, the reason is returned.
 #[tokio::test]
 async fn asks_another_server() {
     for (at_open, answer) in [
@@ -140,7 +140,7 @@ async fn asks_another_server() {
     }
 }
 
-/// A server that vanishes is replaced by another, also in the middle of a result that nobody has seen.
+/// A failed server is replaced by another, even in the middle of a result that the caller has not received yet.
 #[tokio::test]
 async fn survives_its_server() {
     let leadership = Leadership::default();
@@ -159,7 +159,7 @@ async fn survives_its_server() {
     assert_eq!(stale.query::<i64>("SELECT", ()).await.unwrap(), [0]);
 }
 
-/// Only reads are sent, and what a server takes for more than that is an error, not a reason to ask elsewhere.
+/// Only reads are sent. If a server classifies a statement as a write, that is an error and is not retried elsewhere.
 #[tokio::test]
 async fn only_reads() {
     let leadership = Leadership::default();

@@ -1,4 +1,4 @@
-//! The exported functions that look after the directory of a node that does not run.
+//! The exported functions that inspect or recover the directory of a stopped node.
 
 use std::ffi::c_int;
 use std::mem::MaybeUninit;
@@ -29,7 +29,7 @@ pub(crate) fn node_recover_ext(
         let members = infos.items(count).iter();
         members
             .map(|info| {
-                // Nothing was added to the structure yet, so nothing else can be meant.
+                // The structure has never been extended, so only one size is valid.
                 if info.size != size_of::<NodeInfoExt>() as u64 {
                     return Err(Error::misuse(format!(
                         "a member's `size` is {}; it has to be sizeof(dqlite_node_info_ext), {}",
@@ -85,7 +85,7 @@ fn last_entry(identity: &Identity) -> Result<(u64, u64), Error> {
     if last != (0, 0) {
         return Ok(last);
     }
-    // What a node of dqlite has left is this one's when it starts.
+    // Fall back to dqlite's files, which the node migrates when it starts.
     let old = Directory::open(identity.directory());
     let old = old.map_err(|error| Error::failed(error.to_string()))?;
     let last = old.and_then(|old| old.last_entry());

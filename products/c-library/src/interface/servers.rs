@@ -11,7 +11,7 @@ use crate::server::{Server, ServerConfig};
 
 static SERVERS: Handles<Server> = Handles::new();
 
-/// Has `work` done with a server. C has no way to ask why it failed, so the log says it.
+/// Runs `work` on a server. Errors are logged, because the C interface cannot return a server's error message.
 fn with(server: *mut Opaque, work: impl FnOnce(&Server) -> Result<(), Error>) -> c_int {
     let Some(server) = SERVERS.get(server) else {
         return error::MISUSE;

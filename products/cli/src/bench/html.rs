@@ -1,4 +1,5 @@
-//! The results as one HTML file with plots: no script, nothing loaded from elsewhere, and XML at the same time.
+//! The HTML report: one self-contained file with plots. It has no scripts or external resources and is also well-formed
+//! XML.
 
 use jiff::Timestamp;
 
@@ -29,7 +30,7 @@ polyline{fill:none;stroke-width:2;stroke-linejoin:round}
 .bad{color:var(--s1);font-weight:600}
 ";
 
-/// The whole page.
+/// Renders the whole page.
 pub fn page(setting: &RunSettings, outcomes: &[Outcome], interrupted: bool) -> String {
     let mut page = String::from(
         "<!DOCTYPE html>\n<html lang=\"en\" xmlns=\"http://www.w3.org/1999/xhtml\">\n<head>\n",
@@ -73,12 +74,12 @@ pub fn page(setting: &RunSettings, outcomes: &[Outcome], interrupted: bool) -> S
     page
 }
 
-/// Appends a part.
+/// Appends formatted text to the page.
 fn add(page: &mut String, part: std::fmt::Arguments<'_>) {
     page.push_str(&std::fmt::format(part));
 }
 
-/// Text as text, whatever it holds. Control characters, which XML has not, become question marks.
+/// Escapes text for HTML. Control characters, which XML forbids, become question marks.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
@@ -266,7 +267,7 @@ fn figure(
     );
 }
 
-/// A moment as `2026-01-31 12:34:56 UTC`.
+/// Formats a Unix time as `2026-01-31 12:34:56 UTC`.
 fn utc(unix_s: u64) -> String {
     let seconds = i64::try_from(unix_s).unwrap_or(i64::MAX);
     let time = Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX);
@@ -279,7 +280,7 @@ mod tests {
     use super::super::report::tests::example;
     use super::*;
 
-    /// Protects: a page that every reader takes: all elements closed, all text escaped, all plots there.
+    /// The page is well-formed: all elements are closed, all text is escaped, and all plots are present.
     #[test]
     fn the_page_is_well_formed() {
         let (mut setting, outcomes) = example();
@@ -303,7 +304,7 @@ mod tests {
             .descendants()
             .filter(|node| node.has_tag_name(svg))
             .collect();
-        // Insert: two numbers of clients in both plots; mixed: two operations in one plot, their sum in the other.
+        // Insert: two client counts in both plots. Mixed: two operations in one plot and their sum in the other.
         assert_eq!(lines.len(), 4 + 3);
         for line in lines {
             let points = line.attribute("points").unwrap();
@@ -316,7 +317,7 @@ mod tests {
         }
     }
 
-    /// Protects: the calendar, around leap days.
+    /// Dates are correct around leap days.
     #[test]
     fn dates_are_right() {
         for (unix_s, expected) in [

@@ -1,4 +1,4 @@
-//! The progress line: on standard error, and only where a person watches.
+//! The live progress line, shown on standard error if that is a terminal.
 
 use std::time::Duration;
 
@@ -7,28 +7,28 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use super::measure::Snapshot;
 use super::report::{latency, rate};
 
-/// A line that is written over and over.
+/// A status line that is updated in place.
 #[derive(Debug)]
 pub struct Line(ProgressBar);
 
 impl Line {
-    /// An empty line. Where standard error is no terminal it stays so.
+    /// Creates an empty line. Nothing is drawn unless standard error is a terminal.
     pub fn new() -> Self {
         let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
-        // A template that does not parse leaves the default style, which serves too.
+        // If the template is invalid, the default style is used.
         if let Ok(style) = ProgressStyle::with_template("{spinner} {wide_msg}") {
             bar.set_style(style);
         }
         Self(bar)
     }
 
-    /// Puts this in its place.
+    /// Replaces the text.
     pub fn show(&self, text: &str) {
         self.0.set_message(text.to_owned());
         self.0.tick();
     }
 
-    /// Puts this in its place for good.
+    /// Replaces the text and leaves it on the screen.
     pub fn keep(&self, text: &str) {
         if let Ok(style) = ProgressStyle::with_template("  {wide_msg}") {
             self.0.set_style(style);
@@ -45,7 +45,7 @@ impl Drop for Line {
     }
 }
 
-/// What a phase has come to, in one line. It lasts for `whole`, or has ended.
+/// Summarizes a phase in one line. `whole` is the planned duration, or `None` if the phase has ended.
 pub fn describe(
     name: &str,
     elapsed: Duration,

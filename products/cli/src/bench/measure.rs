@@ -1,7 +1,7 @@
-//! What is counted while a phase runs, and what it comes to.
+//! Measurements of a benchmark phase.
 //!
-//! Latencies go into an HDR histogram: fixed memory, three significant digits, percentiles that are exact to that.
-//! Completed operations are also counted by intervals of time, for the plot of throughput.
+//! Latencies are recorded in an HDR histogram, which uses fixed memory and gives percentiles to three significant
+//! digits. Completed operations are also counted per time interval for the throughput plot.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,35 +12,35 @@ use hdrhistogram::Histogram;
 use super::phase::{Operation, Phase};
 use crate::error::{Error, Result};
 
-/// The longest latency that is told apart, in nanoseconds: an hour.
+/// The highest trackable latency in nanoseconds: one hour.
 const MAX_LATENCY_NS: u64 = 3_600_000_000_000;
 /// Significant decimal digits of a latency.
 const DIGITS: u8 = 3;
-/// Into how many intervals a phase is cut, at most.
+/// The maximum number of intervals in a phase of the planned length.
 const INTERVALS: u32 = 60;
-/// How many are shown, of a phase that took longer than it should.
+/// The maximum number of intervals shown for a phase that overran.
 const MAX_INTERVALS: usize = 10_000;
-/// The shortest such interval.
+/// The minimum length of an interval.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What the operations of one kind have come to.
+/// The statistics of one kind of operation.
 #[derive(Debug, Clone)]
 pub struct Tally {
-    /// The kind.
+    /// The kind of operation.
     pub operation: Operation,
-    /// How long they took, in nanoseconds; unfinished ones with the time they had waited.
+    /// Latencies in nanoseconds. Unfinished operations count with the time that they had waited.
     latencies: Histogram<u64>,
-    /// Those that succeeded.
+    /// The number of successful operations.
     pub completed: u64,
-    /// The rows that those read or wrote.
+    /// The number of rows that successful operations read or wrote.
     pub rows: u64,
-    /// Attempts that were refused in passing, and made again.
+    /// The number of attempts that were retried after a transient error.
     pub retries: u64,
-    /// Those that failed for good, or whose outcome is unknown.
+    /// The number of operations that failed permanently or have an unknown outcome.
     pub errors: u64,
-    /// Those that had no answer when the phase ended.
+    /// The number of operations that were still pending when the phase ended.
     pub unfinished: u64,
-    /// How many completed in each interval of time.
+    /// The number of completed operations in each interval.
     pub timeline: Vec<u64>,
 }
 
@@ -65,7 +65,7 @@ impl Tally {
         self.latencies.saturating_record(ns);
     }
 
-    /// The latency that this part (0 to 1) of the operations stayed below, in milliseconds; 0 without any.
+    /// Returns the latency at this quantile (0 to 1) in milliseconds, or 0 if there are no samples.
     pub fn quantile_ms(&self, quantile: f64) -> f64 {
         milliseconds(self.latencies.value_at_quantile(quantile))
     }
@@ -85,7 +85,7 @@ impl Tally {
         self.latencies.mean() / 1e6
     }
 
-    /// How many latencies there are.
+    /// Returns the number of latency samples.
     pub fn measured(&self) -> u64 {
         self.latencies.len()
     }
@@ -98,8 +98,8 @@ impl Tally {
                 step.quantile_iterated_to(),
                 milliseconds(step.value_iterated_to()),
             );
-            // The last step is 1, which a logarithmic axis does not have: it is shown where one operation of so many
-            // would stand.
+            // The logarithmic axis cannot show quantile 1, so the last step is placed according to the number of
+            // samples.
             let last = 1.0 - 0.5 / self.measured().max(1) as f64;
             points.push((point.0.min(last), point.1));
             if point.0 >= last {
@@ -117,14 +117,14 @@ fn milliseconds(nanoseconds: u64) -> f64 {
 /// Why an attempt failed.
 #[derive(Debug)]
 pub enum Failure {
-    /// The cluster, or the way there.
+    /// A cluster or network error.
     Client(ClientError),
-    /// The answer came, and is wrong.
+    /// The response was incorrect.
     Answer(String),
 }
 
 impl Failure {
-    /// Whether the same operation may be tried again.
+    /// Whether the operation can be retried.
     pub fn is_retryable(&self) -> bool {
         matches!(self, Self::Client(error) if error.is_retryable())
     }
@@ -145,18 +145,18 @@ impl fmt::Display for Failure {
     }
 }
 
-/// What a phase has come to so far. All clients of the phase share it.
+/// The running statistics of a phase, shared by all its clients.
 #[derive(Debug)]
 pub struct Recorder {
     interval: Duration,
     tallies: Vec<Tally>,
-    /// The last failure, of those that were tried again too.
+    /// The last failure, including retried ones.
     last_failure: Option<Failure>,
-    /// The first failures that were not tried again, in words.
+    /// The first distinct messages of failures that were not retried.
     messages: Vec<String>,
 }
 
-/// How many different messages are kept.
+/// The maximum number of distinct messages to keep.
 const MAX_MESSAGES: usize = 5;
 
 impl Recorder {
@@ -177,7 +177,7 @@ impl Recorder {
             .find(|tally| tally.operation == operation)
     }
 
-    /// An operation succeeded, `at` this time since the phase began.
+    /// Records a successful operation. `at` is the time since the start of the phase.
     pub fn completed(&mut self, operation: Operation, latency: Duration, rows: u64, at: Duration) {
         let interval = self.interval.as_nanos().max(1);
         let index = usize::try_from(at.as_nanos() / interval).unwrap_or(usize::MAX);
@@ -195,7 +195,7 @@ impl Recorder {
         }
     }
 
-    /// An attempt failed, and will be made again.
+    /// Records a failed attempt that will be retried.
     pub fn retried(&mut self, operation: Operation, why: Failure) {
         self.last_failure = Some(why);
         if let Some(tally) = self.tally(operation) {
@@ -203,7 +203,7 @@ impl Recorder {
         }
     }
 
-    /// An operation failed.
+    /// Records a failed operation.
     pub fn failed(&mut self, operation: Operation, why: Failure) {
         let message = why.to_string();
         if self.messages.len() < MAX_MESSAGES && !self.messages.contains(&message) {
@@ -215,7 +215,7 @@ impl Recorder {
         }
     }
 
-    /// The phase ended while an operation waited.
+    /// Records an operation that was still pending when the phase ended.
     pub fn unfinished(&mut self, operation: Operation, waited: Duration) {
         if let Some(tally) = self.tally(operation) {
             tally.latency(waited);
@@ -223,7 +223,7 @@ impl Recorder {
         }
     }
 
-    /// What there is so far, of all kinds together.
+    /// Returns the current totals over all kinds of operations.
     pub fn snapshot(&self) -> Snapshot {
         let sum = |of: fn(&Tally) -> u64| self.tallies.iter().map(of).sum();
         let slowest = |quantile| {
@@ -239,7 +239,7 @@ impl Recorder {
         }
     }
 
-    /// Closes the account.
+    /// Ends the recording and returns the results.
     pub fn finish(&mut self, phase: Phase, clients: u64, elapsed: Duration) -> Outcome {
         Outcome {
             phase,
@@ -254,49 +254,49 @@ impl Recorder {
     }
 }
 
-/// A phase at a glance, all kinds of operations together.
+/// The current totals of a phase, over all kinds of operations.
 #[derive(Debug, Clone, Copy)]
 pub struct Snapshot {
     /// Operations that succeeded.
     pub completed: u64,
-    /// Attempts that were made again.
+    /// Attempts that were retried.
     pub retries: u64,
     /// Operations that failed.
     pub errors: u64,
     /// The median latency of the slowest kind, in milliseconds.
     pub p50_ms: f64,
-    /// Its 99th percentile.
+    /// The 99th percentile latency of the slowest kind, in milliseconds.
     pub p99_ms: f64,
 }
 
-/// What a phase came to with one number of clients.
+/// The results of one phase with one client count.
 #[derive(Debug)]
 pub struct Outcome {
     /// The phase.
     pub phase: Phase,
     /// The number of clients.
     pub clients: u64,
-    /// From the start of the first operation to the end of the last one.
+    /// The time from the start of the first operation to the end of the last.
     pub elapsed: Duration,
     /// The length of one interval of the timelines.
     pub interval: Duration,
-    /// One for each of the phase's operations.
+    /// The statistics of each kind of operation in the phase.
     pub tallies: Vec<Tally>,
-    /// What went wrong last, if anything did.
+    /// The last failure, if any.
     last_failure: Option<Failure>,
-    /// The errors, in words: the first different ones.
+    /// The first distinct error messages.
     pub messages: Vec<String>,
-    /// Whether Ctrl-C cut it short.
+    /// Whether Ctrl-C ended the phase early.
     pub interrupted: bool,
 }
 
 impl Outcome {
-    /// So many a second, over the whole phase.
+    /// Converts a count to a rate per second over the whole phase.
     pub fn per_second(&self, count: u64) -> f64 {
         count as f64 / self.elapsed.as_secs_f64().max(1e-9)
     }
 
-    /// Operations a second in each whole interval of the phase, all kinds together.
+    /// Returns the operations per second in each complete interval, over all kinds of operations.
     pub fn throughput(&self) -> Vec<f64> {
         let whole = self.elapsed.as_nanos() / self.interval.as_nanos().max(1);
         let whole = usize::try_from(whole)
@@ -312,7 +312,7 @@ impl Outcome {
         (0..whole).map(at).collect()
     }
 
-    /// An error if no operation succeeded, and something went wrong.
+    /// Returns an error if no operation succeeded, unless the phase was interrupted before any failure.
     pub fn check_success(&mut self) -> Result<()> {
         if self.tallies.iter().any(|tally| tally.completed > 0) {
             return Ok(());
@@ -345,7 +345,7 @@ mod tests {
         (found - expected).abs() <= expected * 0.001
     }
 
-    /// Protects: percentiles, on a distribution for which they are known.
+    /// Percentiles are correct for a known distribution.
     #[test]
     fn percentiles_are_right_to_three_digits() {
         let mut recorder = Recorder::new(Phase::Read, SECOND).unwrap();
@@ -369,7 +369,7 @@ mod tests {
         assert!(near(distribution.last().unwrap().1, 1000.0));
     }
 
-    /// Protects: one short operation and one of sub-microseconds are told apart, and an endless one is kept.
+    /// Sub-microsecond latencies are resolved, and very long ones are clamped instead of dropped.
     #[test]
     fn extreme_latencies_are_kept() {
         let mut recorder = Recorder::new(Phase::Insert, SECOND).unwrap();
@@ -381,7 +381,7 @@ mod tests {
         assert!(near(outcome.tallies[0].max_ms(), 3_600_000.0));
     }
 
-    /// Protects: what waits when the phase ends shows in the percentiles, and not in the throughput.
+    /// Unfinished operations count in the percentiles but not in the throughput.
     #[test]
     fn unfinished_operations_are_not_forgotten() {
         let mut recorder = Recorder::new(Phase::Insert, SECOND).unwrap();
@@ -399,7 +399,7 @@ mod tests {
         assert!(near(outcome.per_second(tally.completed), 1.0));
     }
 
-    /// Protects: the plot over time: intervals without an operation are there, a partial last one is not.
+    /// The timeline includes empty intervals and omits a partial last interval.
     #[test]
     fn the_timeline_has_every_whole_interval() {
         let mut recorder = Recorder::new(Phase::Mixed, 6 * SECOND).unwrap();
@@ -417,7 +417,7 @@ mod tests {
         assert_eq!(outcome.throughput(), [20.0, 0.0, 10.0, 0.0, 0.0]);
     }
 
-    /// Protects: a run in which everything fails does not look like a success.
+    /// A run in which every operation fails is reported as an error.
     #[test]
     fn a_phase_without_success_is_an_error() {
         let mut recorder = Recorder::new(Phase::Insert, SECOND).unwrap();

@@ -1,30 +1,27 @@
-//! `ferrolite bench`: how fast a cluster is, as a program that uses it sees it.
+//! `ferrolite bench`: a load generator that measures a cluster's throughput and latency from the client side.
 //!
-//! The bench is a client like any other. It speaks the client protocol and nothing beyond it, so that the same run
-//! drives a Ferrolite and a dqlite cluster and the two can be compared. It knows six phases ([`Phase`]), each run
-//! with each number of clients for a fixed time:
+//! It uses only the client protocol, so the same run can drive and compare Ferrolite and dqlite clusters. Each
+//! [`Phase`] runs for a fixed time with each client count:
 //!
 //! ```text
 //! phase × clients ──► clients: connection, closed loop ──► Recorder ──► Outcome ──► table, JSON, HTML
 //! (tables, setup)     (worker)                             (measure)               (report, html, plot)
 //! ```
 //!
-//! # What is measured
-//! Each client has a connection of its own and runs a *closed loop*: it begins an operation when the one before it has
-//! ended. The latency of an operation is the time from its first attempt to its success, with everything that a
-//! program would have to wait for in between: what the server refused as busy, the pauses before it was tried again, a
-//! search for a new leader. An operation that still waits when the phase ends is counted as unfinished, and enters
-//! the latencies with the time it has waited, which is a lower bound.
+//! # Method
+//! Each client has its own connection and runs a *closed loop*: it starts an operation when the previous one has ended.
+//! The latency of an operation runs from its first attempt to its success, including busy errors, backoff and leader
+//! discovery. An operation that is still pending when the phase ends counts as unfinished, and its waiting time is
+//! recorded as a lower bound of its latency.
 //!
-//! A closed loop sends less while the server is slow. So it cannot show how long requests would queue that arrive
-//! at their own pace whatever the server does: such latencies, under a load that the server only just bears, are worse
-//! (the *coordinated omission* of closed loops). The latencies here are those of so many clients that wait for
-//! their answers.
+//! A closed loop sends fewer requests while the server is slow, so it does not show the queueing delay of requests that
+//! arrive at a fixed rate (*coordinated omission*). Near saturation, such requests see higher latencies than those
+//! reported here, which apply to a fixed number of clients that wait for their responses.
 //!
-//! # What is promised
-//! The bench writes to tables of its own, under names that no other run has, and drops them however the run ends:
-//! also after Ctrl-C, which ends the measuring and reports what there is. The same seed makes the same keys and values in
-//! the same order for each client.
+//! # Guarantees
+//! The benchmark writes only to its own uniquely named tables and drops them at the end. This includes Ctrl-C, which
+//! stops the measurement and reports the results so far. The same seed generates the same keys and values in the same
+//! order for each client.
 
 mod html;
 mod live;
@@ -49,7 +46,7 @@ use crate::servers::Servers;
 use measure::Outcome;
 use tables::Tables;
 
-/// The most clients of one phase: each is a connection, and a task.
+/// The maximum number of clients in a phase. Each uses one connection and one task.
 const MAX_CLIENTS: u64 = 1024;
 
 /// The arguments of `ferrolite bench`.
@@ -138,7 +135,7 @@ pub struct BenchArgs {
     pub html: Option<PathBuf>,
 }
 
-/// How the results are written.
+/// The output format of the results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum BenchFormat {
     /// A table, for people
@@ -149,10 +146,10 @@ pub enum BenchFormat {
     Json,
 }
 
-/// What a report says of the run as a whole.
+/// The settings of a run, as shown in its report.
 #[derive(Debug, Clone)]
 struct RunSettings {
-    /// When it began, in seconds since 1970.
+    /// The start time, in seconds since the Unix epoch.
     begun_unix_s: u64,
     servers: Vec<String>,
     leader: String,
@@ -167,8 +164,8 @@ struct RunSettings {
 /// Runs `ferrolite bench`.
 ///
 /// # Errors
-/// When the cluster cannot be reached, a table cannot be made or dropped, no operation of a phase succeeds, or the
-/// report cannot be written; [`Error::Interrupted`] after Ctrl-C. Whatever was measured is reported before.
+/// Fails if the cluster is unreachable, a table cannot be created or dropped, no operation of a phase succeeds, or the
+/// report cannot be written. Returns [`Error::Interrupted`] after Ctrl-C. Results measured so far are reported first.
 pub async fn run(args: BenchArgs) -> Result<()> {
     let mut interrupts = Interrupts::listen();
     check_html(&args)?;
@@ -178,7 +175,7 @@ pub async fn run(args: BenchArgs) -> Result<()> {
     tables.warn_of_others().await;
     let mut outcomes = Vec::new();
     let measured = measure_all(&args, &setting, &mut tables, &mut interrupts, &mut outcomes).await;
-    // A Ctrl-C from now on means that even dropping the tables takes too long.
+    // Only a new Ctrl-C aborts the cleanup.
     interrupts.forget();
     let dropped = tables.drop_all(&mut interrupts).await;
     let interrupted = measured.as_ref().is_err_and(Error::is_interrupted);
@@ -194,7 +191,7 @@ pub async fn run(args: BenchArgs) -> Result<()> {
     outcomes.iter_mut().try_for_each(Outcome::check_success)
 }
 
-/// Runs each phase with each number of clients.
+/// Runs each phase with each client count.
 async fn measure_all(
     args: &BenchArgs,
     setting: &RunSettings,
@@ -248,12 +245,12 @@ async fn setting(args: &BenchArgs, client: &Client) -> Result<RunSettings> {
     })
 }
 
-/// Notices before the run that its report could not be written after it.
+/// Checks before the run that the HTML report can be written.
 fn check_html(args: &BenchArgs) -> Result<()> {
     let Some(path) = &args.html else {
         return Ok(());
     };
-    // A report that is there stays whole until there is another.
+    // Do not truncate an existing report before there is a new one.
     let existed = path.exists();
     let opened = std::fs::OpenOptions::new()
         .append(true)
@@ -286,7 +283,7 @@ mod tests {
         bench: BenchArgs,
     }
 
-    /// Protects: the command line, and the refusal of what would measure nothing.
+    /// The command line is parsed, and settings that would measure nothing are rejected.
     #[test]
     fn the_command_line_is_checked() {
         let parse = |words: &[&str]| Line::try_parse_from([&["bench"], words].concat());

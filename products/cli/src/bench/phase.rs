@@ -1,17 +1,17 @@
-//! The phases, and the operations they are made of.
+//! Benchmark phases and their operations.
 
 use clap::ValueEnum;
 
-/// How many rows a transaction of the phases `transaction` and `load` inserts.
+/// The number of rows per transaction in the `transaction` and `load` phases.
 pub const TRANSACTION_ROWS: u64 = 1000;
-/// How many rows one INSERT of the phase `load` has. Two parameters each: a request of dqlite's has room for 255.
+/// The number of rows per INSERT in the `load` phase. Each row has two parameters, and a dqlite request allows 255.
 pub const STATEMENT_ROWS: u64 = 100;
-/// How many rows a range scan reads.
+/// The number of rows in a range scan.
 pub const SCAN_ROWS: u64 = 100;
-/// Of how many operations of the phase `mixed` one is an update.
+/// One in this many operations of the `mixed` phase is an update.
 pub const MIXED_PERIOD: u64 = 5;
 
-/// What is measured.
+/// A benchmark workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Phase {
     /// Single-row inserts, each committed by itself
@@ -30,7 +30,7 @@ pub enum Phase {
     Load,
 }
 
-/// What a client does over and over within a phase.
+/// An operation that a client repeats during a phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
     /// Inserts a row.
@@ -63,7 +63,7 @@ impl Phase {
         }
     }
 
-    /// What the phase is, for people.
+    /// Returns the title used in the HTML report.
     pub fn title(self) -> &'static str {
         match self {
             Self::Insert => "Single-row inserts",
@@ -76,7 +76,7 @@ impl Phase {
         }
     }
 
-    /// The operations that it is made of.
+    /// Returns the operations of the phase.
     pub fn operations(self) -> &'static [Operation] {
         match self {
             Self::Insert => &[Operation::Insert],
@@ -89,12 +89,12 @@ impl Phase {
         }
     }
 
-    /// Whether it needs a table full of rows.
+    /// Whether the phase needs a populated table.
     pub fn reads_rows(self) -> bool {
         matches!(self, Self::Mixed | Self::Read | Self::Query | Self::Scan)
     }
 
-    /// The name of an operation in reports: the phase's own, unless it has several.
+    /// Returns an operation's label in reports: the phase name, plus the operation name if the phase has several.
     pub fn label(self, operation: Operation) -> String {
         match self.operations() {
             [_] => self.name().to_owned(),
@@ -122,7 +122,7 @@ impl Operation {
 mod tests {
     use super::*;
 
-    /// Protects: the names that scripts read are those that are typed.
+    /// The names in reports match those on the command line.
     #[test]
     fn names_are_those_of_the_command_line() {
         for phase in Phase::value_variants() {

@@ -1,8 +1,8 @@
 //! Line plots as SVG.
 //!
-//! Drawn by hand rather than by a plotting crate: two kinds of plots need few marks, an axis of percentiles that
-//! none of them has, and colours that follow the reader's light or dark theme, for which the SVG has to be part of
-//! the page and styled by it. The colours are classes, `s0` to `s5`; the page says what they look like.
+//! No plotting crate is used: the two kinds of plots are simple, they need a percentile axis that those crates lack,
+//! and the SVG must be styled by the page to follow its light or dark theme. The colours are the CSS classes `s0` to
+//! `s5`, which the page defines.
 
 use super::report::rate;
 
@@ -12,15 +12,15 @@ const LEFT: f64 = 74.0;
 const RIGHT: f64 = 26.0;
 const TOP: f64 = 10.0;
 const BOTTOM: f64 = 44.0;
-/// How many colours there are.
+/// The number of series colours.
 pub const COLOURS: usize = 6;
-/// Up to which quantile an axis of percentiles reaches at most: eight nines.
+/// The highest quantile on a percentile axis: eight nines.
 const MAX_NINES: f64 = 8.0;
 
-/// What an axis shows, and how.
+/// The scale of an axis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scale {
-    /// From 0 on.
+    /// Linear, starting at 0.
     Linear,
     /// Latencies in milliseconds, over several powers of ten.
     Logarithmic,
@@ -28,12 +28,12 @@ pub enum Scale {
     Percentiles,
 }
 
-/// A line with a name.
+/// A named data series.
 #[derive(Debug, Clone)]
 pub struct Series {
     /// The name.
     pub name: String,
-    /// Its points; those that the scales do not have are left out.
+    /// The points. Those that the scales cannot represent are omitted.
     pub points: Vec<(f64, f64)>,
 }
 
@@ -48,7 +48,7 @@ struct Axis {
 }
 
 impl Scale {
-    /// Where a value stands on an axis, before its range is known; nothing for what the axis does not have.
+    /// Applies the scale to a value. Returns `None` if the scale cannot represent it.
     fn apply(self, value: f64) -> Option<f64> {
         let scaled = match self {
             Self::Linear => value,
@@ -58,7 +58,7 @@ impl Scale {
         scaled.is_finite().then_some(scaled)
     }
 
-    /// The axis that has room for these values.
+    /// Returns an axis that covers these values.
     fn axis(self, values: impl Iterator<Item = f64>) -> Axis {
         let (mut low, mut high) = (f64::INFINITY, f64::NEG_INFINITY);
         for value in values.filter_map(|value| self.apply(value)) {
@@ -112,7 +112,7 @@ fn logarithmic(low: f64, high: f64) -> Axis {
     let mut decade = first;
     while decade <= last {
         ticks.push((decade, milliseconds(10f64.powf(decade))));
-        // With few powers of ten there is room for what lies between them.
+        // Add intermediate ticks if the axis spans few decades.
         if last - first <= 3.0 && decade < last {
             for factor in [2.0f64, 5.0] {
                 let scaled = decade + factor.log10();
@@ -137,7 +137,7 @@ fn milliseconds(ms: f64) -> String {
     }
 }
 
-/// A number of one digit that counts, without what rounding leaves behind it.
+/// Formats a number with one significant digit, without floating-point residue.
 fn trimmed(value: f64) -> String {
     if value >= 0.95 {
         format!("{value:.0}")
@@ -172,7 +172,7 @@ fn percentiles(high: f64) -> Axis {
 }
 
 impl Axis {
-    /// Where a value stands, from 0 at the axis's beginning to 1 at its end.
+    /// Returns a value's position, from 0 at the start of the axis to 1 at its end.
     fn position(&self, value: f64) -> Option<f64> {
         self.scale.apply(value).map(|scaled| self.fraction(scaled))
     }
@@ -190,7 +190,7 @@ fn down(fraction: f64) -> f64 {
     HEIGHT - BOTTOM - fraction * (HEIGHT - TOP - BOTTOM)
 }
 
-/// A plot, as an `<svg>` element. `label` and the names must hold no markup.
+/// Renders a plot as an `<svg>` element. `label` and the series names must not contain markup.
 pub fn plot(label: &str, x: (Scale, &str), y: (Scale, &str), series: &[Series]) -> String {
     let points = || series.iter().flat_map(|line| &line.points);
     let x_axis = x.0.axis(points().map(|point| point.0));
@@ -241,7 +241,7 @@ pub fn plot(label: &str, x: (Scale, &str), y: (Scale, &str), series: &[Series]) 
     svg
 }
 
-/// What a line's colour means, as HTML.
+/// Renders a legend entry as HTML.
 pub fn key(number: usize, html: &str) -> String {
     format!(
         "<span class=\"key\"><i class=\"s{}\"></i>{html}</span>",
@@ -258,7 +258,7 @@ mod tests {
         axis.ticks.iter().map(|tick| tick.1.as_str()).collect()
     }
 
-    /// Protects: axes that can be read, whatever the values.
+    /// Axes have round, readable ticks for any values.
     #[test]
     fn axes_have_round_ticks() {
         let axis = Scale::Linear.axis([0.0, 4_321.0].into_iter());
@@ -280,7 +280,7 @@ mod tests {
         );
     }
 
-    /// Protects: a plot of nothing, of one point, and of values that an axis does not have.
+    /// Empty series, single points and unrepresentable values produce valid coordinates.
     #[test]
     fn no_value_leaves_the_plot() {
         for points in [
@@ -302,7 +302,7 @@ mod tests {
         }
     }
 
-    /// Protects: the right way up, and to scale.
+    /// Points are drawn to scale, with the y axis pointing up.
     #[test]
     fn points_are_positioned_to_scale() {
         let line = Series {

@@ -1,4 +1,4 @@
-//! The results as a table and as JSON.
+//! Benchmark results as a table and as JSON.
 
 use serde_json::{Value as Json, json};
 
@@ -8,10 +8,10 @@ use crate::error::Result;
 use crate::report::{Report, ReportFormat};
 use crate::shell::output::Output;
 
-/// The version of the JSON, which goes up when a program that reads it has to change.
+/// The version of the JSON format, incremented on incompatible changes.
 const JSON_VERSION: u64 = 1;
 
-/// The quantiles that the JSON has.
+/// The quantiles included in the JSON.
 const QUANTILES: [(&str, f64); 7] = [
     ("p10", 0.1),
     ("p50", 0.5),
@@ -30,7 +30,7 @@ pub fn clients(number: u64) -> String {
     }
 }
 
-/// A rate for people: `12,345`, `12.3`, `0.12`.
+/// Formats a rate: `12,345`, `12.3`, `0.12`.
 pub fn rate(per_second: f64) -> String {
     match per_second {
         r if r >= 99.95 => grouped(r),
@@ -39,7 +39,7 @@ pub fn rate(per_second: f64) -> String {
     }
 }
 
-/// A latency in milliseconds for people, with three digits.
+/// Formats a latency in milliseconds with three digits.
 pub fn latency(ms: f64) -> String {
     match ms {
         ms if ms >= 99.95 => grouped(ms),
@@ -49,7 +49,7 @@ pub fn latency(ms: f64) -> String {
     }
 }
 
-/// A number without decimals, its thousands apart.
+/// Formats a number with thousands separators and no decimals.
 fn grouped(number: f64) -> String {
     let digits = format!("{number:.0}");
     let mut text = String::new();
@@ -63,10 +63,10 @@ fn grouped(number: f64) -> String {
     text
 }
 
-/// Writes the results to standard output, and what went wrong to standard error.
+/// Writes the results to standard output, and failure messages to standard error.
 ///
 /// # Errors
-/// When that cannot be written.
+/// Fails if the output cannot be written.
 pub fn print(
     format: BenchFormat,
     setting: &RunSettings,
@@ -98,11 +98,11 @@ pub fn print(
     }
 }
 
-/// A column of what went wrong.
+/// The name and accessor of a failure counter.
 type FailureColumn = (&'static str, fn(&Tally) -> u64);
 
-/// The table: a row for each kind of operation of each phase with each number of clients. It has to fit a terminal,
-/// so what went wrong has columns only where something did.
+/// Builds the table, with one row per operation, phase and client count. To fit a terminal, a failure counter gets a
+/// column only if it is nonzero.
 fn table(outcomes: &[Outcome]) -> Report {
     let failure_columns: [FailureColumn; 3] = [
         ("retries", |tally| tally.retries),
@@ -138,14 +138,14 @@ fn table(outcomes: &[Outcome]) -> Report {
     report
 }
 
-/// All kinds of operations, with the phase that they belong to.
+/// Iterates over the statistics of all operations, each with the outcome of its phase.
 pub fn each(outcomes: &[Outcome]) -> impl Iterator<Item = (&Outcome, &Tally)> {
     outcomes
         .iter()
         .flat_map(|outcome| outcome.tallies.iter().map(move |tally| (outcome, tally)))
 }
 
-/// The whole, for programs.
+/// Builds the JSON report.
 fn to_json(setting: &RunSettings, outcomes: &[Outcome], interrupted: bool) -> Json {
     json!({
         "version": JSON_VERSION,
@@ -245,7 +245,7 @@ pub mod tests {
         (setting, outcomes)
     }
 
-    /// Protects: figures that can be read.
+    /// Numbers are formatted readably.
     #[test]
     fn numbers_have_three_digits_or_are_grouped() {
         for (number, expected) in [
@@ -263,7 +263,7 @@ pub mod tests {
         }
     }
 
-    /// Protects: what scripts read.
+    /// The JSON report contains all figures.
     #[test]
     fn the_json_has_every_figure() {
         let (setting, outcomes) = example();
@@ -283,7 +283,7 @@ pub mod tests {
         assert_eq!(timeline.len(), 20);
     }
 
-    /// Protects: a line for each kind of operation.
+    /// The table has a row for each kind of operation.
     #[test]
     fn the_table_has_every_operation() {
         let (_, outcomes) = example();

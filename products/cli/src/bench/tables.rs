@@ -1,9 +1,8 @@
-//! The bench's tables: made, filled, and dropped however the run ends.
+//! Creation, population and cleanup of the benchmark's tables.
 //!
-//! Their names carry a number that no other run is likely to have, so that two runs at a time, or what a run that
-//! was killed left behind, are in nobody's way. A table is noted before it is made, so that none is forgotten when
-//! Ctrl-C comes in between. Making and dropping are written so that doing them twice does no harm; so they are
-//! tried again after any failure that passes.
+//! Table names contain a random number, so that they do not collide with concurrent runs or with the leftovers of
+//! killed runs. A table is recorded before it is created, so that it is dropped even if Ctrl-C arrives in between.
+//! Creating and dropping are idempotent, and are retried after any transient failure.
 
 use std::time::Duration;
 
@@ -16,9 +15,9 @@ use super::{RunSettings, live};
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
 
-/// What the names of all tables of all runs begin with.
+/// The prefix of all benchmark table names.
 const PREFIX: &str = "ferrolite_bench_";
-/// How long making or dropping a table is tried.
+/// How long to retry a setup or cleanup statement.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -28,18 +27,18 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 pub struct Tables {
     client: Client,
     prefix: String,
-    /// Those that may be there.
+    /// The tables that may exist.
     made: Vec<String>,
-    /// How many rows the table to read from has.
+    /// The number of rows in the read table.
     filled_rows: u64,
 }
 
-/// What the clients of a phase need to know of the tables.
+/// The table names and statements that the clients of a phase use.
 #[derive(Debug, Clone)]
 pub struct Target {
     /// The client to get connections from.
     pub client: Client,
-    /// How many rows the table has that rows are read from, and changed in. They are numbered from 1.
+    /// The number of rows in the table for reads and updates. Their ids start at 1.
     pub filled_rows: u64,
     /// The table that rows are inserted into.
     pub inserts: String,
@@ -49,12 +48,12 @@ pub struct Target {
     pub update: String,
     /// Reads a row by its key.
     pub read: String,
-    /// Reads [`SCAN_ROWS`] rows from a key on.
+    /// Reads [`SCAN_ROWS`] rows, starting at a key.
     pub scan: String,
 }
 
 impl Tables {
-    /// Makes no table yet.
+    /// Chooses the table names without creating any table.
     pub fn new(client: Client) -> Self {
         Self {
             client,
@@ -64,7 +63,7 @@ impl Tables {
         }
     }
 
-    /// What the clients of a phase need.
+    /// Returns the table names and statements for a phase.
     pub fn target(&self) -> Target {
         let (rows, inserts) = (self.name("rows"), self.name("inserts"));
         Target {
@@ -84,7 +83,7 @@ impl Tables {
         format!("{}_{of}", self.prefix)
     }
 
-    /// Says on standard error if there are tables of another run. That they cannot be listed will show soon enough.
+    /// Prints a warning if another run's tables exist. Errors are ignored, because the next statement reports them.
     pub async fn warn_of_others(&self) {
         let sql = format!(
             "SELECT name FROM sqlite_master WHERE type = 'table' AND name GLOB '{PREFIX}*'"
@@ -98,10 +97,10 @@ impl Tables {
         }
     }
 
-    /// Makes the table that rows are read from and fills it, as one client.
+    /// Creates and populates the read table, using one client.
     ///
     /// # Errors
-    /// When that fails for good.
+    /// Fails on a permanent error or when the retries time out.
     pub async fn fill_rows(&mut self, setting: &RunSettings) -> Result<()> {
         let line = live::Line::new();
         line.show("making the table to read from");
@@ -132,7 +131,7 @@ impl Tables {
                 }
                 Err(error) if is_transient(&error) && Instant::now() < deadline => {
                     session = None;
-                    // A batch whose outcome is unknown is deleted before it is made again.
+                    // A batch with an unknown outcome is deleted before it is retried.
                     let clear = format!("DELETE FROM {table} WHERE id >= {first}");
                     execute_with_retry(&self.client, &clear)
                         .await
@@ -146,10 +145,10 @@ impl Tables {
         Ok(())
     }
 
-    /// Makes what a phase writes to, empty.
+    /// Creates an empty table for a phase that inserts.
     ///
     /// # Errors
-    /// When that fails for good.
+    /// Fails on a permanent error or when the retries time out.
     pub async fn prepare(&mut self, phase: Phase) -> Result<()> {
         if phase.reads_rows() {
             return Ok(());
@@ -176,7 +175,7 @@ impl Tables {
     /// Drops all tables.
     ///
     /// # Errors
-    /// When one cannot be dropped, or Ctrl-C comes: the message names those that are left.
+    /// Fails if a table cannot be dropped or Ctrl-C is pressed. The message lists the remaining tables.
     pub async fn drop_all(&mut self, interrupts: &mut Interrupts) -> Result<()> {
         while let Some(table) = self.made.last() {
             let sql = format!("DROP TABLE IF EXISTS {table}");
@@ -205,7 +204,7 @@ impl Tables {
     }
 }
 
-/// Runs a statement that may be run twice, until it succeeds or fails for good.
+/// Runs an idempotent statement, and retries after transient errors.
 async fn execute_with_retry(client: &Client, sql: &str) -> ferrolite_client::Result<()> {
     let deadline = Instant::now() + RETRY_TIMEOUT;
     loop {
@@ -223,7 +222,7 @@ fn is_transient(error: &ferrolite_client::Error) -> bool {
     error.is_retryable() || error.is_outcome_unknown()
 }
 
-/// The INSERT of so many rows.
+/// Returns an INSERT statement for this number of rows.
 pub fn insert_rows_sql(table: &str, rows: u64) -> String {
     let rows: Vec<&str> = (0..rows.min(STATEMENT_ROWS)).map(|_| "(?, ?)").collect();
     format!("INSERT INTO {table} (id, value) VALUES {}", rows.join(", "))

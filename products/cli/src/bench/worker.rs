@@ -1,15 +1,15 @@
-//! The clients: each a closed loop over one connection.
+//! Benchmark clients. Each runs a closed loop over one connection.
 //!
-//! An operation is tried until it succeeds, fails for good, or the phase ends:
+//! An operation is retried until it succeeds, fails permanently, or the phase ends:
 //!
-//! | an attempt | then |
+//! | attempt | handling |
 //! |---|---|
-//! | succeeds | the operation counts as completed |
-//! | is refused in passing, or its connection breaks before anything can have taken effect | counted as a retry; a pause; again, on a new connection if need be |
-//! | fails otherwise, or its outcome is unknown | counted as an error; a pause; the next operation |
-//! | or its pause lasts beyond the phase's end | the operation counts as unfinished |
+//! | succeeds | counted as completed |
+//! | fails with a transient error, or loses its connection before anything was applied | counted as a retry; backoff; retried, on a new connection if necessary |
+//! | fails otherwise, or has an unknown outcome | counted as an error; backoff; next operation |
+//! | its backoff extends past the end of the phase | counted as unfinished |
 //!
-//! An attempt that is under way when the phase ends may finish, for a while.
+//! An attempt that is in flight when the phase ends gets a grace period to finish.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,30 +27,30 @@ use super::{RunSettings, live};
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
 
-/// How long an attempt may go on after the end of its phase.
+/// How long an attempt may continue after the end of its phase.
 const GRACE: Duration = Duration::from_secs(10);
-/// How often the progress line is renewed.
+/// The refresh interval of the progress line.
 const REFRESH: Duration = Duration::from_millis(200);
-/// The characters of values: enough of them that a value does not compress well.
+/// The alphabet of generated values, large enough that they compress poorly.
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 type ClientResult<T> = std::result::Result<T, ClientError>;
 
-/// The pauses between the attempts of an operation: each twice as long as the one before it, up to a limit.
+/// Capped exponential backoff between the attempts of an operation.
 ///
-/// The defaults are those of dqlite's Go driver: it waits 100 ms × 2ⁿ before the n-th new attempt, 1 s at most. Each
-/// pause is shortened by up to a fifth, by chance: clients that were refused together, as those of a bench are that
-/// began together, would come back together for ever.
+/// The defaults match dqlite's Go driver, which waits 100 ms × 2ⁿ before the n-th retry, up to 1 s. Jitter shortens
+/// each delay by up to 20%. Without it, clients that started together and were rejected together would retry in
+/// lockstep indefinitely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Backoff {
-    /// The first pause.
+    /// The initial delay.
     pub first: Duration,
-    /// The longest one.
+    /// The maximum delay.
     pub longest: Duration,
 }
 
 impl Backoff {
-    /// Pauses in milliseconds.
+    /// Creates a backoff from delays in milliseconds.
     pub fn new(first_ms: u64, longest_ms: u64) -> Self {
         Self {
             first: Duration::from_millis(first_ms),
@@ -58,7 +58,7 @@ impl Backoff {
         }
     }
 
-    /// The pause before an attempt is made again for the `nth` time, from 0.
+    /// Returns the delay before the `nth` retry, counted from 0.
     fn pause(self, nth: u32, jitter: &mut fastrand::Rng) -> Duration {
         let factor = 1u32.checked_shl(nth).unwrap_or(u32::MAX);
         let whole = self.first.saturating_mul(factor).min(self.longest);
@@ -66,7 +66,7 @@ impl Backoff {
     }
 }
 
-/// Keys and values out of a seed.
+/// A seeded generator of keys and values.
 #[derive(Debug)]
 pub struct Values {
     random: fastrand::Rng,
@@ -74,9 +74,9 @@ pub struct Values {
 }
 
 impl Values {
-    /// Those of the client of this number; the same seed and number make the same.
+    /// Creates the generator for one client. The same seed and client number give the same sequence.
     pub fn new(seed: u64, client: u64, bytes: u64) -> Self {
-        // Any two streams differ from their first word on: the generator spreads its seed over all its bits.
+        // Any two streams differ from their first output, because the generator mixes all bits of its seed.
         let own = seed
             .wrapping_mul(0x9e37_79b9_7f4a_7c15)
             .wrapping_add(client);
@@ -97,23 +97,23 @@ impl Values {
     }
 }
 
-/// What the clients of a phase share.
+/// The state shared by the clients of a phase.
 struct Shared {
     phase: Phase,
     setting: RunSettings,
     target: Target,
     recorder: Mutex<Recorder>,
-    /// How many transactions of the bulk load have been begun.
+    /// The number of bulk load transactions started.
     loads: AtomicU64,
     begun: Instant,
-    /// No operation begins afterwards.
+    /// No operation starts after this time.
     end: Instant,
 }
 
-/// Runs a phase with so many clients, until its time is over, its work done, or Ctrl-C.
+/// Runs a phase with this number of clients until its time expires, its work is complete, or Ctrl-C is pressed.
 ///
 /// # Errors
-/// When the clients cannot connect. Ctrl-C is noted in the outcome.
+/// Fails if the clients cannot connect. Ctrl-C is recorded in the outcome and is not an error.
 pub async fn run_phase(
     phase: Phase,
     clients: u64,
@@ -166,7 +166,7 @@ pub async fn run_phase(
         }
     };
     let elapsed = begun.elapsed();
-    // Connections are closed with their workers; the servers roll back what they had begun.
+    // Stopping the workers closes their connections, and the servers roll back open transactions.
     working.shutdown().await;
     let snapshot = shared.recorder.lock().snapshot();
     line.keep(&live::describe(&name, elapsed, None, snapshot));
@@ -175,7 +175,7 @@ pub async fn run_phase(
     Ok(outcome)
 }
 
-/// A connection for each client, with the database open.
+/// Opens a connection and the database for each client.
 async fn connect(target: &Target, clients: u64) -> Result<Vec<Session>> {
     let mut connecting = JoinSet::new();
     for _ in 0..clients {
@@ -201,13 +201,13 @@ struct Worker {
     /// None after the connection, or its server's leadership, was lost.
     session: Option<Session>,
     values: Values,
-    /// For the pauses: the keys and values do not depend on how many there were.
+    /// A separate generator for jitter, so that keys and values do not depend on the number of retries.
     jitter: fastrand::Rng,
-    /// What it waits for, and since when.
+    /// The pending operation and its start time.
     waiting: Option<(Operation, Instant)>,
 }
 
-/// Whatever ends a client, the phase's end or Ctrl-C: what it was waiting for is counted.
+/// Records the pending operation as unfinished, whether the phase ended or Ctrl-C was pressed.
 impl Drop for Worker {
     fn drop(&mut self) {
         if let Some((operation, since)) = self.waiting {
@@ -218,10 +218,10 @@ impl Drop for Worker {
 }
 
 impl Worker {
-    /// Works until the phase ends, or what is under way then is given up.
+    /// Runs until the phase ends, and abandons a pending attempt after the grace period.
     async fn run_until_given_up(self) {
         let give_up = self.shared.end + GRACE;
-        // A worker that is dropped counts what it was waiting for.
+        // On a timeout, dropping the worker records its pending operation.
         let _ = timeout_at(give_up, self.run()).await;
     }
 
@@ -237,7 +237,7 @@ impl Worker {
         }
     }
 
-    /// What to do next, and with which row; nothing once all is loaded.
+    /// Returns the next operation and its key, or `None` once all rows are loaded.
     fn next(&mut self) -> Option<(Operation, u64)> {
         let rows = self.shared.target.filled_rows;
         let operation = match self.shared.phase {
@@ -257,7 +257,7 @@ impl Worker {
         Some((operation, self.values.key(rows).unsigned_abs()))
     }
 
-    /// Brings one operation to its end; false if the phase's came first.
+    /// Runs one operation to completion. Returns false if the phase ended first.
     async fn operate(&mut self, shared: &Shared, operation: Operation, key: u64) -> bool {
         let begun = Instant::now();
         self.waiting = Some((operation, begun));
@@ -285,8 +285,7 @@ impl Worker {
             } else {
                 self.waiting = None;
                 shared.recorder.lock().failed(operation, failure);
-                // The next operation does not begin at once: where each fails at once, that would keep the machine
-                // busy.
+                // Back off before the next operation, to avoid a busy loop if every operation fails immediately.
                 sleep_until(next_attempt.min(shared.end)).await;
                 return true;
             }
@@ -302,7 +301,7 @@ impl Worker {
         }
     }
 
-    /// One attempt. Returns how many rows were read or written.
+    /// Makes one attempt. Returns the number of rows read or written.
     async fn attempt(&mut self, operation: Operation, key: u64) -> Result<u64, Failure> {
         let target = &self.shared.target;
         let session = match &mut self.session {
@@ -360,7 +359,7 @@ async fn count(mut rows: RowStream<'_>) -> ClientResult<u64> {
     Ok(count)
 }
 
-/// A fast answer is worth nothing if it is wrong.
+/// Verifies the row count, so that incorrect responses do not count as successes.
 fn expect(what: &str, rows: u64, expected: u64) -> Result<u64, Failure> {
     match rows == expected {
         true => Ok(rows),
@@ -370,17 +369,17 @@ fn expect(what: &str, rows: u64, expected: u64) -> Result<u64, Failure> {
     }
 }
 
-/// How many rows the transaction of a load has that begins with this one.
+/// Returns the number of rows in the load transaction that starts at row `first`.
 pub fn load_rows(first: u64, last: u64) -> u64 {
     last.saturating_sub(first)
         .saturating_add(1)
         .min(TRANSACTION_ROWS)
 }
 
-/// Inserts rows of these numbers in a transaction.
+/// Inserts `count` rows with consecutive ids in one transaction.
 ///
 /// # Errors
-/// What the client reports.
+/// Returns any client error.
 pub async fn load(
     session: &mut Session,
     table: &str,
@@ -412,7 +411,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// Protects: the pauses are those that the help text promises, also after very many attempts.
+    /// The delays match the help text, even after very many attempts.
     #[test]
     fn pauses_double_up_to_the_limit() {
         let backoff = Backoff::new(200, 1000);
@@ -428,7 +427,7 @@ mod tests {
         assert_eq!(Backoff::new(0, 1000).pause(7, &mut jitter), Duration::ZERO);
     }
 
-    /// Protects: a run can be repeated; no two clients write the same.
+    /// Runs are reproducible, and different clients generate different values.
     #[test]
     fn values_come_from_the_seed() {
         let drawn = |seed, client| {
@@ -445,7 +444,7 @@ mod tests {
         assert!((1..=1_000_000).contains(&key));
     }
 
-    /// Protects: the last transaction of a load ends with the last row.
+    /// The last transaction of a load ends at the last row.
     #[test]
     fn a_load_has_all_rows() {
         assert_eq!(load_rows(1, 100_000), 1000);

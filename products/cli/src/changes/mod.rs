@@ -1,4 +1,4 @@
-//! `ferrolite changes`: what changes in a database, line by line, until Ctrl-C.
+//! `ferrolite changes`: prints a database's change feed line by line until Ctrl-C.
 
 mod script;
 mod sql;
@@ -56,7 +56,7 @@ pub struct ChangesArgs {
     pub servers: Servers,
 }
 
-/// How changes are written.
+/// The output format of changes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum ChangesFormat {
     /// For people
@@ -89,7 +89,7 @@ pub(crate) fn history_in(matches: &clap::ArgMatches) -> Option<History> {
 /// Runs `ferrolite changes` from a bare position. [`Invocation`](crate::Invocation) also checks the position's history.
 ///
 /// # Errors
-/// When the cluster cannot be reached or refuses, or does not have all changes since the position any more.
+/// Fails if the cluster is unreachable, rejects the request, or no longer has all changes since the position.
 pub async fn run(args: ChangesArgs) -> Result<()> {
     run_in(args, None).await
 }
@@ -106,7 +106,7 @@ pub(crate) async fn run_in(args: ChangesArgs, history: Option<History>) -> Resul
         follow(&client, &args, history).await
     };
     match interrupts.or_interrupt(working).await {
-        // That is how it ends.
+        // Ctrl-C is the normal way to end an unbounded feed.
         Err(Error::Interrupted) if !args.until_now => Ok(()),
         ended => ended,
     }

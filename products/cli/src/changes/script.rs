@@ -4,7 +4,7 @@ use ferrolite_client::changes::{Change, FullPosition, Position};
 
 use super::statement;
 
-/// See the [module](self).
+/// The state of the SQL script that is being written.
 #[derive(Debug, Default)]
 pub(super) struct Script {
     /// The last change of the open transaction.

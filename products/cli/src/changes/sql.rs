@@ -1,7 +1,8 @@
-//! Changes as statements, for a copy of the database.
+//! Changes as SQL statements that keep a copy of the database up to date.
 //!
-//! A row that has changed is taken out and put in again, in place of any that is in its way. So it does not matter in which order
-//! the rows of a transaction have changed, if their values are unique. The copy enforces no foreign keys, and runs no triggers.
+//! An updated row is deleted and reinserted, replacing any conflicting row. The order of row changes within a
+//! transaction therefore does not matter, even with unique constraints. The copy is expected to run without foreign key
+//! enforcement and without triggers.
 
 use ferrolite_client::Value;
 use ferrolite_client::changes::{Change, ChangedRow, ChangedTable, RowChange};
@@ -10,7 +11,7 @@ use crate::render::cell;
 use crate::sql::lexer::closed;
 use crate::sql::literal::{identifier, text_in_script};
 
-/// The statements that make the same change to a copy of the database, without a semicolon at their end.
+/// Returns the statements that apply a change to a copy of the database, without a trailing semicolon.
 #[must_use]
 pub fn statement(change: &Change) -> String {
     match change {
@@ -35,7 +36,7 @@ fn of_row(change: &RowChange) -> String {
     taken.chain(put).collect::<Vec<_>>().join(";\n")
 }
 
-/// What can be written of a row, with its rowid.
+/// Returns the names and literals of a row's writable columns, including its rowid.
 fn fields(table: &ChangedTable, row: &ChangedRow) -> Vec<(String, String)> {
     let row_id = row
         .row_id
@@ -46,7 +47,7 @@ fn fields(table: &ChangedTable, row: &ChangedRow) -> Vec<(String, String)> {
     row_id.into_iter().chain(columns).collect()
 }
 
-/// What finds a row as it was.
+/// Returns the condition that identifies the old row.
 fn key(table: &ChangedTable, row: &ChangedRow) -> String {
     if let Some(row_id) = row.row_id {
         return format!("{}={row_id}", row_id_name(table));
@@ -65,7 +66,7 @@ fn written(value: &Value) -> String {
     }
 }
 
-/// The name of the rowid that no column has.
+/// Returns a name for the rowid that no column shadows.
 fn row_id_name(table: &ChangedTable) -> &'static str {
     let is_free = |name: &&str| {
         let mut columns = table.columns.iter();
@@ -93,7 +94,7 @@ mod tests {
         }
     }
 
-    /// Protects: rows keep their rowids, for later changes find them by these; what is computed is not inserted.
+    /// Rows keep their rowids, which later changes refer to. Generated columns are not inserted.
     #[test]
     fn rows_are_found_again() {
         let table = |columns| {
@@ -135,7 +136,7 @@ mod tests {
         );
     }
 
-    /// Protects: a copy from running what somebody has stored as a text, and from losing a part of one.
+    /// Stored strings are neither executed as SQL nor truncated when the script is run.
     #[test]
     fn texts_stay_texts() {
         let row = ChangedRow {

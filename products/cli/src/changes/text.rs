@@ -1,11 +1,11 @@
-//! Changes as lines for people.
+//! Changes as human-readable lines.
 
 use ferrolite_client::ChangeEvent;
 use ferrolite_client::changes::{Change, ChangedRow, ChangedTable, RowChange, json};
 
 use crate::render::cell;
 
-/// `POSITION  TIME  who  what`, without the fractions of the second, and without the user if that is not known.
+/// Formats `POSITION  TIME  USER  CHANGE`. The time is in whole seconds, and an unknown user is omitted.
 pub(super) fn line(event: &ChangeEvent) -> String {
     let time = json::time(event.time).replace('T', " ");
     let time = time.get(..19).unwrap_or(&time);
@@ -21,7 +21,7 @@ pub(super) fn line(event: &ChangeEvent) -> String {
     )
 }
 
-/// On one line: no name and no value may pass for another change.
+/// Prepends the user and escapes control characters, so that no name or value can forge another line.
 fn with_user(user: Option<&str>, what: &str) -> String {
     let with_user = user.map_or_else(|| what.to_owned(), |user| format!("{user}  {what}"));
     cell::escape_controls(with_user.into(), false).into_owned()
@@ -64,7 +64,7 @@ fn fields(table: &ChangedTable, row: &ChangedRow) -> String {
     fields.collect::<Vec<_>>().join(", ")
 }
 
-/// What tells a row from others: its primary key, or its rowid.
+/// Formats a row's primary key, or its rowid if it has none.
 fn key(table: &ChangedTable, row: &ChangedRow) -> String {
     let columns = table.columns.iter().zip(&row.values);
     let keys = columns.filter(|(column, _)| column.key.is_some());
@@ -80,7 +80,7 @@ fn key(table: &ChangedTable, row: &ChangedRow) -> String {
 mod tests {
     use super::*;
 
-    /// Protects: who has changed what is told apart from what, and no name or value passes for another line.
+    /// The user is shown separately from the change, and no name or value can forge another line.
     #[test]
     fn the_user_is_shown() {
         assert_eq!(with_user(None, "insert"), "insert");

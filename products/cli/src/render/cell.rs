@@ -1,4 +1,4 @@
-//! One value as text.
+//! Formatting of single values.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -8,8 +8,8 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 use crate::sql::literal;
 
-/// A value as people read it: numbers as SQLite prints them, blobs as `X'…'` literals, booleans and
-/// times as they are stored. NULL is `null_value`.
+/// Formats a value for display: numbers as SQLite prints them, blobs as `X'…'` literals, booleans and times as they are
+/// stored, and NULL as `null_value`.
 pub fn text<'v>(value: &'v Value, null_value: &'v str) -> Cow<'v, str> {
     match value {
         Value::Null => Cow::Borrowed(null_value),
@@ -21,7 +21,7 @@ pub fn text<'v>(value: &'v Value, null_value: &'v str) -> Cow<'v, str> {
     }
 }
 
-/// A value as SQL writes it.
+/// Formats a value as an SQL literal.
 pub fn sql(value: &Value) -> String {
     match value {
         Value::Null => "NULL".to_owned(),
@@ -31,7 +31,7 @@ pub fn sql(value: &Value) -> String {
     }
 }
 
-/// Whether a value's text is aligned to the right.
+/// Whether a value is numeric, and therefore right-aligned.
 pub fn is_number(value: &Value) -> bool {
     matches!(
         value,
@@ -39,13 +39,13 @@ pub fn is_number(value: &Value) -> bool {
     )
 }
 
-/// How many columns of a terminal a text takes.
+/// Returns the display width of a string in terminal columns.
 pub fn columns(text: &str) -> usize {
     text.width()
 }
 
-/// Replaces control characters by escapes (`\n`, `\t`, `\x1b`), so that the text is one line and cannot
-/// command a terminal. With `keep_lines`, newlines and tabs stay.
+/// Replaces control characters with escapes (`\n`, `\t`, `\x1b`), so that the string is one line and cannot control a
+/// terminal. With `keep_lines`, newlines and tabs are kept.
 pub fn escape_controls(text: Cow<'_, str>, keep_lines: bool) -> Cow<'_, str> {
     let escaped = |c: char| c.is_control() && !(keep_lines && matches!(c, '\n' | '\t'));
     if !text.contains(escaped) {
@@ -67,7 +67,7 @@ pub fn escape_controls(text: Cow<'_, str>, keep_lines: bool) -> Cow<'_, str> {
     Cow::Owned(safe)
 }
 
-/// Cuts a text to at most `limit` columns of a terminal; `…` stands for what was cut off.
+/// Truncates a string to at most `limit` terminal columns, and marks the cut with `…`.
 pub fn truncate(text: Cow<'_, str>, limit: usize) -> Cow<'_, str> {
     if text.len() <= limit || columns(&text) <= limit {
         return text;
@@ -89,7 +89,7 @@ pub fn truncate(text: Cow<'_, str>, limit: usize) -> Cow<'_, str> {
 mod tests {
     use super::*;
 
-    /// Protects: a cut text never exceeds its limit, not even by half of a wide character.
+    /// A truncated string never exceeds its limit, even by half of a wide character.
     #[test]
     fn truncation_counts_terminal_columns() {
         assert_eq!(truncate("abcdef".into(), 6), "abcdef");
@@ -99,7 +99,7 @@ mod tests {
         assert_eq!(truncate("größe".into(), 5), "größe");
     }
 
-    /// Protects: escapes of what is not printable, and only of that.
+    /// Only control characters are escaped.
     #[test]
     fn controls_are_escaped() {
         assert_eq!(escape_controls("a\n\tb\x1b".into(), false), "a\\n\\tb\\x1b");

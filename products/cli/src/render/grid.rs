@@ -1,10 +1,9 @@
-//! Results in columns.
+//! Column-aligned output.
 //!
-//! The widths of the columns are learned from the first rows: a thousand of them, or fewer if they are
-//! large. Later rows are written at once in the widths learned; what does not fit there pushes the rest
-//! of its row to the right, which looks ragged and loses nothing. Only for a terminal, columns of text are
-//! cut: the widest first, until a row fits into the window. Numbers are never cut, since a number
-//! without its end is a different number. Where too little would be left of the texts, each value gets a line of its own.
+//! Column widths are computed from the first 1,000 rows, or fewer if the rows are large. Later rows are written
+//! immediately with those widths; a longer value shifts the rest of its row to the right and is not lost. On a
+//! terminal, text columns are truncated, widest first, until a row fits. Numbers are never truncated, because that
+//! would change their value. If too little of the text would remain, each value is printed on its own line.
 
 use std::io::{self, Write};
 
@@ -12,11 +11,11 @@ use ferrolite_wire::Value;
 
 use super::{Format, cell};
 
-/// Rows held back to learn the widths.
+/// The maximum number of rows buffered to compute the widths.
 const HELD_ROWS: usize = 1_000;
-/// Bytes of text held back to learn the widths.
+/// The maximum number of text bytes buffered to compute the widths.
 const HELD_BYTES: usize = 4 << 20;
-/// A column of text is not cut narrower than this for a terminal's sake: nobody could read it.
+/// The minimum width to which a text column is truncated.
 const MIN_COLUMNS: usize = 8;
 
 /// The characters that a grid is drawn with.
@@ -25,13 +24,13 @@ pub struct GridStyle {
     top: Option<[&'static str; 4]>,
     middle: [&'static str; 4],
     bottom: Option<[&'static str; 4]>,
-    /// To the left of a row, between its cells, and to the right.
+    /// The left border, the cell separator and the right border.
     row: [&'static str; 3],
-    /// How much longer the lines are than the widest cell.
+    /// The number of columns by which a rule is longer than the widest cell.
     overhang: usize,
-    /// Numbers are aligned to the right.
+    /// Whether numbers are right-aligned.
     aligns_numbers: bool,
-    /// It is a text of its own format, in which the header is always written and a `|` needs a backslash.
+    /// Whether the output is Markdown, which always has a header and escapes `|` with a backslash.
     is_markdown: bool,
 }
 
@@ -62,7 +61,7 @@ impl GridStyle {
         is_markdown: true,
         ..Self::ASCII
     };
-    /// `---  ---`, as sqlite3 has it.
+    /// `---  ---`, as in sqlite3.
     pub const COLUMN: Self = Self {
         top: None,
         middle: ["", "-", "  ", ""],
@@ -73,7 +72,7 @@ impl GridStyle {
         is_markdown: false,
     };
 
-    /// What a row of this many cells needs besides them.
+    /// Returns the width of the borders and separators in a row with this many cells.
     fn frame_columns(&self, cells: usize) -> usize {
         let [left, between, right] = self.row.map(cell::columns);
         let gaps = between.saturating_mul(cells.saturating_sub(1));
@@ -87,29 +86,29 @@ struct Cell {
     is_number: bool,
 }
 
-/// A column's shape, once it is known.
+/// The computed layout of a column.
 #[derive(Clone, Copy)]
 struct Shape {
     width: usize,
-    /// Texts longer than this are cut; none where nothing is cut.
+    /// The width at which strings are truncated, or `None` for no truncation.
     limit: Option<usize>,
     right: bool,
 }
 
-/// Writes one result in columns. See the module's introduction.
+/// A writer of one result in aligned columns. See the [module documentation](self).
 pub struct Grid {
     style: GridStyle,
     header: Vec<Cell>,
     shows_header: bool,
     null_value: String,
-    /// What the user wants of the first columns: see [`Details`](super::Details).
+    /// The user's widths for the first columns. See [`Details`](super::Details).
     widths: Vec<i32>,
     terminal_columns: Option<usize>,
     held: Vec<Vec<Cell>>,
     held_bytes: usize,
-    /// Empty while rows are held back.
+    /// Empty while rows are being buffered.
     shapes: Vec<Shape>,
-    /// The window is too narrow for a row: a value a line.
+    /// Whether each value gets its own line, because the terminal is too narrow for a row.
     by_lines: bool,
     has_rows: bool,
 }
@@ -136,7 +135,7 @@ impl Grid {
     /// Adds a row.
     ///
     /// # Errors
-    /// What `out` reports.
+    /// Returns any error from `out`.
     pub fn row(&mut self, out: &mut dyn Write, values: &[Value]) -> io::Result<()> {
         let cells: Vec<Cell> = values
             .iter()
@@ -158,10 +157,10 @@ impl Grid {
         Ok(())
     }
 
-    /// Writes what is held back, and the last line.
+    /// Writes the buffered rows and the bottom border.
     ///
     /// # Errors
-    /// What `out` reports.
+    /// Returns any error from `out`.
     pub fn finish(mut self, out: &mut dyn Write) -> io::Result<()> {
         if self.shapes.is_empty() {
             self.release(out)?;
@@ -172,7 +171,7 @@ impl Grid {
         }
     }
 
-    /// Learns the widths and writes all that was held back.
+    /// Computes the widths and writes the buffered rows.
     fn release(&mut self, out: &mut dyn Write) -> io::Result<()> {
         self.shapes = self.learn_shapes();
         let needed = self.shapes.iter().map(|shape| shape.width);
@@ -217,7 +216,7 @@ impl Grid {
             })
             .collect();
         if let Some(window) = self.terminal_columns {
-            // Numbers are not cut.
+            // Numbers are never truncated.
             let frame = self.style.frame_columns(shapes.len());
             let numbers: usize = shapes.iter().filter(|s| s.right).map(|s| s.width).sum();
             let texts: Vec<usize> = shapes
@@ -313,7 +312,7 @@ fn cell_of(text: std::borrow::Cow<'_, str>, is_number: bool, style: GridStyle) -
     }
 }
 
-/// The largest limit with which columns of these widths fit into `room` when none is wider than it.
+/// Returns the largest width limit at which columns of these widths fit into `available`.
 fn column_limit(widths: &[usize], available: usize) -> usize {
     let needed = |limit: usize| widths.iter().map(|width| *width.min(&limit)).sum::<usize>();
     let mut low = MIN_COLUMNS;
@@ -340,7 +339,7 @@ mod tests {
     use super::super::tests::{format, render};
     use super::*;
 
-    /// Protects: a window's width; the widest columns give way first and numbers stay whole.
+    /// A row fits the terminal: the widest columns are truncated first, and numbers stay complete.
     #[test]
     fn a_terminal_row_fits_its_window() {
         let narrow = Format {
@@ -373,7 +372,7 @@ mod tests {
         assert!(text.lines().all(|line| cell::columns(line) == 30), "{text}");
     }
 
-    /// Protects: a table with more columns than fit can be read, whole.
+    /// A table with too many columns for the terminal is printed in full, one value per line.
     #[test]
     fn what_does_not_fit_goes_line_by_line() {
         let names: Vec<String> = (0..31).map(|n| format!("column_{n}")).collect();
@@ -393,7 +392,7 @@ mod tests {
         assert_eq!(markdown.lines().count(), 3, "it would be no Markdown");
     }
 
-    /// Protects: `.width`: in a pipe no value loses anything by it.
+    /// `.width` sets column widths, and truncates no value in a pipe.
     #[test]
     fn columns_have_the_width_asked_for() {
         let shown = |terminal_columns| {
@@ -419,7 +418,7 @@ mod tests {
         );
     }
 
-    /// Protects: memory, and that no row and no byte is lost, when a result outgrows what is held back.
+    /// A result larger than the buffer is streamed in bounded memory without losing data.
     #[test]
     fn rows_beyond_the_bound_stream_in_fixed_widths() {
         let columns = vec!["n".to_owned(), "t".to_owned()];

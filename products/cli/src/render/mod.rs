@@ -1,13 +1,11 @@
-//! Query results as text, in the formats people and programs want.
+//! Rendering of query results in the supported output formats.
 //!
-//! A result is written while it arrives. The formats that need no look ahead (CSV, JSON, list, line and
-//! others) write each row at once; those that draw columns ([`grid`]) hold the first rows back to learn how wide
-//! the columns are, up to a bound, and keep to these widths afterwards. So a SELECT of a million rows
-//! needs the memory of a thousand.
+//! Results are streamed. Formats without lookahead (CSV, JSON, list, line and others) write each row immediately.
+//! Column formats ([`grid`]) buffer a bounded number of rows to compute the widths and then keep them, so a result of a
+//! million rows needs the memory of a thousand.
 //!
-//! What is written is meant for one of two readers. A *terminal* gets values cut to the window's width
-//! and never gets a control character, whatever the database holds: a stored escape sequence must not
-//! repaint somebody's screen. A *file or pipe* gets every value whole.
+//! On a *terminal*, values are truncated to its width and control characters are escaped, so that stored escape
+//! sequences cannot control it. A *file or pipe* receives every value unchanged.
 
 pub mod cell;
 pub mod grid;
@@ -65,7 +63,7 @@ impl Mode {
         Self::Html,
     ];
 
-    /// The mode's name, as `.mode` takes it.
+    /// Returns the mode's name, as accepted by `.mode`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Table => "table",
@@ -83,7 +81,7 @@ impl Mode {
         }
     }
 
-    /// The mode with this name, which may be cut short or, as sqlite3 takes it, in the plural (`columns`, `lines`).
+    /// Looks up a mode by its name, a unique prefix, or the plural that sqlite3 accepts (`columns`, `lines`).
     pub fn from_name(name: &str) -> Option<Self> {
         let name = name.to_ascii_lowercase();
         let is = |name: &str| Self::ALL.into_iter().find(|mode| mode.name() == name);
@@ -95,8 +93,8 @@ impl Mode {
         })
     }
 
-    /// Whether column names are shown unless somebody says otherwise: the modes in which sqlite3 leaves them out do so too,
-    /// unless a person watches who cannot take them for a row.
+    /// Whether column names are shown by default. This follows sqlite3, except that list mode shows them on a terminal,
+    /// where no program can mistake them for a row.
     pub fn shows_headers(self, on_terminal: bool) -> bool {
         match self {
             Self::List => on_terminal,
@@ -116,34 +114,34 @@ impl Mode {
     }
 }
 
-/// Everything that decides how a result looks.
+/// The settings that control how a result is rendered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Format {
     /// The layout.
     pub mode: Mode,
-    /// Whether column names are written, in the modes that can do without.
+    /// Whether column names are written, in modes where they are optional.
     pub headers: bool,
-    /// What stands for NULL. JSON writes `null` whatever this is.
+    /// The text for NULL. JSON always writes `null`.
     pub null_value: String,
-    /// The width of the terminal that the result goes to, in columns; none for a file or a pipe.
+    /// The terminal width in columns, or `None` for a file or pipe.
     pub terminal_columns: Option<usize>,
 }
 
-/// What else can be said about some of the layouts. By default each has its own way.
+/// Optional overrides of a mode's defaults.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Details {
-    /// What stands between the values of a row, in list, tabs, quote and CSV.
+    /// The field separator in the list, tabs, quote and CSV modes.
     pub separator: Option<String>,
-    /// What ends a row there.
+    /// The row terminator in those modes.
     pub row_end: Option<String>,
-    /// The table that INSERT statements name.
+    /// The table name in INSERT statements.
     pub table: Option<String>,
-    /// How wide columns are, from the first on; below zero they are aligned to the right, and 0 is as wide as needed.
-    /// On a terminal longer texts are cut, elsewhere they need more room.
+    /// The widths of the first columns. A negative width aligns to the right, and 0 means automatic. Longer strings are
+    /// truncated on a terminal and widen the column elsewhere.
     pub widths: Vec<i32>,
 }
 
-/// Writes one result. Made when the column names are known, given each row, and finished.
+/// A writer of one result. Create it with the column names, pass it each row, and then finish it.
 pub struct Renderer {
     layout: Layout,
 }
@@ -159,7 +157,7 @@ impl Renderer {
         Self::with_details(format, &Details::default(), columns)
     }
 
-    /// The same where more was said than the format.
+    /// Like [`new`](Self::new), with overrides of the mode's defaults.
     pub fn with_details(format: &Format, details: &Details, columns: &[String]) -> Self {
         let layout = match format.mode.grid_style() {
             Some(style) => {
@@ -171,10 +169,10 @@ impl Renderer {
         Self { layout }
     }
 
-    /// Writes a row, or holds it back until the widths are known.
+    /// Writes a row, or buffers it until the widths are known.
     ///
     /// # Errors
-    /// What `out` reports.
+    /// Returns any error from `out`.
     pub fn row(&mut self, out: &mut dyn Write, values: &[Value]) -> io::Result<()> {
         match &mut self.layout {
             Layout::Grid(grid) => grid.row(out, values),
@@ -185,7 +183,7 @@ impl Renderer {
     /// Ends the result.
     ///
     /// # Errors
-    /// What `out` reports.
+    /// Returns any error from `out`.
     pub fn finish(self, out: &mut dyn Write) -> io::Result<()> {
         match self.layout {
             Layout::Grid(grid) => grid.finish(out),
@@ -230,7 +228,7 @@ mod tests {
         ]
     }
 
-    /// Protects: what each mode looks like, values of every width and kind of character included.
+    /// Each mode renders as expected, including wide and special characters.
     #[test]
     fn every_mode_has_its_look() {
         let columns = ["id", "name", "x"];
@@ -312,7 +310,7 @@ mod tests {
         }
     }
 
-    /// Protects: who reads CSV can tell an empty text from no value; and texts that would end a cell, or a statement, too early.
+    /// CSV distinguishes an empty string from NULL, and delimiters inside values are escaped.
     #[test]
     fn values_stay_apart() {
         let rows = [
@@ -331,7 +329,7 @@ mod tests {
         assert!(shown(Mode::Html).contains("<TD>&lt;&amp;&gt;</TD>"));
     }
 
-    /// Protects: `.separator`, also where a value has the separator in it.
+    /// `.separator` is honoured, including for values that contain the separator.
     #[test]
     fn separators_are_free() {
         let details = Details {
@@ -356,7 +354,7 @@ mod tests {
         assert_eq!(shown(Mode::Quote), "'x;y';1\r\n");
     }
 
-    /// Protects: what people type for a mode, and that a wrong word is no mode.
+    /// Mode names and their abbreviations are recognized, and other words are rejected.
     #[test]
     fn modes_have_names() {
         for mode in Mode::ALL {
@@ -375,7 +373,7 @@ mod tests {
         }
     }
 
-    /// Protects: scripts that read an empty result.
+    /// An empty result is well-formed.
     #[test]
     fn an_empty_result_is_well_formed() {
         assert_eq!(render(&format(Mode::Json), &["a"], &[]), "[]\n");
@@ -387,7 +385,7 @@ mod tests {
         );
     }
 
-    /// Protects: JSON stays JSON for numbers that it has no word for, and keeps types apart.
+    /// JSON output stays valid for infinite numbers and preserves types.
     #[test]
     fn json_numbers() {
         let row = vec![
@@ -403,7 +401,7 @@ mod tests {
         );
     }
 
-    /// Protects: a terminal from what is stored in a database.
+    /// Stored control characters never reach a terminal.
     #[test]
     fn a_terminal_gets_no_control_characters() {
         for mode in Mode::ALL {
@@ -413,7 +411,7 @@ mod tests {
             };
             let text = render(&on_terminal, &["a"], &[vec!["\x1b[2J\u{9b}x\x07\r".into()]]);
             let bad = text.chars().find(|c| c.is_control() && *c != '\n');
-            // JSON escapes what JSON calls control characters; the others are escaped like everywhere.
+            // JSON escapes its own control characters; the others are escaped as in every mode.
             assert_eq!(bad, None, "{mode:?}: {text:?}");
         }
     }

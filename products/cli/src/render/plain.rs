@@ -1,4 +1,4 @@
-//! The formats that write each row as it comes: CSV, JSON, line, list and its like, INSERT statements and HTML.
+//! Output formats without lookahead: CSV, JSON, line, list and its variants, INSERT statements and HTML.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -14,7 +14,7 @@ pub struct Plain {
     columns: Vec<String>,
     separator: String,
     row_end: String,
-    /// What an INSERT statement begins with.
+    /// The prefix of each INSERT statement.
     insert: String,
     /// The widest column name, for line mode.
     name_columns: usize,
@@ -79,7 +79,7 @@ impl Plain {
         }
     }
 
-    /// What stands before the first row.
+    /// Writes the header before the first row.
     fn begin(&self, out: &mut dyn Write) -> io::Result<()> {
         if self.rows > 0 {
             return Ok(());
@@ -108,7 +108,7 @@ impl Plain {
         out.write_all(self.row_end.as_bytes())
     }
 
-    /// A field of CSV. No value is nothing at all, which an empty text is not.
+    /// Formats a CSV field. NULL is an empty field, and an empty string is quoted.
     fn csv<'v>(&'v self, value: &'v Value) -> Cow<'v, str> {
         match value {
             Value::Null if self.format.null_value.is_empty() => "".into(),
@@ -119,7 +119,7 @@ impl Plain {
     fn quoted_csv<'t>(&self, text: Cow<'t, str>) -> Cow<'t, str> {
         let is_plain = !text.is_empty()
             && !text.contains(['"', '\n', '\r'])
-            // Many programs leave out blanks around values that have no quotes.
+            // Many programs trim spaces around unquoted values.
             && text.trim() == text
             && (self.separator.is_empty() || !text.contains(&self.separator));
         match is_plain {
@@ -175,7 +175,7 @@ impl Plain {
                 Value::Null => out.write_all(b"null"),
                 Value::Boolean(truth) => write!(out, "{truth}"),
                 Value::Integer(number) | Value::UnixTime(number) => write!(out, "{number}"),
-                // A number that is too large for a double is what JSON has for infinity.
+                // JSON has no infinity, so write a number that overflows a double.
                 Value::Float(number) if number.is_infinite() => {
                     out.write_all(literal::real(*number).as_bytes())
                 }
@@ -194,8 +194,8 @@ impl Plain {
         out.write_all(b"}")
     }
 
-    /// A JSON string. JSON itself allows the control characters from 0x7f to 0x9f unescaped; for a
-    /// terminal they are escaped too.
+    /// Encodes a JSON string. JSON allows the control characters 0x7f to 0x9f unescaped; on a terminal they are escaped
+    /// too.
     fn json_text(&self, text: &str) -> io::Result<String> {
         let json = serde_json::to_string(text)?;
         if self.format.terminal_columns.is_none() || !json.contains(char::is_control) {
@@ -213,7 +213,7 @@ impl Plain {
             .collect())
     }
 
-    /// The text itself, but for a terminal without control characters.
+    /// Escapes control characters if the output is a terminal.
     fn safe<'t>(&self, text: Cow<'t, str>) -> Cow<'t, str> {
         match self.format.terminal_columns {
             Some(_) => cell::escape_controls(text, true),

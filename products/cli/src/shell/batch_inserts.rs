@@ -1,26 +1,28 @@
-//! INSERTs of a script that go to the server together.
+//! Batching of a script's INSERT statements.
 //!
-//! A dump has one for each row. Sent one by one they would spend nearly all of their time on the way, being compiled and, outside
-//! of a transaction, being committed. So those that follow each other, and put nothing but literals into the same table, become
-//! one INSERT of many rows, in a transaction of its own or behind a savepoint. When that fails it is taken back and they are run
-//! one by one: then all before the one that is wrong are done, and the error names its line, as if each had gone alone. The last
-//! one always does, so that `changes()` tells the next statement what it would have told it anyway. While more may follow, it waits
-//! and goes with them.
+//! A dump has one INSERT per row. Sent individually, they spend nearly all their time on round trips, compilation and,
+//! outside a transaction, commits. Consecutive INSERTs of literals into the same table are therefore merged into one
+//! multi-row INSERT, wrapped in a transaction or savepoint.
+//!
+//! If a batch fails, it is rolled back and its statements run one by one. All statements before the failing one are
+//! then applied, and the error has the correct line, as without batching. The last statement of a run is always sent
+//! alone, so that `changes()` returns the same value as without batching. While more statements may follow, it is held
+//! back for the next batch.
 
 use crate::sql::lexer::{TokenKind, tokens};
 use crate::sql::{Statement, classify};
 
-/// So many rows go together at most.
+/// The maximum number of statements in a batch.
 const MAX_STATEMENTS: usize = 4000;
-/// With the statement that reaches this they are sent.
+/// A batch is sent when it reaches this size.
 const MAX_BYTES: usize = 1 << 20;
 
-/// What makes statements that are sent together one, whatever becomes of a part of them.
+/// The statements that make a batch atomic.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BatchTransaction {
     begin: &'static str,
     end: &'static str,
-    /// Takes back what was sent.
+    /// Rolls the batch back.
     pub(super) undo: &'static str,
 }
 
@@ -40,7 +42,7 @@ impl BatchTransaction {
         }
     }
 
-    /// All statements as one.
+    /// Merges the statements into one atomic script.
     pub(super) fn together(self, statements: &[Statement]) -> Option<String> {
         let head = head(&statements.first()?.text)?;
         let mut text = format!("{}\n{head}", self.begin);
@@ -54,10 +56,10 @@ impl BatchTransaction {
     }
 }
 
-/// What a dump has in its rows besides literals: these are the same whenever they are asked.
+/// The non-literal words that a dump uses in rows. All of them are deterministic.
 const CONSTANT: [&str; 7] = ["NULL", "TRUE", "FALSE", "X", "replace", "char", "unistr"];
 
-/// Statements that wait to be sent.
+/// Statements that are waiting to be sent.
 #[derive(Debug, Default)]
 pub(super) struct InsertBatch {
     statements: Vec<Statement>,
@@ -65,7 +67,7 @@ pub(super) struct InsertBatch {
 }
 
 impl InsertBatch {
-    /// Keeps a statement if it can go with those that are here; else it is given back.
+    /// Adds a statement if it is compatible with the batch, and otherwise returns it.
     pub(super) fn add(&mut self, statement: Statement) -> Option<Statement> {
         let Some(head) = head(&statement.text) else {
             return Some(statement);
@@ -83,7 +85,7 @@ impl InsertBatch {
         self.statements.len() >= MAX_STATEMENTS || self.bytes >= MAX_BYTES
     }
 
-    /// Hands out all but the last, which may have company yet.
+    /// Takes all statements except the last, which starts the next batch.
     pub(super) fn take_full(&mut self) -> Vec<Statement> {
         let last = self.statements.pop();
         let all = self.take();
@@ -92,14 +94,14 @@ impl InsertBatch {
         all
     }
 
-    /// Hands them out, and is empty.
+    /// Takes all statements and leaves the batch empty.
     pub(super) fn take(&mut self) -> Vec<Statement> {
         self.bytes = 0;
         std::mem::take(&mut self.statements)
     }
 }
 
-/// What stands before the rows of a statement that only inserts constants: `INSERT INTO t VALUES`.
+/// Returns the `INSERT INTO t VALUES` prefix of a statement that inserts only constants.
 fn head(sql: &str) -> Option<&str> {
     let begins = sql.get(.."INSERT INTO".len())?;
     if !begins.eq_ignore_ascii_case("INSERT INTO") || classify(sql).returns_rows {
@@ -135,7 +137,7 @@ mod tests {
         }
     }
 
-    /// Protects: only what is the same together as alone goes together.
+    /// Statements are batched only if that does not change their effect.
     #[test]
     fn constants_for_one_table_go_together() {
         let rows = [

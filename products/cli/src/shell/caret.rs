@@ -1,15 +1,15 @@
-//! Where in a statement an error is: a line below it that points there, as sqlite3 has it.
+//! Error positions: a caret line below the statement, as in sqlite3.
 //!
-//! The server names what it does not like and not the place. So the place is looked for, and where there could be
-//! several, nothing is said. Who types what another database's shell would understand is told what it is called here.
+//! The server reports the offending token but not its position, so the statement is searched for it. If the position is
+//! ambiguous, no caret is shown. Commands from other database shells get a suggestion instead.
 
 use crate::render::cell;
 use crate::sql::lexer::{Token, TokenKind, tokens};
 
-/// So much of a long line is shown before the place, and behind it.
+/// The number of characters shown on each side of the position in a long line.
 const AROUND_CHARS: usize = 35;
 
-/// What SQLite's messages say before the name that they are about.
+/// The prefixes of SQLite's messages that end with a name.
 const BEFORE_NAMES: [&str; 7] = [
     "no such table: ",
     "no such column: ",
@@ -20,7 +20,7 @@ const BEFORE_NAMES: [&str; 7] = [
     "ambiguous column name: ",
 ];
 
-/// What other shells understand, by its first words, and what does it here.
+/// The leading words of other shells' commands, and their equivalents in this shell.
 const FOREIGN_COMMANDS: [(&[&str], &str); 9] = [
     (&["use"], ".use NAME goes to another database"),
     (&["connect"], ".use NAME goes to another database"),
@@ -42,7 +42,7 @@ const FOREIGN_COMMANDS: [(&[&str], &str); 9] = [
     ),
 ];
 
-/// What to do instead, for who knows another shell.
+/// Returns a suggestion if the statement is a command of another shell.
 pub(super) fn suggestion(sql: &str) -> Option<&'static str> {
     let words: Vec<_> = tokens(sql).take(2).collect();
     let begins = |known: &[&str]| {
@@ -56,7 +56,7 @@ pub(super) fn suggestion(sql: &str) -> Option<&'static str> {
     found.map(|(_, suggestion)| *suggestion)
 }
 
-/// Two lines: the one of the statement that the message is about, and a pointer.
+/// Returns two lines: the offending line of the statement, and a caret below it.
 pub(super) fn point(sql: &str, message: &str) -> Option<String> {
     let at = find(sql, message)?;
     let before = sql.get(..at)?;
@@ -74,7 +74,7 @@ pub(super) fn point(sql: &str, message: &str) -> Option<String> {
     Some(format!("  {left}{right}\n  {:indent$}^--- error here", ""))
 }
 
-/// The byte at which the name stands that a message is about, if there is one such place.
+/// Returns the byte offset of the token that a message refers to, if it can be determined.
 fn find(sql: &str, message: &str) -> Option<usize> {
     let is = |token: &Token, name: &str| {
         let text = token.text(sql);
@@ -93,7 +93,7 @@ fn find(sql: &str, message: &str) -> Option<usize> {
     let name = BEFORE_NAMES
         .iter()
         .find_map(|before| message.strip_prefix(before))?;
-    // What is wrong with a name is wrong wherever it stands; a qualified one is looked for by its last part.
+    // An invalid name is invalid at every occurrence, so use the first. A qualified name is found by its last part.
     let last = name.rsplit('.').next()?;
     let qualifies = name.len() > last.len();
     let all: Vec<Token> = tokens(sql).collect();
@@ -109,7 +109,7 @@ fn find(sql: &str, message: &str) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// Protects: those who come from other databases find their way, and nobody else is told anything.
+    /// Commands of other shells get a suggestion, and ordinary SQL gets none.
     #[test]
     fn other_shells_words_are_known() {
         for (sql, word) in [
@@ -127,7 +127,7 @@ mod tests {
         assert_eq!(suggestion(""), None);
     }
 
-    /// Protects: the pointer is below what the message names, in lines of any length and alphabet, or there is none.
+    /// The caret is below the reported token for any line length and script, or is omitted.
     #[test]
     fn errors_are_pointed_at() {
         let long = format!("SELECT '{}', nope", "x".repeat(100));

@@ -1,4 +1,4 @@
-//! What a database contains, by its schema table, and what databases there are.
+//! Catalog queries: the schema objects of a database, and the databases of the cluster.
 
 use ferrolite_wire::Value;
 use serde_json::json;
@@ -11,12 +11,12 @@ use crate::report::Report;
 use crate::sql::lexer::closed;
 use crate::sql::literal;
 
-/// Tables whose columns are fetched one table at a time, where one statement cannot fetch all.
+/// The maximum number of tables whose columns are fetched individually, if one query cannot fetch all.
 const MAX_TABLES_ONE_BY_ONE: usize = 100;
-/// Names that are fetched for completion.
+/// The maximum number of names fetched for completion.
 const MAX_NAMES: usize = 20_000;
 
-/// Leaves out what belongs to SQLite and to the engine themselves: names that no user can choose.
+/// A filter that excludes the reserved names of SQLite and of the engine.
 const USER_OBJECTS: &str = "tbl_name NOT LIKE 'sqlite\\_%' ESCAPE '\\' \
                      AND tbl_name NOT LIKE '\\_\\_turso\\_internal\\_%' ESCAPE '\\'";
 
@@ -27,10 +27,10 @@ fn and_like(column: &str, pattern: Option<&str>) -> String {
     })
 }
 
-/// The names of tables and views, without SQLite's own.
+/// Returns the names of tables and views, except SQLite's own.
 ///
 /// # Errors
-/// As [`Following::run`].
+/// Same as [`ReconnectingSession::run`].
 pub async fn tables(
     connection: &mut ReconnectingSession,
     pattern: Option<&str>,
@@ -43,10 +43,10 @@ pub async fn tables(
     texts(connection, &sql).await
 }
 
-/// The names of indexes.
+/// Returns the names of indexes.
 ///
 /// # Errors
-/// As [`Following::run`].
+/// Same as [`ReconnectingSession::run`].
 pub async fn indexes(
     connection: &mut ReconnectingSession,
     table: Option<&str>,
@@ -58,10 +58,10 @@ pub async fn indexes(
     texts(connection, &sql).await
 }
 
-/// The CREATE statements, in the order in which they were made.
+/// Returns the CREATE statements in creation order.
 ///
 /// # Errors
-/// As [`Following::run`].
+/// Same as [`ReconnectingSession::run`].
 pub async fn schema(connection: &mut ReconnectingSession, table: Option<&str>) -> Result<String> {
     let sql = format!(
         "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL AND {USER_OBJECTS}{} ORDER BY rowid",
@@ -74,10 +74,10 @@ pub async fn schema(connection: &mut ReconnectingSession, table: Option<&str>) -
         .collect())
 }
 
-/// The databases and their sizes.
+/// Returns the databases and their sizes.
 ///
 /// # Errors
-/// As [`Following::databases`].
+/// Same as [`ReconnectingSession::databases`].
 pub async fn databases(connection: &ReconnectingSession) -> Result<Report> {
     let listed = connection.databases().await?;
     let mut report = Report::new(&["database", "bytes"]);
@@ -87,11 +87,11 @@ pub async fn databases(connection: &ReconnectingSession) -> Result<Report> {
     Ok(report)
 }
 
-/// The tables and columns that completion offers. It asks as little as possible: one statement, or where the engine has no
-/// table-valued pragmas, one per table.
+/// Fetches the table and column names for completion. Uses one query, or one per table if the engine has no
+/// table-valued pragmas.
 ///
 /// # Errors
-/// As [`Following::run`].
+/// Same as [`ReconnectingSession::run`].
 pub async fn table_names(connection: &mut ReconnectingSession) -> Result<TableNames> {
     let mut names = TableNames::new();
     let all = format!(
@@ -117,10 +117,10 @@ pub async fn table_names(connection: &mut ReconnectingSession) -> Result<TableNa
     Ok(names)
 }
 
-/// The columns of a table that can be written, in order; none if there is no such table.
+/// Returns the writable columns of a table in order, or none if the table does not exist.
 ///
 /// # Errors
-/// As [`Following::run`].
+/// Same as [`ReconnectingSession::run`].
 pub async fn columns(connection: &mut ReconnectingSession, table: &str) -> Result<Vec<String>> {
     let rows = connection
         .fetch(&format!(
@@ -135,7 +135,7 @@ pub async fn columns(connection: &mut ReconnectingSession, table: &str) -> Resul
     Ok(rows.into_iter().filter_map(name).collect())
 }
 
-/// The first column of a result, as far as it is text.
+/// Returns the string values in the first column of a result.
 async fn texts(connection: &mut ReconnectingSession, sql: &str) -> Result<Vec<String>> {
     let rows = connection.fetch(sql).await?;
     let first = |row: Vec<Value>| match row.into_iter().next() {
@@ -145,7 +145,7 @@ async fn texts(connection: &mut ReconnectingSession, sql: &str) -> Result<Vec<St
     Ok(rows.into_iter().filter_map(first).collect())
 }
 
-/// Lays names out in columns as `ls` does; one a line where there is no terminal.
+/// Arranges names in columns like `ls`, or one per line if there is no terminal.
 pub fn in_columns(names: &[String], terminal_columns: Option<usize>) -> String {
     let names: Vec<_> = match terminal_columns {
         None => names.iter().map(|name| name.as_str().into()).collect(),
@@ -180,7 +180,7 @@ pub fn in_columns(names: &[String], terminal_columns: Option<usize>) -> String {
 mod tests {
     use super::*;
 
-    /// Protects: names are all shown, down the columns, and one a line for a pipe.
+    /// All names are listed in column-major order, or one per line for a pipe.
     #[test]
     fn names_in_columns() {
         let names: Vec<String> = ["aa", "b", "cc", "d", "e"].map(str::to_owned).to_vec();

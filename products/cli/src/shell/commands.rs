@@ -1,14 +1,13 @@
-//! The list of the shell's commands: their names, what `.help` says of them, and what is said to somebody who types a
-//! command of sqlite3 that has no sense here.
+//! The table of dot commands: their names and help text, and hints for sqlite3 commands that are not supported.
 
 /// A command's name, its arguments as written in the help, and what it does.
 pub(super) struct Entry {
     pub(super) name: &'static str,
     arguments: &'static str,
     about: &'static str,
-    /// More for `.help NAME`.
+    /// Additional text for `.help NAME`.
     details: &'static str,
-    /// It is there for those who know it from sqlite3. Where a short name could be several, it means another.
+    /// Whether the command exists only for sqlite3 compatibility. An ambiguous abbreviation prefers the other commands.
     is_sqlite3_compat: bool,
 }
 
@@ -178,7 +177,7 @@ const ENTRIES: &[Entry] = &[
     ),
 ];
 
-/// Commands of sqlite3 that a cluster has no use for, and what to do instead.
+/// Unsupported sqlite3 commands and their alternatives.
 const UNSUPPORTED: &[(&str, &str)] = &[
     ("archive", "it is for files; tar does that"),
     ("auth", "users and their rights are those of ferrolite user"),
@@ -241,10 +240,10 @@ pub fn names() -> impl Iterator<Item = String> {
     ENTRIES.iter().map(|entry| format!(".{}", entry.name))
 }
 
-/// The text of `.help`, or of `.help COMMAND`.
+/// Returns the text of `.help` or `.help COMMAND`.
 ///
 /// # Errors
-/// When there is no such command.
+/// Fails if the command does not exist.
 pub fn help(command: Option<&str>) -> Result<String, String> {
     if let Some(command) = command {
         let entry = lookup(command.trim_start_matches('.'))?;
@@ -272,14 +271,14 @@ pub fn help(command: Option<&str>) -> Result<String, String> {
     ))
 }
 
-/// How a command is called.
+/// Returns a command's usage line.
 pub(super) fn usage(entry: &Entry) -> String {
     format!(".{} {}", entry.name, entry.arguments)
         .trim_end()
         .to_owned()
 }
 
-/// The command with this name, or the only one that begins so.
+/// Looks up a command by its name or a unique prefix.
 pub(super) fn lookup(name: &str) -> Result<&'static Entry, String> {
     if name.is_empty() {
         return Err("a command is missing behind the dot; .help lists all".to_owned());
@@ -319,7 +318,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: every command that help names can be typed, and has help of its own.
+    /// Every command in the help can be looked up and has its own help.
     #[test]
     fn help_and_parser_agree() {
         let all = help(None).unwrap();
@@ -333,7 +332,7 @@ mod tests {
         assert!(help(Some("nope")).is_err());
     }
 
-    /// Protects: short names go on meaning what they did, whatever is added for those who come from sqlite3.
+    /// Abbreviations keep their meaning when sqlite3 compatibility commands are added.
     #[test]
     fn short_names() {
         let name = |short: &str| lookup(short).map(|entry| entry.name);

@@ -1,7 +1,7 @@
-//! What the Tab key offers: keywords, names of tables and columns, dot commands, their arguments.
+//! Tab completion of keywords, table and column names, and dot commands and their arguments.
 //!
-//! Completion must never wait for the network, so it works from a copy of the names that the shell
-//! fetches when it connects and again after a change of the schema.
+//! Completion must never wait for the network, so it uses cached names. The shell fetches them when it connects and
+//! after schema changes.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::sql::lexer::Lexer;
 /// Tables and views, each with its columns.
 pub type TableNames = BTreeMap<String, Vec<String>>;
 
-/// The names that can be completed besides SQL's own.
+/// The schema and database names available for completion.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Names {
     /// Tables and views, each with its columns.
@@ -21,25 +21,25 @@ pub struct Names {
     pub databases: Vec<String>,
 }
 
-/// What may stand in place of the word at the cursor.
+/// The candidates for the word at the cursor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Completion {
-    /// These words, for the text from byte `start` up to the cursor.
+    /// Replacements for the text from byte `start` up to the cursor.
     Words {
-        /// Where the word begins.
+        /// The byte offset of the word.
         start: usize,
-        /// What may stand there instead.
+        /// The candidates.
         words: Vec<String>,
     },
     /// The name of a file.
     FileName,
 }
 
-/// More than anybody reads.
+/// The maximum number of candidates.
 const MAX_WORDS: usize = 200;
 
 impl Names {
-    /// What the text `line` with the cursor at byte `cursor` may be completed to.
+    /// Returns the completions for `line` with the cursor at byte `cursor`.
     pub fn complete(&self, line: &str, cursor: usize) -> Completion {
         let before = line.get(..cursor).unwrap_or(line);
         if before.trim_start().starts_with('.') {
@@ -49,7 +49,7 @@ impl Names {
         let words = std::iter::from_fn(|| lexer.next_token(before));
         let words: Vec<_> = words.map(|token| token.range).collect();
         if lexer.is_open() {
-            // What a text says is nobody else's to know.
+            // Do not complete inside a string or comment.
             let start = before.len();
             return Completion::Words {
                 start,
@@ -64,7 +64,7 @@ impl Names {
             .map_or(before.len(), |(index, _)| index);
         let prefix = before.get(start..).unwrap_or("");
         let words = match before.get(..start).and_then(|text| text.strip_suffix('.')) {
-            // Behind `name.`: the columns of that table, or of all if the name is an alias.
+            // After `name.`: the columns of that table, or of all tables if the name is an alias.
             Some(qualifier) => self.qualified_columns(qualifier, prefix),
             None if prefix.is_empty() => Vec::new(),
             None => {
@@ -182,7 +182,7 @@ fn begins_with(word: &str, prefix: &str) -> bool {
         .is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }
 
-/// The name as SQL takes it: in quotes if it is no plain word.
+/// Quotes a name if it is a keyword or not a plain identifier.
 fn quoted(name: &str) -> String {
     let plain = name.chars().enumerate().all(|(index, c)| {
         c == '_' || c.is_alphabetic() || (index > 0 && (c.is_ascii_digit() || c == '$'))
@@ -225,7 +225,7 @@ mod tests {
         }
     }
 
-    /// Protects: what Tab offers at each kind of place.
+    /// Each context offers the appropriate candidates.
     #[test]
     fn each_place_offers_its_words() {
         assert_eq!(offered("sel"), (0, vec!["select".to_owned()]));
@@ -252,7 +252,7 @@ mod tests {
         assert_eq!(names().complete(".read a", 7), Completion::FileName);
     }
 
-    /// Protects: the editor, which passes whatever was typed.
+    /// Completion does not panic for any input or cursor position.
     #[test]
     fn no_text_is_too_odd() {
         for line in [

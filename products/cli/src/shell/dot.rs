@@ -1,8 +1,7 @@
-//! The shell's own commands: lines that begin with a dot.
+//! The parser for dot commands.
 //!
-//! A line is split into words at blanks; `'…'` and `"…"` keep blanks in a word. The first word names the
-//! command and may be shortened as long as only one command begins so, as in sqlite3. What there is stands in
-//! [`commands`](super::commands).
+//! A line is split into words at whitespace, except inside `'…'` and `"…"`. The first word names the command and can be
+//! abbreviated to a unique prefix, as in sqlite3. The commands are listed in [`commands`](super::commands).
 
 use ferrolite_client::Staleness;
 
@@ -14,7 +13,7 @@ use crate::render::Mode;
 /// A parsed dot command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DotCommand {
-    /// `.backup FILE`: the database as an SQLite file.
+    /// `.backup FILE`: exports the database to an SQLite file.
     Backup(String),
     /// `.bail on|off`: whether a script ends at an error.
     Bail(bool),
@@ -28,12 +27,12 @@ pub enum DotCommand {
     Databases,
     /// `.drop NAME --yes`: deletes a database.
     Drop {
-        /// Its name.
+        /// The database's name.
         database: String,
-        /// Whether that is certainly meant.
+        /// Whether the deletion is confirmed.
         yes: bool,
     },
-    /// `.dump [TABLE]`: SQL that makes this database, or one table, again.
+    /// `.dump [TABLE]`: SQL that recreates the database or one table.
     Dump(Option<String>),
     /// `.dump --data-only`: the INSERT statements of these tables, or of all.
     DumpRows(Option<String>),
@@ -51,9 +50,9 @@ pub enum DotCommand {
     Indexes(Option<String>),
     /// `.leader`
     Leader,
-    /// `.mode`: which mode it is.
+    /// `.mode`: shows the current mode.
     ShowMode,
-    /// `.mode MODE`, and the table that `insert` names.
+    /// `.mode MODE`, with the table name for `insert`.
     Mode(Mode, Option<String>),
     /// `.nullvalue TEXT`
     NullValue(String),
@@ -65,7 +64,7 @@ pub enum DotCommand {
     Parameter(ParameterCommand),
     /// `.print TEXT…`
     Print(String),
-    /// `.output [FILE]`: nothing means standard output.
+    /// `.output [FILE]`: `None` means standard output.
     Output(Option<String>),
     /// `.quit`
     Quit,
@@ -73,11 +72,11 @@ pub enum DotCommand {
     Read(String),
     /// `.schema [TABLE]`
     Schema(Option<String>),
-    /// `.separator TEXT [END]`: between values, and after a row.
+    /// `.separator TEXT [END]`: the field separator and the row terminator.
     Separator(String, Option<String>),
     /// `.show`: the settings.
     Show,
-    /// `.stale [MS|off]`; nothing means to say what it is.
+    /// `.stale [MS|off]`: without an argument, shows the current bound.
     Stale(Option<Option<Staleness>>),
     /// `.tables [PATTERN]`
     Tables(Option<String>),
@@ -85,7 +84,7 @@ pub enum DotCommand {
     Timer(bool),
     /// `.timeout MS`: how long to wait for other writers.
     Timeout(u32),
-    /// `.use NAME`: another database.
+    /// `.use NAME`: switches to another database.
     Use(String),
     /// `.version`
     Version,
@@ -93,23 +92,23 @@ pub enum DotCommand {
     Width(Vec<i32>),
 }
 
-/// What `.parameter` is to do.
+/// A subcommand of `.parameter`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ParameterCommand {
-    /// Forgets all.
+    /// Removes all parameters.
     Clear,
-    /// Shows them.
+    /// Lists the parameters.
     List,
-    /// Gives one a value, which is an SQL expression if it can be.
+    /// Sets a parameter. The value is evaluated as an SQL expression if possible.
     Set(String, String),
-    /// Forgets one.
+    /// Removes one parameter.
     Unset(String),
 }
 
-/// Reads a line that begins with a dot.
+/// Parses a line that begins with a dot.
 ///
 /// # Errors
-/// A message for the user: no such command, or arguments that it does not take.
+/// Returns a message for the user if the command is unknown or its arguments are invalid.
 pub fn parse(line: &str) -> Result<DotCommand, String> {
     let words = split_words(line.trim().trim_start_matches('.'))?;
     let Some((name, arguments)) = words.split_first() else {
@@ -136,7 +135,7 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
         [one] => Ok(one.clone()),
         _ => Err(wrong()),
     };
-    // The name of something, which no option is, and no command either.
+    // A name must not look like an option or a pipe command.
     let named = |name: String| match name.as_bytes() {
         [b'-', _, ..] => Err(format!("there is no option {name}; {}", wrong())),
         [b'|', ..] => Err(format!(
@@ -156,7 +155,7 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
     };
     match entry.name {
         "backup" | "save" => match arguments {
-            // sqlite3 may be told which of its databases, of which there is one here.
+            // sqlite3 accepts a schema name here. Only `main` exists.
             [main, file] if main == "main" => named(file.clone()),
             _ => name(),
         }
@@ -181,7 +180,7 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
         "eqp" => switch().map(DotCommand::Plans),
         "headers" => switch().map(DotCommand::Headers),
         "help" => match arguments {
-            // All are listed anyway.
+            // All commands are listed in any case.
             [all] if ["-all", "--all"].contains(&all.as_str()) => Ok(DotCommand::Help(None)),
             _ => optional().map(DotCommand::Help),
         },
@@ -208,7 +207,7 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
         "parameter" => match arguments {
             [what] if what == "clear" => Ok(ParameterCommand::Clear),
             [what] if what == "list" => Ok(ParameterCommand::List),
-            // sqlite3 makes a table for them; here they are the shell's.
+            // sqlite3 creates a table for parameters. This shell keeps them in memory.
             [what] if what == "init" => Ok(ParameterCommand::List),
             [what, name] if what == "unset" => Ok(ParameterCommand::Unset(name.clone())),
             [what, name, value] if what == "set" && name.starts_with([':', '@', '$', '?']) => {
@@ -252,7 +251,7 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
     }
 }
 
-/// Takes these options out of the arguments. sqlite3 writes them with one dash or two.
+/// Extracts these options from the arguments. As in sqlite3, they may have one dash or two.
 fn take_options<'o>(arguments: &[String], known: &[&'o str]) -> (Vec<&'o str>, Vec<String>) {
     let option = |word: &String| {
         let name = word.strip_prefix('-')?;
@@ -266,12 +265,12 @@ fn take_options<'o>(arguments: &[String], known: &[&'o str]) -> (Vec<&'o str>, V
     )
 }
 
-/// The names that `.mode` takes.
+/// Returns the names that `.mode` accepts.
 pub fn mode_names() -> Vec<&'static str> {
     Mode::ALL.iter().map(|mode| mode.name()).collect()
 }
 
-/// Reads a text as sqlite3 does: `\t`, `\n`, `\r` and `\\` are one character each.
+/// Resolves the escapes `\t`, `\n`, `\r` and `\\`, as sqlite3 does.
 fn unescape(text: &str) -> String {
     let mut plain = String::new();
     let mut rest = text.chars();
@@ -289,7 +288,7 @@ fn unescape(text: &str) -> String {
     plain
 }
 
-/// Splits at blanks; quotes keep blanks, and two quotes are an empty word.
+/// Splits at whitespace outside quotes. An empty pair of quotes is an empty word.
 fn split_words(line: &str) -> Result<Vec<String>, String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
@@ -310,7 +309,7 @@ fn split_words(line: &str) -> Result<Vec<String>, String> {
         return Err("a quote is not closed".to_owned());
     }
     words.extend(word);
-    // A semicolon at the end is a habit from SQL.
+    // Ignore a trailing semicolon, which users type out of habit.
     if let Some(last) = words.last_mut()
         && last.len() > 1
         && last.ends_with(';')
@@ -325,7 +324,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// Protects: arguments with blanks, short names, and that a wrong line is explained and not guessed at.
+    /// Quoted arguments and abbreviations are parsed, and invalid lines get an explanation.
     #[test]
     fn commands_are_read() {
         assert_eq!(parse(".tables"), Ok(DotCommand::Tables(None)));
@@ -374,7 +373,7 @@ mod tests {
         assert!(parse(".quit now").is_err());
     }
 
-    /// Protects: what people type by habit from sqlite3.
+    /// Common sqlite3 commands are accepted.
     #[test]
     fn habits_are_understood() {
         use ParameterCommand::Set;
@@ -410,7 +409,7 @@ mod tests {
         }
         assert!(parse(".param set id 7").unwrap_err().contains("usage"));
         assert!(parse(".width wide").unwrap_err().contains("usage"));
-        // None of them is the name of a file or a table.
+        // These must not be treated as file or table names.
         for (line, complaint) in [
             (".once -x", "no option -x"),
             (".output |less", "not run"),

@@ -1,13 +1,13 @@
-//! `.dump`: SQL that makes the same database again.
+//! `.dump`: an SQL script that recreates the database.
 //!
-//! [`crate::sql::dump`] lays out the text. All statements read one transaction, hence one state of the database. A dump that breaks
-//! off ends in ROLLBACK, so that half of it cannot be loaded unnoticed.
+//! [`crate::sql::dump`] generates the text. All queries run in one transaction, so the dump is a consistent snapshot.
+//! An aborted dump ends in ROLLBACK, so that a partial dump cannot be loaded unnoticed.
 //!
-//! Values come back as they were, with their types. Two things need care. Columns declared BOOLEAN or
-//! DATETIME arrive as types of the protocol's own, so each column is selected as an expression, which has
-//! no declared type. And the protocol ends a text at its first NUL character, so that one with a NUL
-//! inside is selected as a blob; so that it comes back as a text, the storage classes are selected along
-//! with the row. (They also tell a text that is not UTF-8, which arrives as a blob too.)
+//! Values and their types are preserved, which needs two workarounds. First, the protocol converts columns declared
+//! BOOLEAN or DATETIME to its own types, so each column is selected as an expression, which has no declared type.
+//! Second, the protocol ends a string at its first NUL, so such strings are selected as blobs, and the storage classes
+//! are selected with the row to restore their type. The storage classes also identify strings that are not valid UTF-8,
+//! which arrive as blobs too.
 
 use ferrolite_client::{RowStream, Transaction, TransactionMode};
 use ferrolite_wire::Value;
@@ -18,10 +18,10 @@ use crate::error::{Error, Result};
 use crate::sql::dump::{BEGIN, COMMIT, Cell, Entry, Inserts, Step, plan};
 use crate::sql::literal;
 
-/// Writes the whole database, or the tables whose names are like `table`, with what belongs to them.
+/// Dumps the whole database, or the tables that match the LIKE pattern `table` and their associated objects.
 ///
 /// # Errors
-/// When the database cannot be read or the output not be written.
+/// Fails if the database cannot be read or the output cannot be written.
 pub async fn dump(
     connection: &mut ReconnectingSession,
     table: Option<&str>,
@@ -30,10 +30,10 @@ pub async fn dump(
     dump_scope(DumpScope::All, connection, table, output).await
 }
 
-/// Writes only the INSERT statements of all tables, or of those whose names are like `table`.
+/// Dumps only the INSERT statements of all tables, or of those that match the LIKE pattern `table`.
 ///
 /// # Errors
-/// As [`dump`].
+/// Same as [`dump`].
 pub async fn dump_rows(
     connection: &mut ReconnectingSession,
     table: Option<&str>,
@@ -42,7 +42,7 @@ pub async fn dump_rows(
     dump_scope(DumpScope::Rows, connection, table, output).await
 }
 
-/// What is wanted of a database.
+/// The parts of a database to dump.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DumpScope {
     All,
@@ -176,7 +176,7 @@ fn concatenated(expressions: &[String]) -> String {
     format!("({})||({})", concatenated(left), concatenated(right))
 }
 
-/// An expression for a column's value that survives the protocol.
+/// Returns an expression that transfers a column's value through the protocol without loss.
 fn whole_value(name: &str) -> String {
     format!(
         "CASE WHEN typeof({name})='text' AND instr(CAST({name} AS BLOB),x'00')>0 \
@@ -186,7 +186,7 @@ fn whole_value(name: &str) -> String {
 
 struct StoredColumns {
     names: Vec<String>,
-    /// Generated columns are not among the names: nothing can be inserted into them.
+    /// Whether the table has generated columns. They cannot be inserted into and are not in `names`.
     some_generated: bool,
 }
 
@@ -227,7 +227,7 @@ async fn stored_columns(
     })
 }
 
-/// A value as it is stored. `class` is the first letter of its storage class.
+/// Converts a value to its stored form. `class` is the first letter of its storage class.
 fn cell(value: &Value, class: char) -> Cell<'_> {
     match value {
         Value::Null => Cell::Null,
@@ -244,7 +244,7 @@ fn cell(value: &Value, class: char) -> Cell<'_> {
 mod tests {
     use super::*;
 
-    /// Protects: text that the protocol delivers as a blob is dumped as text.
+    /// Text that the protocol delivers as a blob is dumped as text.
     #[test]
     fn values_keep_their_types() {
         let bytes = Value::Blob(vec![0x31, 0].into());

@@ -1,9 +1,8 @@
-//! The prompt of an interactive shell.
+//! The line editor of the interactive shell.
 //!
-//! Line editing blocks, so it runs on a thread of its own, and the shell asks it for one input after the
-//! other. An input is a command, or SQL up to the end of a statement: Enter goes on to another line
-//! while the statement is not finished, and says what would finish it, so that the whole of it can be edited and comes
-//! back from the history as one.
+//! Line editing blocks, so it runs on its own thread and the shell requests one input at a time. An input is a dot
+//! command or SQL up to the end of a statement. While a statement is incomplete, Enter starts a new line and a hint
+//! shows what is missing, so that the whole statement can be edited and is one history entry.
 
 use std::borrow::Cow;
 use std::io;
@@ -30,15 +29,15 @@ use crate::cluster;
 use crate::error::{Error, Result};
 use crate::sql::Splitter;
 
-/// Inputs that the history keeps.
+/// The maximum number of history entries.
 const HISTORY_ENTRIES: usize = 10_000;
 
-/// What came from the prompt.
+/// The result of reading from the prompt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PromptInput {
     /// An input, of one or several lines.
     Text(String),
-    /// Ctrl-C while something was typed: it is thrown away.
+    /// Ctrl-C with pending input, which is discarded.
     Cancelled,
     /// Ctrl-C at the empty prompt.
     Interrupted,
@@ -58,11 +57,11 @@ struct Request {
 }
 
 impl Editor {
-    /// Starts the editor. A history that cannot be read or written is reported in the second value; the
-    /// editor works without it.
+    /// Starts the editor. If the history file is unusable, the editor works without it and the second value holds a
+    /// warning.
     ///
     /// # Errors
-    /// When there is no terminal to edit on, or no thread.
+    /// Fails if the terminal cannot be set up or the thread cannot be started.
     pub fn start() -> Result<(Self, Option<String>)> {
         let names = Arc::new(Mutex::new(Names::default()));
         let interrupted = Arc::new(AtomicBool::new(false));
@@ -109,10 +108,10 @@ impl Editor {
         Ok((Self { requests, names }, warning))
     }
 
-    /// Asks for the next input.
+    /// Reads the next input.
     ///
     /// # Errors
-    /// When the terminal fails.
+    /// Fails on a terminal error.
     pub async fn read(&self, prompt: &str) -> Result<PromptInput> {
         let (answer, typed) = oneshot::channel();
         let request = Request {
@@ -132,11 +131,11 @@ impl Editor {
         self.names.lock().tables = tables;
     }
 
-    /// Fetches the names of databases, at leisure: a dqlite server lets us wait for the answer for ever.
+    /// Fetches the database names in the background, because a dqlite server never responds to the request.
     pub fn fetch_databases(&self, client: &Client) {
         let (client, names) = (client.clone(), Arc::clone(&self.names));
         tokio::spawn(async move {
-            // Without an answer, completion knows less; `.databases` would tell why.
+            // A failure only limits completion. `.databases` reports the error.
             if let Ok(listed) = cluster::databases(&client).await {
                 let listed = listed.into_iter().map(|database| database.name).collect();
                 names.lock().databases = listed;
@@ -145,11 +144,11 @@ impl Editor {
     }
 }
 
-/// What the editor's thread owns.
+/// The state of the editor thread.
 struct PromptLoop {
     line_editor: rustyline::Editor<SqlHelper, FileHistory>,
     interrupted: Arc<AtomicBool>,
-    /// None when the history cannot be kept in a file.
+    /// `None` if the history cannot be saved to a file.
     history_path: Option<PathBuf>,
 }
 
@@ -161,7 +160,7 @@ impl PromptLoop {
                 break;
             }
         }
-        // Dropped, it would take Ctrl-C from those who still listen for it: see `without_signals`.
+        // Dropping the editor would remove the Ctrl-C handler that other tasks still need. See `without_signals`.
         std::mem::forget(self.line_editor);
     }
 
@@ -174,7 +173,7 @@ impl PromptLoop {
         Ok(typed)
     }
 
-    /// Writes each input at once, so that a shell that is killed has lost none.
+    /// Appends an input to the history file immediately, so that none is lost if the shell is killed.
     fn remember(&mut self, text: &str) -> Result<()> {
         let text = text.trim_end();
         if text.is_empty() {
@@ -192,7 +191,7 @@ impl PromptLoop {
     }
 }
 
-/// What the line editor's answer means, where Ctrl-C may have ended the input.
+/// Interprets the line editor's result. `is_interrupted` is set if Ctrl-C ended the input.
 fn interpret_input(read: rustyline::Result<String>, is_interrupted: bool) -> Result<PromptInput> {
     match read {
         Ok(text) if is_interrupted && text.is_empty() => Ok(PromptInput::Interrupted),
@@ -201,7 +200,7 @@ fn interpret_input(read: rustyline::Result<String>, is_interrupted: bool) -> Res
         Err(ReadlineError::Eof) => Ok(PromptInput::Leave),
         Err(ReadlineError::Interrupted) => Ok(PromptInput::Cancelled),
         Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
-            // No reason to leave, perhaps in the middle of a transaction.
+            // Invalid input must not end the shell, which may be inside a transaction.
             eprintln!("-- that was not all UTF-8: the input is dropped");
             Ok(PromptInput::Cancelled)
         }
@@ -209,12 +208,12 @@ fn interpret_input(read: rustyline::Result<String>, is_interrupted: bool) -> Res
     }
 }
 
-/// Makes a line editor that leaves signals to others.
+/// Creates a line editor that does not handle signals.
 ///
-/// By itself it takes those for Ctrl-C and for a new size of the window, and its handler writes each into a socket that is
-/// only read if the signal happened to interrupt the editor's own thread. Some hundred later the socket is full and the whole
-/// program hangs in the handler. An editor that is dropped puts back the handlers that it found. So one is made before the real
-/// one, and dropped after it, which brings back those of the runtime.
+/// Rustyline installs handlers for SIGINT and SIGWINCH that write each signal to a socket, which is read only if the
+/// signal interrupts the editor's own thread. After a few hundred signals the socket is full and the process hangs in
+/// the handler. A dropped editor restores the handlers that it found, so a temporary editor is created before the real
+/// one and dropped after it. That restores the runtime's handlers.
 fn without_signals(config: rustyline::Config) -> Result<rustyline::Editor<SqlHelper, FileHistory>> {
     crate::sys::install_terminal_signal_handlers().map_err(|source| Error::Terminal {
         doing: "cannot wait for signals",
@@ -237,7 +236,7 @@ fn terminal_error(error: ReadlineError) -> Error {
     }
 }
 
-/// Completion, and the decision whether Enter ends the input.
+/// Provides completion, and decides whether Enter ends the input.
 struct SqlHelper {
     names: Arc<Mutex<Names>>,
     files: FilenameCompleter,
@@ -245,7 +244,7 @@ struct SqlHelper {
 
 impl Helper for SqlHelper {}
 
-/// Says what would finish the input, and cannot be taken over into it.
+/// A hint that shows what would complete the statement. It cannot be accepted as input.
 struct ContinuationHint(String);
 
 impl Hint for ContinuationHint {
@@ -307,7 +306,7 @@ impl Validator for SqlHelper {
     }
 }
 
-/// The command that a word alone means which people try first in a shell that they do not know.
+/// Maps words that new users commonly try, such as `exit` and `help`, to dot commands.
 pub fn plain_command(line: &str) -> Option<&'static str> {
     let word = line.trim().trim_end_matches(';').trim_end();
     match word.to_ascii_lowercase().as_str() {
@@ -319,13 +318,13 @@ pub fn plain_command(line: &str) -> Option<&'static str> {
     }
 }
 
-/// Whether Enter ends this input: a command, or SQL without an unfinished statement.
+/// Whether Enter ends this input: it is a dot command, or SQL without an incomplete statement.
 fn is_finished(input: &str) -> bool {
     if input.trim_start().starts_with('.') {
         return true;
     }
     let mut splitter = Splitter::new();
-    // A command may follow whole statements, for instance in what was pasted.
+    // A command may follow complete statements, for example in pasted text.
     for line in input.split_inclusive('\n') {
         let is_own = plain_command(line).is_some() || line.starts_with('#');
         if !splitter.is_pending() && is_own {
@@ -337,10 +336,10 @@ fn is_finished(input: &str) -> bool {
     !splitter.is_pending()
 }
 
-/// What is to be typed after these lines.
+/// Returns the hint to show after these lines.
 fn continuation_hint(input: &str) -> Option<String> {
     if is_finished(input) {
-        // They were pasted.
+        // Complete input that has not been submitted was pasted.
         return (!input.trim().is_empty()).then(|| "Enter runs this".to_owned());
     }
     let ends = [";", "';", "\";", "`;", "];", "*/ ;", "END;"];
@@ -358,7 +357,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: a transaction from a stray byte and from Ctrl-C.
+    /// Neither invalid UTF-8 nor Ctrl-C ends the shell, which would abort an open transaction.
     #[test]
     fn only_ctrl_d_leaves() {
         let typed = |read, is_interrupted| interpret_input(read, is_interrupted).unwrap();
@@ -373,7 +372,7 @@ mod tests {
         assert!(interpret_input(Err(gone), false).is_err());
     }
 
-    /// Protects: Enter neither sends half a statement nor holds back a whole one.
+    /// Enter submits complete statements, and only those.
     #[test]
     fn enter_ends_whole_statements() {
         for (input, finished) in [
@@ -406,7 +405,7 @@ mod tests {
         }
     }
 
-    /// Protects: somebody who does not know why nothing happens after Enter.
+    /// The hint shows what an incomplete statement is missing.
     #[test]
     fn an_unfinished_statement_says_what_is_missing() {
         for (input, missing) in [

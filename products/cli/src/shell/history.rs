@@ -1,7 +1,6 @@
-//! Where the shell remembers what was typed.
+//! The shell's history file.
 //!
-//! The file lies in the user's state directory (the XDG base directory specification) and only the user
-//! may read it: statements contain data.
+//! It is in the user's XDG state directory. Only the user may read it, because statements contain data.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,10 +18,10 @@ pub fn path() -> Option<PathBuf> {
     Some(state.join("ferrolite").join("history"))
 }
 
-/// Makes sure that the file exists and that nobody else can read it.
+/// Creates the file if necessary and makes it private to the user.
 ///
 /// # Errors
-/// What the file system reports.
+/// Returns any file system error.
 pub fn prepare(path: &Path) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         crate::private::create_dir_all(parent)?;
@@ -41,7 +40,7 @@ mod tests {
     use super::*;
     use std::os::unix::fs::PermissionsExt;
 
-    /// Protects: what the user typed, from other users.
+    /// Other users cannot read the history.
     #[test]
     fn only_the_user_reads_the_history() {
         let directory = tempfile::tempdir().unwrap();

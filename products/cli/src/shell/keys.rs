@@ -1,11 +1,11 @@
-//! What some keys do at the prompt, other than in the line editor by itself.
+//! Custom key bindings of the prompt.
 //!
-//! **Ctrl-C** ends the input like Enter, and a flag says that it is not wanted. The editor's own way is an error, and with that it
-//! would forget what was typed behind it.
+//! **Ctrl-C** ends the input like Enter and sets a flag to discard it. The editor's default is to return an error,
+//! which would also discard anything typed after it.
 //!
-//! **Tab** completes for a person. In a text that is pasted it is a character like others, and many indent SQL with it. Terminals
-//! that mark what is pasted need no help; for the others the time tells: nobody's Tab follows another key within
-//! [`PASTED`].
+//! **Tab** completes when it is typed, but is an ordinary character in pasted text, where it often indents SQL.
+//! Terminals with bracketed paste need no help. For others, a Tab within [`PASTE_INTERVAL`] of the previous key counts
+//! as pasted.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,10 +16,10 @@ use rustyline::{
     Cmd, ConditionalEventHandler, Event, EventContext, KeyCode, KeyEvent, Modifiers, RepeatCount,
 };
 
-/// Keys that follow each other so fast come from no fingers.
+/// Keys that arrive faster than this are treated as pasted.
 const PASTE_INTERVAL: Duration = Duration::from_millis(8);
 
-/// Sees all keys. See the [module](self).
+/// The handler for all key events. See the [module documentation](self).
 pub(super) struct Keys {
     interrupted: Arc<AtomicBool>,
     last: Mutex<Option<Instant>>,
@@ -57,7 +57,7 @@ impl ConditionalEventHandler for Keys {
 mod tests {
     use super::*;
 
-    /// Protects: SQL that is indented with tabs, where the terminal does not say that it is pasted; and completion.
+    /// A pasted Tab is inserted even without bracketed paste, and a typed Tab completes.
     #[test]
     fn a_pasted_tab_does_not_complete() {
         let keys = Keys::new(Arc::default());
@@ -75,7 +75,7 @@ mod tests {
         assert_eq!(keys.press(tab, after(330_000)), None);
     }
 
-    /// Protects: what is typed behind Ctrl-C.
+    /// Ctrl-C accepts the line, so that later input is not lost.
     #[test]
     fn ctrl_c_ends_the_input() {
         let interrupted = Arc::new(AtomicBool::new(false));

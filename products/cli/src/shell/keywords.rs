@@ -1,10 +1,9 @@
-//! The words of SQL that completion offers.
+//! SQL keywords, functions and pragmas for completion.
 
-/// Behind these words stands the name of a table or view.
+/// The keywords that precede the name of a table or view.
 pub(super) const BEFORE_TABLES: [&str; 5] = ["FROM", "JOIN", "INTO", "UPDATE", "TABLE"];
 
-/// Keywords that begin or join the parts of statements. The rarer half of SQLite's list is left out: it
-/// would bury the names one is looking for.
+/// Common SQL keywords. The rarer half of SQLite's list is omitted, because it would crowd out table and column names.
 pub(super) const KEYWORDS: &[&str] = &[
     "ABORT",
     "ADD",
@@ -134,7 +133,7 @@ pub(super) const KEYWORDS: &[&str] = &[
     "WITHOUT",
 ];
 
-/// Functions that people call, with the parenthesis that follows them.
+/// Common functions, each with its opening parenthesis.
 pub(super) const FUNCTIONS: &[&str] = &[
     "abs(",
     "avg(",
@@ -219,7 +218,7 @@ pub(super) const FUNCTIONS: &[&str] = &[
     "zeroblob(",
 ];
 
-/// What can stand behind PRAGMA and is of use in a cluster.
+/// The pragmas that are useful in a cluster.
 pub(super) const PRAGMAS: &[&str] = &[
     "application_id",
     "busy_timeout",

@@ -1,7 +1,7 @@
-//! Lines of a script, from standard input or a file.
+//! A line reader for scripts from standard input or a file.
 //!
-//! Reading blocks, so a thread reads ahead: as many lines at once as are there, and no further than some blocks of them. The
-//! thread is not waited for at the end: a shell that stops at an error must not hang until somebody closes its standard input.
+//! Reading blocks, so a thread reads a bounded number of blocks ahead, each with the lines that are available. The
+//! thread is not joined, because a shell that stops at an error must not wait for its standard input to be closed.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -12,9 +12,9 @@ use tokio::sync::mpsc;
 
 use crate::error::{Error, Result};
 
-/// Blocks of lines read ahead.
+/// The maximum number of blocks read ahead.
 const READ_AHEAD_BLOCKS: usize = 4;
-/// Lines that are together in so many bytes are one block.
+/// The size of the read buffer. The complete lines in it form one block.
 const BLOCK_BYTES: usize = 64 << 10;
 
 /// Whole lines, as they were read.
@@ -22,7 +22,7 @@ type Block = Vec<Vec<u8>>;
 
 /// A source of lines.
 pub struct Lines {
-    /// What messages call it.
+    /// The name used in messages.
     pub name: String,
     queue: mpsc::Receiver<io::Result<Block>>,
     block: std::vec::IntoIter<Vec<u8>>,
@@ -30,27 +30,27 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// The lines of standard input.
+    /// Reads the lines of standard input.
     ///
     /// # Errors
-    /// When no thread can be started.
+    /// Fails if the thread cannot be started.
     pub fn of_stdin() -> Result<Self> {
         Self::read_ahead("standard input".to_owned(), io::stdin())
     }
 
-    /// The lines of a file.
+    /// Reads the lines of a file.
     ///
     /// # Errors
-    /// When it cannot be opened.
+    /// Fails if the file cannot be opened.
     pub fn of_file(path: &Path) -> Result<Self> {
         let file = File::open(path).map_err(Error::file("cannot read", path))?;
         Self::read_ahead(path.display().to_string(), file)
     }
 
-    /// The lines of a text.
+    /// Reads the lines of a string.
     ///
     /// # Errors
-    /// When no thread can be started.
+    /// Fails if the thread cannot be started.
     pub fn of_text(name: &str, text: String) -> Result<Self> {
         Self::read_ahead(name.to_owned(), io::Cursor::new(text))
     }
@@ -66,7 +66,7 @@ impl Lines {
                     return;
                 }
                 if let Err(error) = read {
-                    // Nobody may be there any more to hear it.
+                    // The receiver may have been dropped.
                     let _ = sender.blocking_send(Err(error));
                 }
                 if last {
@@ -89,15 +89,15 @@ impl Lines {
         })
     }
 
-    /// Whether the next line is there already.
+    /// Whether the next line is available without waiting.
     pub fn is_ahead(&self) -> bool {
         self.block.len() > 0 || !self.queue.is_empty()
     }
 
-    /// The next line with its newline, and its number, counted from 1; `None` at the end.
+    /// Returns the next line with its newline and its one-based number, or `None` at the end.
     ///
     /// # Errors
-    /// When reading fails, or the line is not UTF-8.
+    /// Fails if reading fails or the line is not UTF-8.
     pub async fn next(&mut self) -> Result<Option<(u64, String)>> {
         let bytes = loop {
             if let Some(line) = self.block.next() {
@@ -124,14 +124,14 @@ impl Lines {
             }
         })?;
         if self.number == 1 && text.starts_with('\u{feff}') {
-            // A byte order mark is no part of the script.
+            // Strip the byte order mark.
             text.remove(0);
         }
         Ok(Some((self.number, text)))
     }
 }
 
-/// Reads a line, and with it all others that have come along whole; then says whether there may be more.
+/// Reads one line and all further complete lines in the buffer. Also returns whether more may follow.
 fn read_block(reader: &mut BufReader<impl io::Read>) -> (Block, io::Result<bool>) {
     let mut block = Block::new();
     loop {
@@ -153,7 +153,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: line numbers, the last line without a newline, and an error instead of mangled text.
+    /// Lines are numbered, a final newline is optional, and invalid UTF-8 is an error.
     #[tokio::test]
     async fn lines_are_numbered() {
         let mut lines = Lines::of_text("x", "\u{feff}a\n\nb".to_owned()).unwrap();

@@ -1,17 +1,20 @@
 //! The SQL shell.
 //!
-//! With a terminal on standard input it is a prompt with line editing, history and completion; without
-//! one it runs a script and stops at the first error. Both go the same way: text comes in by lines
-//! ([`lines`], [`editor`]), is cut into statements and [commands] (`script.rs`), a statement goes to
-//! whichever node leads ([`follow`]), or if it may be [stale](staleness), to any, and the rows are written while they arrive
-//! ([`render`](crate::render)).
+//! If standard input is a terminal, the shell is a prompt with line editing, history and completion. Otherwise it runs
+//! a script and stops at the first error. In both cases input is read by line ([`lines`], [`editor`]) and split into
+//! statements and [commands] (`script.rs`). Statements are sent to the leader ([`reconnect`]), or to any node for
+//! [stale reads](staleness), and rows are rendered as they arrive ([`render`](crate::render)).
 //!
-//! What it promises: whatever is typed or pasted is run, however fast it comes; a result never has to fit into memory; Ctrl-C
-//! always gives the prompt back, and never ends a transaction; a
-//! failover is reported and survived; a script that failed exits with a status that says so; and `.dump`
-//! writes SQL that makes the same data again.
+//! Guarantees:
 //!
-//! Another program opens the shell with [`run`].
+//! - All typed or pasted input is run, however fast it arrives.
+//! - A result never has to fit into memory.
+//! - Ctrl-C always returns to the prompt and never ends a transaction.
+//! - A failover is reported, and the shell continues.
+//! - A failed script exits with a nonzero status.
+//! - `.dump` writes SQL that recreates the same data.
+//!
+//! Other programs can embed the shell with [`run`].
 
 mod batch_inserts;
 mod caret;
@@ -50,7 +53,7 @@ use editor::Editor;
 use lines::Lines;
 use runner::Shell;
 
-/// The database that a shell opens unless told otherwise.
+/// The database that a shell opens by default.
 pub const DEFAULT_DATABASE: &str = "main";
 
 /// The arguments of `ferrolite shell`.
@@ -100,7 +103,7 @@ pub struct ShellArgs {
     pub continue_on_error: bool,
 }
 
-/// Catches SQL in the place of the database, which would otherwise be created under that name.
+/// Rejects SQL given in place of the database name, which would otherwise create a database with that name.
 fn parse_database(name: &str) -> Result<String, String> {
     let looks_like_sql =
         name.contains(|c: char| c.is_whitespace() || c == ';') || name.starts_with('.');
@@ -128,35 +131,35 @@ pub enum Input {
     Script,
 }
 
-/// How a shell is to run. [`ShellOptions::new`] fills in the rest for an embedding program.
+/// The settings of a shell. [`ShellOptions::new`] provides defaults for embedding programs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShellOptions {
     /// Addresses of nodes, `HOST:PORT`.
     pub servers: Vec<String>,
-    /// How to get in there.
+    /// The TLS and login settings.
     pub access: Access,
     /// The database to open.
     pub database: String,
-    /// Texts to run; if there are any, `input` is not read.
+    /// The SQL strings to run. If there are any, `input` is not read.
     pub sql: Vec<String>,
     /// Where the input comes from.
     pub input: Input,
-    /// How results look; none chooses by whether standard output is a terminal.
+    /// The output mode. `None` selects it by whether standard output is a terminal.
     pub mode: Option<Mode>,
-    /// Whether column names are shown; none shows them on a terminal, and in CSV.
+    /// Whether column names are shown. `None` shows them on a terminal and in CSV.
     pub headers: Option<bool>,
-    /// What is shown for NULL.
+    /// The text shown for NULL.
     pub null_value: String,
-    /// Whether times are shown from the start; the prompt always begins with it on.
+    /// Whether statement times are shown initially. The prompt always starts with the timer on.
     pub timer: bool,
-    /// Whether a script goes on after an error.
+    /// Whether a script continues after an error.
     pub continue_on_error: bool,
-    /// How stale reads may be, if they may.
+    /// The staleness bound, if stale reads are allowed.
     pub staleness: Option<Staleness>,
 }
 
 impl ShellOptions {
-    /// A shell on these servers with everything else as by default.
+    /// Returns the default settings for these servers.
     pub fn new(servers: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self {
             servers: servers.into_iter().map(Into::into).collect(),
@@ -191,12 +194,11 @@ impl From<ShellArgs> for ShellOptions {
     }
 }
 
-/// Runs a shell until its input ends or the user leaves. From then on Ctrl-C does not end the program by
-/// itself.
+/// Runs a shell until its input ends or the user quits. From then on, Ctrl-C no longer terminates the process directly.
 ///
 /// # Errors
-/// When the cluster cannot be reached, the terminal or the output fails, or a statement of a script does;
-/// with `continue_on_error`, the errors were reported on standard error and the last result counts them.
+/// Fails if the cluster is unreachable, the terminal or output fails, or a statement in a script fails. With
+/// `continue_on_error`, each error is printed to standard error and the returned error gives their number.
 pub async fn run(options: ShellOptions) -> Result<()> {
     let prompt = options.sql.is_empty()
         && match options.input {

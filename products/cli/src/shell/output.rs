@@ -1,4 +1,4 @@
-//! Where results go: standard output or a file.
+//! The shell's output: standard output or a file.
 
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -8,7 +8,7 @@ use crate::error::{Error, Result};
 use crate::private;
 use crate::render::cell;
 
-/// The place that results are written to.
+/// The destination of results.
 pub struct Output {
     sink: Sink,
 }
@@ -42,10 +42,10 @@ impl Output {
         }
     }
 
-    /// A file, made anew.
+    /// Creates or truncates a file.
     ///
     /// # Errors
-    /// When it cannot be created.
+    /// Fails if the file cannot be created.
     pub fn file(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
         let file = private::file()
@@ -62,7 +62,7 @@ impl Output {
         })
     }
 
-    /// Whether a person watches.
+    /// Whether the output is a terminal.
     pub fn is_terminal(&self) -> bool {
         matches!(
             self.sink,
@@ -73,13 +73,13 @@ impl Output {
         )
     }
 
-    /// The width of the terminal, if this is one. A terminal that does not tell has 80 columns.
+    /// Returns the terminal's width, or `None` if this is not a terminal. An unknown width counts as 80 columns.
     pub fn terminal_columns(&self) -> Option<usize> {
         self.is_terminal()
             .then(|| terminal_size::terminal_size().map_or(80, |(width, _)| usize::from(width.0)))
     }
 
-    /// The lines of the terminal, if this is one that tells.
+    /// Returns the terminal's height, if this is a terminal and the height is known.
     pub fn terminal_lines(&self) -> Option<usize> {
         let size = self.is_terminal().then(terminal_size::terminal_size)?;
         size.map(|(_, height)| usize::from(height.0))
@@ -93,7 +93,7 @@ impl Output {
         }
     }
 
-    /// The writer itself.
+    /// Returns the underlying writer.
     pub fn writer(&mut self) -> &mut dyn Write {
         match &mut self.sink {
             Sink::Standard { out, .. } => out,
@@ -101,11 +101,11 @@ impl Output {
         }
     }
 
-    /// Writes a text; to a terminal without the control characters that may be in it, since even a CREATE
-    /// statement can contain some.
+    /// Writes a string. On a terminal, control characters are escaped, because even a CREATE statement can contain
+    /// them.
     ///
     /// # Errors
-    /// When the output cannot be written.
+    /// Fails if the output cannot be written.
     pub fn print(&mut self, text: &str) -> Result<()> {
         let text = match self.is_terminal() {
             true => cell::escape_controls(text.into(), true),
@@ -115,16 +115,16 @@ impl Output {
         written.map_err(|source| self.error(source))
     }
 
-    /// Hands everything on.
+    /// Flushes the output.
     ///
     /// # Errors
-    /// When the output cannot be written.
+    /// Fails if the output cannot be written.
     pub fn flush(&mut self) -> Result<()> {
         let flushed = self.writer().flush();
         flushed.map_err(|source| self.error(source))
     }
 
-    /// An error of this output.
+    /// Wraps an I/O error of this output.
     pub fn error(&self, source: io::Error) -> Error {
         match &self.sink {
             Sink::File { path, .. } => Error::File {

@@ -1,14 +1,14 @@
-//! Long results page by page.
+//! Paging of long results.
 //!
-//! A result that fits on the screen is simply written. As soon as it turns out to be longer, it goes to the user's pager, while
-//! it still arrives. Who leaves the pager has seen enough: the rest of the rows is not wanted.
+//! A result that fits on the screen is written directly. As soon as it is known to be longer, it is streamed to the
+//! user's pager. If the user quits the pager, the remaining rows are discarded.
 
 use std::io::{self, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
 
 use super::output::Output;
 
-/// Lines of the terminal that a result leaves free: for what is said below it, and the prompt.
+/// The number of terminal lines reserved for the summary and the prompt.
 const LINES_BELOW: usize = 2;
 
 /// The program that shows long results, and its arguments.
@@ -16,7 +16,7 @@ const LINES_BELOW: usize = 2;
 pub(super) struct Pager(String);
 
 impl Pager {
-    /// What the variable PAGER names, or `less`. None if that is empty, or `cat`.
+    /// Returns the pager in `PAGER`, by default `less`, or `None` if that is empty or `cat`.
     pub(super) fn of_user() -> Option<Self> {
         let named = std::env::var("PAGER").unwrap_or_else(|_| "less".to_owned());
         let named = named.trim();
@@ -24,12 +24,12 @@ impl Pager {
     }
 
     fn start(&self) -> io::Result<Child> {
-        // No shell stands between: Ctrl-C would end it, and not the pager.
+        // Run the pager without a shell, because Ctrl-C would terminate the shell but not the pager.
         let mut words = self.0.split_whitespace();
         let mut command = Command::new(words.next().unwrap_or("less"));
         command.args(words).stdin(Stdio::piped());
         if std::env::var_os("LESS").is_none() {
-            // It ends by itself where one screen is enough, does not wrap lines, and leaves what it showed.
+            // Quit if one screen is enough, do not wrap lines, and leave the output on the screen.
             command.env("LESS", "FRSX");
         }
         command.spawn()
@@ -39,7 +39,7 @@ impl Pager {
 /// Writes one result to the output, or to a pager once it has more lines than the screen.
 pub(super) struct Paged<'o> {
     output: &'o mut Output,
-    /// The pager that may still be needed, and how many lines the screen has left.
+    /// The pager that has not been started yet, and the number of screen lines left.
     waiting: Option<(Pager, usize)>,
     held: Vec<u8>,
     running: Option<(Child, ChildStdin)>,
@@ -47,7 +47,7 @@ pub(super) struct Paged<'o> {
 }
 
 impl<'o> Paged<'o> {
-    /// Where there is no pager, or the output is no terminal, everything is written at once.
+    /// Creates the writer. Without a pager or a terminal, it writes directly.
     pub(super) fn new(output: &'o mut Output, pager: Option<Pager>) -> Self {
         let lines = output.terminal_lines();
         let lines = lines.map(|lines| lines.saturating_sub(LINES_BELOW));
@@ -64,17 +64,17 @@ impl<'o> Paged<'o> {
         }
     }
 
-    /// Whether the user has left the pager before the end.
+    /// Whether the user quit the pager before the end.
     pub(super) fn user_quit(&self) -> bool {
         self.user_quit
     }
 
-    /// The output itself.
+    /// Returns the underlying output.
     pub(super) fn output(&self) -> &Output {
         self.output
     }
 
-    /// Writes what was held back, or waits until the user leaves the pager.
+    /// Writes the buffered output, or waits until the user quits the pager.
     pub(super) fn finish(mut self) -> io::Result<()> {
         self.waiting = None;
         self.release()?;
@@ -116,7 +116,7 @@ impl Write for Paged<'_> {
                 let held = std::mem::take(&mut self.held);
                 self.write_all(&held)?;
             }
-            // There is none: the terminal can be scrolled.
+            // The pager could not be started, so write to the terminal.
             _ => self.release()?,
         }
         Ok(bytes.len())
@@ -135,7 +135,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: a long result is in the pager, whole and in order, and a short one is not.
+    /// A long result goes to the pager completely and in order, and a short one does not.
     #[test]
     fn only_long_results_are_paged() {
         let directory = tempfile::tempdir().unwrap();
@@ -158,7 +158,7 @@ mod tests {
         assert_eq!(read("paged"), "0\n1\n2\n3\n4\n5\n6\n");
     }
 
-    /// Protects: a result is shown where there is no pager.
+    /// Results are shown if there is no pager.
     #[test]
     fn without_a_pager_results_are_shown() {
         let directory = tempfile::tempdir().unwrap();

@@ -1,7 +1,7 @@
-//! Values for the parameters of statements: `.parameter set :id 7`, then `SELECT * FROM t WHERE id = :id;`.
+//! Named parameter values: `.parameter set :id 7`, then `SELECT * FROM t WHERE id = :id;`.
 //!
-//! A client gives values by their numbers. So the parameters of a statement are counted here as SQLite counts them: `?` is
-//! the next one, `?N` the one with that number, and a name the one that it was where it stood first.
+//! The client binds values by position, so parameters are numbered as in SQLite: `?` takes the next number, `?N` takes
+//! number N, and a name keeps the number of its first occurrence.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use ferrolite_wire::Value;
 use crate::render::cell;
 use crate::sql::lexer::{TokenKind, tokens};
 
-/// SQLite's highest number of a parameter.
+/// The highest parameter number in SQLite.
 const MAX_PARAMETER_NUMBER: usize = 32_766;
 
-/// The values that were set, by the names of their parameters.
+/// The values that have been set, by parameter name.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Parameters(BTreeMap<String, Value>);
 
@@ -34,7 +34,7 @@ impl Parameters {
         self.0.is_empty()
     }
 
-    /// One a line, as sqlite3 lists them.
+    /// Lists the parameters one per line, as sqlite3 does.
     pub(super) fn list(&self) -> String {
         let widest = self.0.keys().map(|name| cell::columns(name)).max();
         let width = widest.unwrap_or(0);
@@ -45,7 +45,7 @@ impl Parameters {
         self.0.iter().map(line).collect()
     }
 
-    /// The values for a statement: NULL where none was set.
+    /// Returns the values to bind to a statement. Unset parameters are NULL.
     pub(super) fn values_for(&self, sql: &str) -> Vec<Value> {
         if self.0.is_empty() {
             return Vec::new();
@@ -55,7 +55,7 @@ impl Parameters {
     }
 }
 
-/// The names of a statement's parameters, by their numbers.
+/// Returns the names of a statement's parameters in numeric order.
 fn names(sql: &str) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     let mut tokens = tokens(sql).peekable();
@@ -96,7 +96,7 @@ fn add(names: &mut Vec<String>, name: &str) {
 mod tests {
     use super::*;
 
-    /// Protects: each parameter gets the value that sqlite3 would give it.
+    /// Parameters are numbered as in sqlite3.
     #[test]
     fn parameters_have_numbers() {
         for (sql, expected) in [
@@ -110,7 +110,7 @@ mod tests {
         }
     }
 
-    /// Protects: a parameter without a value is NULL, and nothing is sent while none is set.
+    /// An unset parameter is NULL, and no values are sent if none is set.
     #[test]
     fn values_go_by_name() {
         let mut parameters = Parameters::default();

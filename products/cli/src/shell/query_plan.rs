@@ -1,20 +1,20 @@
-//! The plan of a query as a tree, as sqlite3 draws it.
+//! Rendering of query plans as trees, as in sqlite3.
 
 use ferrolite_wire::Value;
 
 use crate::sql::lexer::tokens;
 
-/// Whether a statement asks for a plan.
+/// Whether the statement is an `EXPLAIN QUERY PLAN`.
 pub(super) fn is_query_plan(sql: &str) -> bool {
     explains(sql) == Some(true)
 }
 
-/// Whether a statement asks for the program that the engine makes of another.
+/// Whether the statement is a plain `EXPLAIN`, which lists bytecode.
 pub(super) fn is_program(sql: &str) -> bool {
     explains(sql) == Some(false)
 }
 
-/// Whether it is the plan that is explained, if anything is.
+/// For an EXPLAIN statement, returns whether it is `EXPLAIN QUERY PLAN`. Returns `None` for other statements.
 fn explains(sql: &str) -> Option<bool> {
     let mut tokens = tokens(sql);
     let begins = tokens.next()?.is_keyword(sql, "EXPLAIN");
@@ -24,7 +24,7 @@ fn explains(sql: &str) -> Option<bool> {
     })
 }
 
-/// Draws the rows of an `EXPLAIN QUERY PLAN`: each has a number, the number of the one that it belongs to, and a text.
+/// Draws the rows of an `EXPLAIN QUERY PLAN`. Each row has an id, a parent id and a description.
 pub(super) fn draw(rows: &[Vec<Value>]) -> String {
     let steps: Vec<(i64, i64, &str)> = rows
         .iter()
@@ -39,7 +39,8 @@ pub(super) fn draw(rows: &[Vec<Value>]) -> String {
         })
         .collect();
     let mut text = "QUERY PLAN\n".to_owned();
-    // What is still to be drawn, the next step last. A step belongs to one before it, so that no circle is possible.
+    // Traverse with a stack that has the next step on top. Children are searched only after their parent, which rules
+    // out cycles.
     let below = |from: usize, parent: i64, indent: &str| {
         let children = steps.iter().enumerate().skip(from);
         let children = children.filter(|(_, step)| step.1 == parent);
@@ -73,7 +74,7 @@ pub(super) fn draw(rows: &[Vec<Value>]) -> String {
 mod tests {
     use super::*;
 
-    /// Protects: what belongs to what in a plan.
+    /// Steps are nested under their parents.
     #[test]
     fn plans_are_trees() {
         let step = |id: i64, parent: i64, text: &str| {

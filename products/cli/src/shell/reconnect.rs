@@ -1,22 +1,21 @@
-//! A session that follows the leader, or stays with any server that can be read from.
+//! A session that reconnects after failover, to the leader or to any server for stale reads.
 //!
-//! A [`Session`] of the client stays with one server and ends with its connection, since whatever SQLite
-//! ties to a connection ends with it too. A shell is to live on: it looks for the leader again, says so,
-//! and repeats what can be repeated. That is decided here, once:
+//! A client [`Session`] ends with its connection, along with all state that SQLite ties to it. The shell must keep
+//! running, so it finds the new leader, notifies the user, and retries where that is safe:
 //!
-//! | the statement failed because | inside a transaction | outside |
+//! | cause of the failure | inside a transaction | outside |
 //! |---|---|---|
-//! | the server no longer leads | the transaction is gone; report | find the leader, send again |
-//! | the connection was lost, nothing can have happened | the transaction is gone; report | the same |
-//! | the same, but rows were already shown | the transaction is gone; report | report |
-//! | the outcome of a write is unknown | the transaction is gone, unless that was its end; report | report |
+//! | the server is no longer the leader | transaction lost; report | find the leader; retry |
+//! | connection lost, nothing applied | transaction lost; report | find the leader; retry |
+//! | the same, but rows were already shown | transaction lost; report | report |
+//! | the outcome of a write is unknown | transaction lost, unless the statement ended it; report | report |
 //! | anything else | report | report |
 //!
-//! A connection that died while nobody used it is found out by a small read before the statement is sent,
-//! so that it costs a repetition and not a write whose outcome is unknown.
+//! An idle connection is probed with a small read before a statement is sent, so that a dead connection causes a
+//! reconnect instead of a write with an unknown outcome.
 //!
-//! Where reads may be stale, the session is with any server. That one says of a write that it does not lead, which is then
-//! the answer.
+//! With stale reads, the session may be on any server. If that server rejects a write because it is not the leader, the
+//! error is final.
 
 use std::time::Duration;
 
@@ -32,27 +31,27 @@ use crate::servers::Access;
 use crate::sql::lexer::tokens;
 use crate::sql::{TransactionEffect, classify};
 
-/// How long a statement may run without a word from the server: a shell's user decides, with Ctrl-C.
+/// The response timeout. It is effectively unlimited, because the user can press Ctrl-C.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
-/// How long the leader is looked for.
+/// The timeout for finding a leader.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
-/// After this much idle time the connection is tried before it is trusted with a statement.
+/// After this idle time, the connection is probed before a statement is sent.
 const PROBE_AFTER_IDLE: Duration = Duration::from_millis(500);
-/// How often a statement is sent again at most.
+/// The maximum number of attempts per statement.
 const MAX_ATTEMPTS: u32 = 5;
 
-/// Receives what a statement answers.
+/// A consumer of a statement's result.
 pub trait RowSink: Send {
-    /// The names of the columns, before the first row.
+    /// Receives the column names before the first row.
     ///
     /// # Errors
-    /// Whatever ends the statement.
+    /// Any error aborts the statement.
     fn columns(&mut self, columns: &[String]) -> Result<()>;
 
-    /// A row.
+    /// Receives a row.
     ///
     /// # Errors
-    /// Whatever ends the statement.
+    /// Any error aborts the statement.
     fn row(&mut self, values: Vec<Value>) -> Result<()>;
 }
 
@@ -68,56 +67,57 @@ impl RowSink for Vec<Vec<Value>> {
     }
 }
 
-/// What a statement did.
+/// The outcome of a successful statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatementOutcome {
     /// It returned this many rows.
     Rows(u64),
-    /// It was run for its effect.
+    /// It was executed without returning rows.
     Changed(ExecResult),
-    /// It was run like a query, and has no columns.
+    /// It was run as a query but has no columns.
     Nothing,
 }
 
-/// What a shell is to talk to.
+/// The cluster and database that a shell connects to.
 #[derive(Debug, Clone)]
 pub struct Target {
     /// Addresses of nodes, `HOST:PORT`.
     pub servers: Vec<String>,
-    /// How to get in there.
+    /// The TLS and login settings.
     pub access: Access,
     /// The database.
     pub database: String,
-    /// How stale reads may be, if they may.
+    /// The staleness bound, if stale reads are allowed.
     pub staleness: Option<Staleness>,
 }
 
-/// Where sessions come from.
+/// The client that provides sessions.
 enum Source {
     Leader(Client),
     Any(StaleClient),
 }
 
-/// A session with the leader, wherever it goes. See the module's introduction.
+/// A session that follows the leader across failovers. See the [module documentation](self).
 pub struct ReconnectingSession {
     target: Target,
     source: Source,
     session: Option<Session>,
-    /// The server that was last talked to.
+    /// The address of the most recently used server.
     server: Option<String>,
     in_transaction: bool,
-    /// Takes back what was sent together, as long as that has not ended well. It may have been dropped in its middle.
+    /// The SQL that undoes the current batch. It is set until the batch succeeds, so that a cancelled batch is undone
+    /// too.
     undo: Option<&'static str>,
     last_used: Instant,
-    /// Told to the user when the leader changes.
+    /// Notifies the user of a leader change.
     notify: fn(&str),
 }
 
 impl ReconnectingSession {
-    /// Finds the leader, or another server if reads may be stale, and opens the database on it.
+    /// Finds the leader, or any server for stale reads, and opens the database.
     ///
     /// # Errors
-    /// When there is none, or it refuses the database.
+    /// Fails if no server is found or the server rejects the database.
     pub async fn connect(target: Target, notify: fn(&str)) -> Result<Self> {
         let source = match target.staleness {
             None => Source::Leader(connect(&target).await?),
@@ -140,7 +140,7 @@ impl ReconnectingSession {
         Ok(connection)
     }
 
-    /// The client, for requests that need no database, if there is one.
+    /// Returns the client that is connected to the leader, or `None` with stale reads.
     pub fn known_client(&self) -> Option<&Client> {
         match &self.source {
             Source::Leader(client) => Some(client),
@@ -148,10 +148,10 @@ impl ReconnectingSession {
         }
     }
 
-    /// A client for requests that need no database, and a leader.
+    /// Returns a client for the leader, and connects one if necessary.
     ///
     /// # Errors
-    /// When no leader is found.
+    /// Fails if no leader is found.
     pub async fn client(&self) -> Result<Client> {
         match self.known_client() {
             Some(client) => Ok(client.clone()),
@@ -159,10 +159,10 @@ impl ReconnectingSession {
         }
     }
 
-    /// The databases of the cluster. If reads may be stale, any node lists them, even without a leader.
+    /// Lists the databases of the cluster. With stale reads, any node lists them, even without a leader.
     ///
     /// # Errors
-    /// When no server answers.
+    /// Fails if no server responds.
     pub async fn databases(&self) -> Result<Vec<DatabaseInfo>> {
         match &self.source {
             Source::Leader(client) => cluster::databases(client).await,
@@ -173,7 +173,7 @@ impl ReconnectingSession {
         }
     }
 
-    /// Where the cluster was looked for, and how to get in there.
+    /// Returns the seed addresses and the access settings.
     pub fn servers(&self) -> (Vec<String>, Access) {
         (self.target.servers.clone(), self.target.access.clone())
     }
@@ -183,25 +183,25 @@ impl ReconnectingSession {
         &self.target.database
     }
 
-    /// How stale reads may be, if they may.
+    /// Returns the staleness bound, if stale reads are allowed.
     pub fn staleness(&self) -> Option<Staleness> {
         self.target.staleness
     }
 
-    /// The address of the server that was last talked to.
+    /// Returns the address of the most recently used server.
     pub fn server(&self) -> &str {
         self.server.as_deref().unwrap_or("")
     }
 
-    /// Whether a transaction was begun and not ended.
+    /// Whether a transaction is open.
     pub fn in_transaction(&self) -> bool {
         self.in_transaction
     }
 
-    /// Goes to another database.
+    /// Switches to another database.
     ///
     /// # Errors
-    /// When no server is found, or it refuses the database; the old one then stays in use.
+    /// Fails if no server is found or the server rejects the database. The previous database then stays in use.
     pub async fn use_database(&mut self, database: &str) -> Result<()> {
         let database = database.to_owned();
         self.go_to(Target {
@@ -211,10 +211,10 @@ impl ReconnectingSession {
         .await
     }
 
-    /// Sets how stale reads may be.
+    /// Sets the staleness bound.
     ///
     /// # Errors
-    /// When no server is found; then nothing changes.
+    /// Fails if no server is found. The previous setting then stays in effect.
     pub async fn set_staleness(&mut self, staleness: Option<Staleness>) -> Result<()> {
         self.go_to(Target {
             staleness,
@@ -229,10 +229,10 @@ impl ReconnectingSession {
         Ok(())
     }
 
-    /// A session that works, as far as is known.
+    /// Returns a session that is believed to be live, and reconnects if necessary.
     ///
     /// # Errors
-    /// When no leader is found, or no server at all.
+    /// Fails if no suitable server is found.
     pub async fn session(&mut self) -> Result<&mut Session> {
         self.settle().await?;
         self.open().await
@@ -268,14 +268,14 @@ impl ReconnectingSession {
         Ok(self.session.insert(session))
     }
 
-    /// Forgets a session whose connection is known or found to be dead. A transaction dies with it, which the
-    /// statement that needs it has to report; see `transaction_lost`.
+    /// Drops the session if its connection is dead. An open transaction is lost with it, which the next statement must
+    /// report; see `transaction_lost`.
     async fn drop_dead_session(&mut self) {
         let Some(session) = &mut self.session else {
             return;
         };
         if !session.is_closed() && self.last_used.elapsed() > PROBE_AFTER_IDLE {
-            // Any answer of a leader is fine: an interrupted or failing engine is the statement's to see.
+            // Any response from a leader is enough. The actual statement reports engine errors.
             match session.query::<i64>("SELECT 1", ()).await {
                 Err(error) if error.is_not_leader() || session.is_closed() => self.session = None,
                 _ => {}
@@ -285,18 +285,18 @@ impl ReconnectingSession {
         }
     }
 
-    /// Runs one statement; rows go to `sink`.
+    /// Runs one statement and passes its rows to `sink`.
     ///
     /// # Errors
-    /// What the server reported, what `sink` reported, or that no leader is found.
+    /// Returns the error from the server or from `sink`, or fails if no leader is found.
     pub async fn run(&mut self, sql: &str, sink: &mut dyn RowSink) -> Result<StatementOutcome> {
         self.run_with(sql, &[], sink).await
     }
 
-    /// The same for a statement with parameters.
+    /// Like [`run`](Self::run), with parameters.
     ///
     /// # Errors
-    /// As [`run`](Self::run).
+    /// Same as [`run`](Self::run).
     pub async fn run_with(
         &mut self,
         sql: &str,
@@ -362,7 +362,7 @@ impl ReconnectingSession {
                 self.session = None;
                 let lost = self.transaction_lost();
                 return Err(match (&error, lost) {
-                    // It has said why it closes the connection.
+                    // The server reported why it closed the connection.
                     (ferrolite_client::Error::Server { .. }, Error::Input { advice, .. })
                         if !leader_lost(&error) =>
                     {
@@ -382,11 +382,11 @@ impl ReconnectingSession {
         }
     }
 
-    /// Runs several statements that are one, and leave the transaction as they find it. If that fails, or is dropped, `undo` is
-    /// run before anything else is.
+    /// Runs a batch of statements that is atomic and leaves the transaction state unchanged. If the batch fails or is
+    /// cancelled, `undo` runs before the next statement.
     ///
     /// # Errors
-    /// As [`run`](Self::run).
+    /// Same as [`run`](Self::run).
     pub async fn run_batch(&mut self, sql: &str, undo: &'static str) -> Result<()> {
         self.settle().await?;
         let in_transaction = self.in_transaction;
@@ -397,16 +397,16 @@ impl ReconnectingSession {
         Ok(())
     }
 
-    /// Takes back what was sent together and did not end well.
+    /// Undoes a batch that failed or was cancelled.
     ///
     /// # Errors
-    /// When there is nothing to take back any more: the server has done so, or the connection is lost.
+    /// Fails if the undo statement fails, because the server has already rolled back or the connection is lost.
     pub async fn undo_batch(&mut self) -> Result<()> {
         let Some(undo) = self.undo else {
             return Ok(());
         };
         if self.session.as_ref().is_none_or(Session::is_closed) {
-            // All of it has gone with the connection.
+            // The batch was rolled back with its connection.
             self.undo = None;
             return Ok(());
         }
@@ -415,7 +415,7 @@ impl ReconnectingSession {
         undone.map(drop)
     }
 
-    /// The same, where only the loss of the user's transaction matters.
+    /// Undoes a pending batch, and reports an error only if the user's transaction was lost.
     async fn settle(&mut self) -> Result<()> {
         let in_transaction = self.in_transaction;
         match self.undo_batch().await {
@@ -424,21 +424,20 @@ impl ReconnectingSession {
         }
     }
 
-    /// The rows of a statement that the shell itself needs.
+    /// Runs an internal query and collects its rows.
     ///
     /// # Errors
-    /// As [`run`](Self::run).
+    /// Same as [`run`](Self::run).
     pub async fn fetch(&mut self, sql: &str) -> Result<Vec<Vec<Value>>> {
         let mut rows = Vec::new();
         self.run(sql, &mut rows).await?;
         Ok(rows)
     }
 
-    /// Notes an error that came from a session used directly: one of a server that leads no more is of no
-    /// further use.
+    /// Records an error from direct use of the session. Drops the session if its server is no longer the leader.
     pub fn note(&mut self, error: &ferrolite_client::Error) {
         if matches!(self.source, Source::Any(_)) {
-            // Its transaction, which could only read, is gone.
+            // This error ends the read-only transaction.
             self.in_transaction &= error.server_code() != Some(ErrorCode::BUSY_SNAPSHOT);
         } else if leader_lost(error) {
             self.session = None;
@@ -464,7 +463,7 @@ impl ReconnectingSession {
     }
 }
 
-/// A client as the shell wants it.
+/// Connects a client with the shell's settings.
 async fn connect(target: &Target) -> Result<Client> {
     let connected = builder(target)?.connect().await;
     connected.map_err(Error::client("cannot connect"))
@@ -479,7 +478,7 @@ fn builder(target: &Target) -> Result<Builder> {
         .retry_deadline(FAILOVER_TIMEOUT))
 }
 
-/// Whether this may be the end of a transaction that a SAVEPOINT has begun.
+/// Whether this is a RELEASE, which may end a transaction that a SAVEPOINT began.
 fn is_release(sql: &str) -> bool {
     tokens(sql)
         .next()
@@ -490,18 +489,18 @@ fn leader_lost(error: &ferrolite_client::Error) -> bool {
     error.is_not_leader() || error.server_code() == Some(ErrorCode::IOERR_LEADERSHIP_LOST)
 }
 
-/// Whether a server refused a query because it has no columns, as dqlite does, with SQLite's words for
-/// "no error": a PRAGMA that sets something may or may not answer with a row, which nobody can tell before.
+/// Whether the server rejected a query for having no columns, which dqlite reports as "not an error". It is not known
+/// in advance whether a PRAGMA that sets a value returns a row.
 fn has_no_columns(error: &ferrolite_client::Error) -> bool {
     matches!(error, ferrolite_client::Error::Server { message, .. } if message == "not an error")
 }
 
-/// An error of a statement: the server's words are enough, there is no need to say what was being done.
+/// Wraps a statement's error. The server's message needs no further context.
 fn statement_error(source: ferrolite_client::Error) -> Error {
     Error::Statement(source)
 }
 
-/// Passes rows on and counts them.
+/// Forwards rows to a sink and counts them.
 struct Progress<'s> {
     sink: &'s mut dyn RowSink,
     rows: u64,
@@ -529,7 +528,7 @@ impl Progress<'_> {
                 passed = self.sink.row(row.into_values());
             }
             if passed.is_err() {
-                // The rest of the rows is not wanted.
+                // Discard the remaining rows.
                 stream.interrupt().await?;
                 break;
             }

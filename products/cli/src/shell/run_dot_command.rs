@@ -1,4 +1,4 @@
-//! What the shell's own commands do.
+//! Execution of dot commands.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ use crate::servers::Servers;
 use crate::sql::lexer::{TokenKind, tokens};
 use crate::transfer::export::{self, ExportArgs};
 
-/// `.read` inside of a file read by `.read`, and so on.
+/// The maximum nesting depth of `.read`.
 const MAX_NESTED_READS: u32 = 16;
 
 impl Shell {
@@ -171,7 +171,7 @@ impl Shell {
         }
         deletion::delete(&client, name).await?;
         if is_open {
-            // This shell knows that it goes on with a new one.
+            // Reopen the name, so that the shell continues with a new, empty database.
             self.connection.use_database(name).await?;
         }
         self.output.print(&format!("{name} is deleted\n"))
@@ -189,7 +189,7 @@ impl Shell {
             Err(error) => Err(error),
         };
         self.nested_reads -= 1;
-        // `.quit` in a file ends that file.
+        // `.quit` in a file ends only that file.
         ran.map(|_| Flow::Continue)
     }
 
@@ -199,7 +199,8 @@ impl Shell {
             ParameterCommand::Unset(name) => self.parameters.unset(&name),
             ParameterCommand::List => self.output.print(&self.parameters.list())?,
             ParameterCommand::Set(name, text) => {
-                // As in sqlite3, what is no expression is a text. A semicolon would end the statement in its middle.
+                // As in sqlite3, a value that is not an expression is a string. A semicolon would end the statement
+                // early.
                 let is_expression = tokens(&text).all(|token| token.kind != TokenKind::Semicolon);
                 let sql = format!("SELECT {text}\n");
                 let fetched = match is_expression {
@@ -221,7 +222,7 @@ impl Shell {
         Ok(())
     }
 
-    /// `.backup`: what `ferrolite export` does.
+    /// Runs `.backup`, which is equivalent to `ferrolite export`.
     async fn back_up(&mut self, file: String) -> Result<()> {
         if Path::new(&file).exists() {
             return Err(Error::Input {
@@ -257,7 +258,7 @@ impl Shell {
         self.output.print(&text)
     }
 
-    /// Writes a small table of the shell's own, in the user's mode.
+    /// Prints a report in the current output mode.
     fn print_report(&mut self, report: &crate::report::Report) -> Result<()> {
         let format = self.settings.format(self.output.terminal_columns());
         let written = report.write(&format, self.output.writer());
@@ -272,7 +273,7 @@ fn transaction_is_open() -> Error {
     }
 }
 
-/// The file that results are to go to; without one, or by the names that sqlite3 has for it, the screen.
+/// Opens the output file. No name, or sqlite3's names `stdout` and `-`, select standard output.
 fn open_output(file: Option<&str>) -> Result<Output> {
     match file {
         None | Some("stdout" | "-") => Ok(Output::standard()),

@@ -1,4 +1,4 @@
-//! A shell that is connected, and its prompt.
+//! The state of a connected shell, and its prompt loop.
 
 use std::fs::File;
 use std::io::Read;
@@ -17,40 +17,40 @@ use crate::interrupt::Interrupts;
 use crate::probe;
 use crate::render::{Details, Mode};
 
-/// Whether the shell goes on.
+/// Whether the shell continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Flow {
     Continue,
     Quit,
 }
 
-/// A shell that is connected. See the [module](super).
+/// A connected shell. See the [module documentation](super).
 pub struct Shell {
     pub(super) connection: ReconnectingSession,
     pub(super) output: Output,
-    /// Where results go again after the next one, since `.once`.
+    /// The output to restore after the next result, set by `.once`.
     pub(super) after_once: Option<Output>,
     pub(super) settings: Settings,
     pub(super) parameters: Parameters,
-    /// Whether a person types.
+    /// Whether the shell is interactive.
     pub(super) is_interactive: bool,
     pub(super) continue_on_error: bool,
     pub(super) failures: u64,
-    /// Files that are being read by `.read`, one from the other.
+    /// The current nesting depth of `.read`.
     pub(super) nested_reads: u32,
     pub(super) interrupts: Interrupts,
     pub(super) insert_batch: InsertBatch,
-    /// Rows that the last change was about, and all, for `.changes`.
+    /// The rows changed by the last statement and in total, for `.changes`.
     pub(super) changed_rows: (u64, u64),
-    /// Points at the place of the last error in its statement.
+    /// The caret lines for the last error.
     pub(super) pointer: Option<String>,
 }
 
 impl Shell {
-    /// Connects to the leader, or to any server if reads may be stale.
+    /// Connects to the leader, or to any server for stale reads.
     ///
     /// # Errors
-    /// When there is none.
+    /// Fails if no suitable server is found.
     pub async fn connect(options: &ShellOptions, is_interactive: bool) -> Result<Self> {
         let mut interrupts = Interrupts::listen();
         let notify = |text: &str| eprintln!("-- {text}");
@@ -105,14 +105,14 @@ impl Shell {
         Ok(shell)
     }
 
-    /// Tells who opens a new database by the name of a file that he probably means.
+    /// Prints a hint if a new database has the name of a local SQLite file, which the user probably meant to open.
     pub(super) async fn mention_file(&mut self) {
         let name = self.connection.database().to_owned();
         let is_file = is_sqlite_file(Path::new(&name));
         if !is_file && name != ":memory:" {
             return;
         }
-        // Whatever is wrong shows with the first statement.
+        // Errors are ignored here; the first statement reports them.
         let tables = catalog::tables(&mut self.connection, None).await;
         if !tables.is_ok_and(|tables| tables.is_empty()) {
             return;
@@ -128,15 +128,15 @@ impl Shell {
         }
     }
 
-    /// Whether what runs was typed, and is no file that somebody has read in.
+    /// Whether the current input was typed at the prompt, and does not come from `.read`.
     pub(super) fn is_typed(&self) -> bool {
         self.is_interactive && self.nested_reads == 0
     }
 
-    /// Reads from the prompt until the user leaves.
+    /// Reads and runs input from the prompt until the user quits.
     ///
     /// # Errors
-    /// When the terminal fails.
+    /// Fails on a terminal error.
     pub async fn prompt(&mut self, editor: Editor) -> Result<()> {
         let from = match self.connection.staleness() {
             None => "leader",
@@ -150,7 +150,7 @@ impl Shell {
         self.output.flush()?;
         let mut names_are_stale = true;
         let mut was_interrupted = false;
-        // Who stops a statement may press Ctrl-C more often than it takes.
+        // A user who interrupts a statement may press Ctrl-C more often than necessary.
         let mut has_stopped = false;
         loop {
             if std::mem::take(&mut names_are_stale) {
@@ -158,7 +158,7 @@ impl Shell {
                     .interrupts
                     .or_interrupt(catalog::table_names(&mut self.connection))
                     .await;
-                // Without the names only completion knows less; whatever is wrong shows with the next statement.
+                // A failure only limits completion. The next statement reports the error.
                 editor.set_tables(fetched.unwrap_or_default());
                 if let Some(client) = self.connection.known_client() {
                     editor.fetch_databases(client);
@@ -199,7 +199,7 @@ impl Shell {
             match flow {
                 Ok(Flow::Continue) => {}
                 Ok(Flow::Quit) => break,
-                // A result that goes nowhere is not the prompt's end, but a terminal that is gone is.
+                // A failed output file does not end the prompt, but a failed terminal does.
                 Err(error @ Error::Terminal { .. }) => return Err(error),
                 Err(error) => self.report(&error),
             }
@@ -210,7 +210,7 @@ impl Shell {
         Ok(())
     }
 
-    /// Tells the user of an error, and where it is.
+    /// Prints an error and its position.
     pub(super) fn report(&mut self, error: &Error) {
         eprintln!("{}", error.report());
         if let Some(pointer) = self.pointer.take() {
@@ -221,7 +221,7 @@ impl Shell {
 
 fn is_sqlite_file(path: &Path) -> bool {
     let mut start = [0; 16];
-    // Opening a pipe would wait for somebody who writes into it.
+    // Check the file type first, because opening a pipe blocks until it has a writer.
     path.metadata().is_ok_and(|about| about.is_file())
         && File::open(path).is_ok_and(|mut file| file.read_exact(&mut start).is_ok())
         && start == *ferrolite_pager::format::MAGIC
@@ -244,8 +244,7 @@ mod tests {
     use super::*;
     use crate::sql::Statement;
 
-    /// Protects: what is typed after Ctrl-C has stopped a file that was read: nothing of the file follows, and commands are
-    /// commands.
+    /// After Ctrl-C interrupts `.read`, nothing more from the file is run and typed commands are recognized again.
     #[tokio::test]
     async fn nothing_is_left_of_a_file_that_was_stopped() {
         let server = Server::start(&Leadership::default(), |_, _| None).await;
@@ -261,7 +260,7 @@ mod tests {
         assert_eq!(sent, ["UPDATE t SET a = 2;"]);
     }
 
-    /// Protects: the hint for who names a file, from all other files and folders of that name.
+    /// Only SQLite files trigger the hint, not other files or directories with the database's name.
     #[test]
     fn only_databases_are_mistaken_for_one() {
         let directory = tempfile::tempdir().unwrap();
@@ -273,7 +272,7 @@ mod tests {
         assert!(is_sqlite_file(&file));
     }
 
-    /// Protects: the words below a result.
+    /// Counts are pluralized correctly.
     #[test]
     fn summaries_read_well() {
         assert_eq!(counted(1, "row"), "1 row");

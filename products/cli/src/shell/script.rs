@@ -1,4 +1,4 @@
-//! Runs what was typed or read: statements one by one, and commands between them.
+//! Execution of input: splits it into statements and dot commands, and runs them in order.
 
 use super::batch_inserts::BatchTransaction;
 use super::dot::{self, DotCommand};
@@ -9,14 +9,14 @@ use super::runner::{Flow, Shell};
 use crate::error::{Error, Result};
 use crate::sql::{Splitter, Statement, classify};
 
-/// A statement may not be longer: the server would refuse it anyway.
+/// The maximum length of a statement. The server would reject a longer one.
 const MAX_STATEMENT_BYTES: usize = 512 << 20;
 
 impl Shell {
     /// Runs a script to its end.
     ///
     /// # Errors
-    /// The first error, with its line; or, with `continue_on_error`, how many there were.
+    /// Returns the first error with its line or, with `continue_on_error`, the number of errors.
     pub async fn run_script(&mut self, lines: Lines) -> Result<()> {
         let ran = self.run_lines(lines).await;
         self.output.flush()?;
@@ -29,7 +29,7 @@ impl Shell {
 
     pub(super) async fn run_lines(&mut self, lines: Lines) -> Result<Flow> {
         let ran = self.run_all(lines).await;
-        // After an error nobody may want them any more.
+        // Discard any statements that are still batched after an error.
         self.insert_batch.take();
         ran
     }
@@ -38,7 +38,7 @@ impl Shell {
         let mut splitter = Splitter::new();
         loop {
             if !lines.is_ahead() {
-                // Whoever writes the script may wait for what it has done.
+                // Flush before blocking, because the script's producer may be waiting for the effects.
                 self.flush_inserts(&lines.name).await?;
             }
             let Some((number, line)) = lines.next().await? else {
@@ -59,15 +59,14 @@ impl Shell {
         Ok(Flow::Continue)
     }
 
-    /// Runs an input from the prompt. An error ends it: what was meant to follow a failed statement may not
-    /// be meant any more.
+    /// Runs one input from the prompt. An error ends the input, because later statements may depend on the failed one.
     pub(super) async fn run_text(
         &mut self,
         name: &str,
         text: &str,
         changes_names: &mut bool,
     ) -> Result<Flow> {
-        // Ctrl-C may have stopped a file in its middle. What it had not sent yet is not wanted, and this was typed.
+        // Ctrl-C may have interrupted a `.read`. Discard its unsent statements and reset the nesting depth.
         self.insert_batch.take();
         self.nested_reads = 0;
         let mut splitter = Splitter::new();
@@ -78,7 +77,7 @@ impl Shell {
             match flow {
                 Ok(Flow::Continue) => {}
                 Ok(Flow::Quit) => return Ok(Flow::Quit),
-                // What was just typed needs no line number.
+                // Typed input needs no line number.
                 Err(Error::Script { source, .. }) => return Err(*source),
                 Err(error) => return Err(error),
             }
@@ -89,7 +88,7 @@ impl Shell {
         Ok(Flow::Continue)
     }
 
-    /// Takes one line: a dot command, or a piece of SQL of which the whole statements are run.
+    /// Processes one line: runs a dot command, or appends SQL and runs the statements that are complete.
     async fn feed(
         &mut self,
         name: &str,
@@ -99,14 +98,14 @@ impl Shell {
         changes_names: &mut bool,
     ) -> Result<Flow> {
         if !splitter.is_pending() && line.starts_with('#') {
-            // A comment for sqlite3, too.
+            // sqlite3 also treats such a line as a comment.
             splitter.push("\n");
             return Ok(Flow::Continue);
         }
         let command = plain_command(line).filter(|_| self.is_typed());
         let command = command.unwrap_or(line);
         if !splitter.is_pending() && command.trim_start().starts_with('.') {
-            // The splitter counts lines too.
+            // Keep the splitter's line count in step.
             splitter.push("\n");
             while splitter.next_statement().is_some() {}
             self.flush_inserts(name).await?;
@@ -116,7 +115,8 @@ impl Shell {
             let once = self.after_once.take();
             let ran = self.run_command(command).await;
             self.end_once(once)?;
-            // `.import` may create a table, `.read` do anything; commands are rare enough to be asked about.
+            // `.import` and `.read` can change the schema. Dot commands are rare enough to refresh the names after each
+            // one.
             *changes_names = true;
             return match ran {
                 Ok(flow) => Ok(flow),
@@ -153,7 +153,7 @@ impl Shell {
         Ok(Flow::Continue)
     }
 
-    /// Whether nothing is said of a statement that only inserts, and nothing put into it.
+    /// Whether INSERTs can be batched: they produce no output and have no parameters to bind.
     fn is_quiet(&self) -> bool {
         let prints = self.prints_summary()
             || self.settings.changes
@@ -162,14 +162,15 @@ impl Shell {
         !prints && self.parameters.is_empty() && self.after_once.is_none()
     }
 
-    /// Sends the statements that were gathered; the last goes alone.
+    /// Sends the batched statements. The last one is sent alone.
     async fn flush_inserts(&mut self, name: &str) -> Result<()> {
         let statements = self.insert_batch.take();
         let others = statements.len().saturating_sub(1);
         self.send_all(name, &statements, others).await
     }
 
-    /// Sends statements, the first `count` of them together if that goes well.
+    /// Sends the first `count` statements as a batch and the rest individually. If the batch fails, sends all of them
+    /// individually.
     async fn send_all(&mut self, name: &str, statements: &[Statement], count: usize) -> Result<()> {
         let (together, mut alone) = statements.split_at(count);
         if together.len() < 2 || !self.send_batch(name, together).await? {
@@ -182,7 +183,7 @@ impl Shell {
         Ok(())
     }
 
-    /// Whether that went well. If not, nothing of it is left.
+    /// Sends a batch. Returns false if it was rolled back and its statements must be run individually.
     async fn send_batch(&mut self, name: &str, statements: &[Statement]) -> Result<bool> {
         let in_transaction = self.connection.in_transaction();
         let transaction = BatchTransaction::new(in_transaction);
@@ -200,7 +201,7 @@ impl Shell {
         let is_lost = in_transaction && !self.connection.in_transaction();
         let undoing = self.connection.undo_batch();
         let undone = self.interrupts.or_interrupt(undoing).await;
-        // What failed may have ended the transaction; where there was none, that is as it should be.
+        // The failure may have ended the user's transaction. Outside a transaction, a failed undo is expected.
         let is_over = is_lost || (in_transaction && undone.is_err());
         let error = match error {
             Error::Statement(source) if source.is_outcome_unknown() => Error::Input {
@@ -217,7 +218,7 @@ impl Shell {
             .map(|()| true)
     }
 
-    /// Goes back to the output that was there before `.once`, unless that was just said again.
+    /// Restores the output from before `.once`, unless `.once` has just been used again.
     fn end_once(&mut self, before: Option<Output>) -> Result<()> {
         match (before, &mut self.after_once) {
             (None, _) => Ok(()),
@@ -246,7 +247,7 @@ impl Shell {
             },
         };
         let located = match error {
-            // A script read by a script has named its line already.
+            // A nested script has already added its line.
             located @ Error::Script { .. } => located,
             source => Error::Script {
                 script: name.to_owned(),

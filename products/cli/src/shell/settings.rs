@@ -1,13 +1,13 @@
-//! What the user has set: how results look, and what is said besides them.
+//! The shell's settings: output format and additional output.
 
 use super::pager::Pager;
 use crate::render::{Details, Format, Mode};
 
-/// See the [module](self).
+/// The settings that dot commands change.
 #[derive(Debug, Clone)]
 pub(super) struct Settings {
     pub(super) mode: Mode,
-    /// None until the user says: then it goes by mode and output.
+    /// `None` until the user sets it. The default depends on the mode and the output.
     pub(super) headers: Option<bool>,
     pub(super) null_value: String,
     pub(super) details: Details,
@@ -17,14 +17,14 @@ pub(super) struct Settings {
     pub(super) changes: bool,
     /// Whether statements are shown before they are run.
     pub(super) echo: bool,
-    /// Whether their plans are.
+    /// Whether query plans are shown.
     pub(super) plans: bool,
-    /// What long results go through.
+    /// The pager for long results.
     pub(super) pager: Option<Pager>,
 }
 
 impl Settings {
-    /// Another mode brings its own separators along.
+    /// Sets the mode and resets the separators to its defaults.
     pub(super) fn set_mode(&mut self, mode: Mode, table: Option<String>) {
         self.mode = mode;
         self.details.separator = None;
@@ -34,7 +34,7 @@ impl Settings {
         }
     }
 
-    /// What stands between the fields of a file that is read, if that is said.
+    /// Returns the field separator for `.import`, if the settings specify one.
     pub(super) fn separator(&self) -> Option<&str> {
         match self.mode {
             Mode::Tabs => Some(self.details.separator.as_deref().unwrap_or("\t")),
@@ -53,7 +53,7 @@ impl Settings {
         }
     }
 
-    /// Whether the plan of a query is drawn for people; programs get its rows.
+    /// Whether query plans are drawn as trees. Machine-readable modes output the rows instead.
     pub(super) fn draws_plans(&self) -> bool {
         use Mode::{Box, Column, Line, List, Table};
         matches!(self.mode, Box | Column | Line | List | Table)
@@ -84,7 +84,7 @@ impl Settings {
 mod tests {
     use super::*;
 
-    /// Protects: `.mode tabs` and `.separator` hold for `.import` too, and go with the mode that they were said for.
+    /// `.mode tabs` and `.separator` also apply to `.import`, and a mode change resets the separator.
     #[test]
     fn separators_go_with_modes() {
         let mut settings = Settings {

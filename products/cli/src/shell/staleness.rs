@@ -1,13 +1,13 @@
-//! How the user says that reads may be stale: `--stale`, and `.stale`.
+//! Parsing and display of the staleness bound in `--stale` and `.stale`.
 
 use std::time::Duration;
 
 use ferrolite_client::Staleness;
 
-/// Reads what stands behind `--stale=` and `.stale`; nothing is "off".
+/// Parses the argument of `--stale=` or `.stale`. Returns `None` for "off".
 ///
 /// # Errors
-/// What can be said instead.
+/// Returns a message that lists the valid forms.
 pub fn parse(text: &str) -> Result<Option<Staleness>, String> {
     match text {
         "off" => Ok(None),
@@ -21,7 +21,7 @@ pub fn parse(text: &str) -> Result<Option<Staleness>, String> {
     }
 }
 
-/// The same as text.
+/// Formats a staleness bound.
 pub fn show(staleness: Option<Staleness>) -> String {
     match staleness {
         None => "off".to_owned(),
@@ -34,7 +34,7 @@ pub fn show(staleness: Option<Staleness>) -> String {
 mod tests {
     use super::*;
 
-    /// Protects: what can be typed, and how it is shown again.
+    /// Bounds are parsed and displayed consistently.
     #[test]
     fn bounds_are_read() {
         for (text, shown) in [

@@ -1,4 +1,4 @@
-//! Runs one statement, and shows what it answers.
+//! Execution of one statement and display of its result.
 
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ struct ToOutput<'s> {
 
 impl RowSink for ToOutput<'_> {
     fn columns(&mut self, columns: &[String]) -> Result<()> {
-        // A PRAGMA that only sets something is asked like a query, and has none.
+        // A PRAGMA that only sets a value is run as a query but has no columns.
         self.renderer = (!columns.is_empty())
             .then(|| Renderer::with_details(&self.format, self.details, columns));
         Ok(())
@@ -39,7 +39,7 @@ impl RowSink for ToOutput<'_> {
 }
 
 impl ToOutput<'_> {
-    /// Ends the result, also one that an error cut short: its rows are shown, and JSON is closed.
+    /// Ends the result, even after an error: buffered rows are shown and JSON is closed.
     fn finish(mut self) -> Result<()> {
         let rendered = match self.renderer.take() {
             Some(renderer) if !self.paged.user_quit() => renderer.finish(&mut self.paged),
@@ -80,14 +80,14 @@ impl Shell {
         let kind = classify(sql);
         if self.settings.plans && (kind.is_read_only || kind.counts_changes) {
             let explained = format!("EXPLAIN QUERY PLAN {sql}");
-            // What is wrong with the statement is told when it is run.
+            // Errors are reported when the statement itself runs.
             let _ = self.show_plan(&explained, &values).await;
         }
         let started = Instant::now();
         let pager = self.settings.pager.clone().filter(|_| self.is_typed());
         let mut format = self.settings.format(self.output.terminal_columns());
         if format.mode == Mode::List && query_plan::is_program(sql) {
-            // As sqlite3 shows it.
+            // Use sqlite3's layout for bytecode listings.
             format.mode = Mode::Column;
             format.headers = true;
         }
@@ -121,7 +121,7 @@ impl Shell {
         self.output.print(&query_plan::draw(&rows))
     }
 
-    /// Writes a text of the shell's own, page by page if it is long.
+    /// Prints the shell's own text, through the pager if it is long.
     pub(super) fn show_pages(&mut self, text: &str) -> Result<()> {
         let pager = self.settings.pager.clone().filter(|_| self.is_typed());
         let text = match self.output.is_terminal() {
@@ -140,7 +140,7 @@ impl Shell {
         }
     }
 
-    /// The line below a result.
+    /// Prints the summary line below a result.
     fn summarise(&mut self, sql: &str, done: StatementOutcome, elapsed: Duration) -> Result<()> {
         let changed = match done {
             StatementOutcome::Changed(result) if classify(sql).counts_changes => {
@@ -174,19 +174,19 @@ impl Shell {
         if self.output.is_terminal() {
             self.output.print(&line)
         } else {
-            // The output is for a program, the time for a person.
+            // The output is for a program, so the time goes to standard error.
             eprint!("{line}");
             Ok(())
         }
     }
 
-    /// Whether there is a line below each result.
+    /// Whether a summary line is printed below each result.
     pub(super) fn prints_summary(&self) -> bool {
         self.is_typed() || (self.settings.timer && !self.is_interactive)
     }
 }
 
-/// A time with three digits: `0.12 ms`, `3.2 ms`, `1.25 s`.
+/// Formats a duration with up to three digits: `0.12 ms`, `3.2 ms`, `1.25 s`.
 fn duration(elapsed: Duration) -> String {
     let ms = elapsed.as_secs_f64() * 1e3;
     match ms {
@@ -201,7 +201,7 @@ fn duration(elapsed: Duration) -> String {
 mod tests {
     use super::*;
 
-    /// Protects: the time below a result.
+    /// Durations are formatted readably.
     #[test]
     fn times_read_well() {
         assert_eq!(duration(Duration::from_micros(123)), "0.12 ms");

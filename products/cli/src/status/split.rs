@@ -1,4 +1,4 @@
-//! Finds nodes that do not form one cluster with one leader.
+//! Split-brain detection: nodes that do not form one cluster with one leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ pub(super) fn clusters(probe: &ClusterProbe) -> Option<Error> {
     (nodes.len() > 1).then(|| Error::SeveralClusters(listed.collect::<Vec<_>>().join("; ")))
 }
 
-/// The error if several nodes report that they lead. One node that is asked under two names counts once.
+/// The error if several nodes report that they are the leader. A node that is probed under two addresses counts once.
 pub(super) fn leaders(probe: &ClusterProbe) -> Option<Error> {
     let leaders = probe.answers.iter().filter_map(|answer| {
         let reported = answer.result.as_ref().ok()?;

@@ -1,4 +1,4 @@
-//! `ferrolite import-dqlite`: the databases in the data directory of a dqlite or cowsql server.
+//! `ferrolite import-dqlite`: imports the databases from the data directory of a dqlite or cowsql server.
 
 use std::path::{Path, PathBuf};
 
@@ -56,8 +56,8 @@ pub struct ImportDqliteArgs {
 /// Runs `ferrolite import-dqlite`.
 ///
 /// # Errors
-/// When the directory is none of dqlite's, is in use or damaged, and when the cluster cannot be reached or refuses a database. The
-/// others are imported all the same.
+/// Fails if the directory is not a dqlite directory, is in use or is corrupt, if the cluster is unreachable, or if it
+/// rejects a database. A rejected database does not prevent the import of the others.
 pub async fn run(args: ImportDqliteArgs) -> Result<()> {
     Interrupts::listen().or_interrupt(import(args)).await
 }
@@ -78,27 +78,27 @@ async fn import(args: ImportDqliteArgs) -> Result<()> {
         let written = write(directory, &place, &args.database).await?;
         return name(&written, place.path(), new);
     }
-    // Reached first, so that a wrong address is told before gigabytes are written.
+    // Connect first, so that a wrong address is reported before gigabytes are written.
     let client = cluster::connect(&args.servers).await?;
     let place = temporary(&std::env::temp_dir())?;
     let written = write(directory, &place, &args.database).await?;
     send(&client, &written, &args).await
 }
 
-/// Writes the databases that were asked for into a directory, in files with any names.
+/// Writes the selected databases to arbitrarily named files in a directory.
 async fn write(directory: Directory, place: &TempDir, names: &[String]) -> Result<Vec<Database>> {
     let into = place.path().to_owned();
     let written = run_blocking(move || directory.write_databases(&into).map_err(explain)).await?;
     chosen(written, names)
 }
 
-/// A directory that goes with the value, also when Ctrl-C drops the work it belongs to.
+/// Creates a temporary directory that is removed on drop, including when Ctrl-C cancels the command.
 fn temporary(parent: &Path) -> Result<TempDir> {
     let made = crate::private::temporary_directory(".ferrolite").tempdir_in(parent);
     made.map_err(Error::file("cannot write to", parent))
 }
 
-/// One that can become `new` when everything is in it.
+/// Creates a temporary directory next to `new`, which can be renamed to `new` when it is complete.
 fn temporary_beside(new: &Path) -> Result<TempDir> {
     if new.symlink_metadata().is_ok() {
         return Err(Error::input(format!("{} exists already", new.display())));
@@ -107,7 +107,7 @@ fn temporary_beside(new: &Path) -> Result<TempDir> {
     temporary(parent.unwrap_or(Path::new(".")))
 }
 
-/// Imports the databases one by one. What the cluster refuses keeps no other from it.
+/// Imports the databases one by one, and continues after a rejected one.
 async fn send(client: &Client, databases: &[Database], args: &ImportDqliteArgs) -> Result<()> {
     let options = Options {
         replace: args.replace,
@@ -135,7 +135,7 @@ async fn send(client: &Client, databases: &[Database], args: &ImportDqliteArgs) 
     }
 }
 
-/// Whether the cluster has looked at a database and does not take it.
+/// Whether the server rejected the database, as opposed to a connection or file error.
 fn is_refusal(error: &Error) -> bool {
     let Error::Client { source, .. } = error else {
         return false;
@@ -143,7 +143,7 @@ fn is_refusal(error: &Error) -> bool {
     matches!(source, ferrolite_client::Error::Server { .. })
 }
 
-/// Gives the files the names that a node would give them, and their directory its own.
+/// Renames the files as a node would name them, and renames their directory to `new`.
 fn name(databases: &[Database], directory: &Path, new: &Path) -> Result<()> {
     let mut written = Vec::new();
     for Database { name, path, .. } in databases {
@@ -161,7 +161,7 @@ fn open(path: &Path) -> Result<Directory> {
     if let Some(directory) = Directory::open(path).map_err(explain)? {
         return Ok(directory);
     }
-    // Programs often keep it in a folder among others.
+    // Applications often keep the dqlite files in a subdirectory.
     let folders = std::fs::read_dir(path).map_err(Error::file("cannot read", path))?;
     let folders = folders.flatten().map(|entry| entry.path());
     let mut folders = folders.filter(|folder| matches!(Directory::is_at(folder), Ok(true)));
@@ -188,7 +188,7 @@ fn list(directory: &Directory) -> Result<()> {
     Ok(())
 }
 
-/// Those of the databases that were asked for, which is all if none was.
+/// Selects the named databases, or all of them if no name is given.
 fn chosen(mut databases: Vec<Database>, names: &[String]) -> Result<Vec<Database>> {
     let is_there = |name: &&String| databases.iter().any(|database| database.name == **name);
     if let Some(missing) = names.iter().find(|name| !is_there(name)) {
@@ -208,7 +208,7 @@ fn chosen(mut databases: Vec<Database>, names: &[String]) -> Result<Vec<Database
     Ok(databases)
 }
 
-/// Runs what reads and writes files.
+/// Runs blocking file I/O on the blocking thread pool.
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {

@@ -1,4 +1,4 @@
-//! `ferrolite export`, and `ferrolite backup`, which can spare the leader.
+//! `ferrolite export`, and `ferrolite backup`, which can read from a follower.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -63,16 +63,16 @@ pub struct BackupArgs {
 /// Runs `ferrolite export`.
 ///
 /// # Errors
-/// When the file exists or cannot be written, or the cluster cannot be reached or refuses.
+/// Fails if the file exists or cannot be written, or if the cluster is unreachable or rejects the request.
 pub async fn run(args: ExportArgs) -> Result<()> {
-    // When Ctrl-C ends it, dropping the unfinished file removes it.
+    // On Ctrl-C, dropping the partial file removes it.
     Interrupts::listen().or_interrupt(export(args, false)).await
 }
 
 /// Runs `ferrolite backup`.
 ///
 /// # Errors
-/// As [`run`].
+/// Same as [`run`].
 pub async fn back_up(args: BackupArgs) -> Result<()> {
     let exporting = export(args.export, args.from_follower);
     Interrupts::listen().or_interrupt(exporting).await
@@ -133,7 +133,7 @@ async fn begin(
     if !from_follower {
         return client.export(database).await;
     }
-    // With no bound, what a follower gives is as new as what the leader has.
+    // With a staleness bound of zero, a follower's data is as current as the leader's.
     let client = client.with_database(database);
     client.stale(Duration::ZERO).export().await
 }
@@ -156,7 +156,7 @@ async fn write_pages(export: &mut Export, database: &str, target: &PartialFile) 
     }
 }
 
-/// A file that has its name only when it is finished. Dropped before that, it is removed.
+/// A temporary file that gets its final name only when it is complete. It is removed if it is dropped before that.
 struct PartialFile {
     file: File,
     path: PathBuf,
@@ -165,7 +165,7 @@ struct PartialFile {
 }
 
 impl PartialFile {
-    /// Begins a file beside its target.
+    /// Creates the temporary file next to its target.
     fn create(target: &Path, force: bool) -> Result<Self> {
         if !force && target.symlink_metadata().is_ok() {
             return Err(exists(target));
@@ -208,7 +208,7 @@ impl PartialFile {
         })
     }
 
-    /// Puts the file on the disk and gives it its name.
+    /// Syncs the file and gives it its final name.
     fn finish(mut self, force: bool) -> Result<()> {
         self.file
             .sync_all()
@@ -218,13 +218,13 @@ impl PartialFile {
                 .map_err(|source| self.failed("cannot rename to", source))?;
             self.is_finished = true;
         } else {
-            // A link, unlike a rename, replaces nothing that has appeared meanwhile.
+            // Unlike a rename, a link does not replace a file that has appeared in the meantime.
             match fs::hard_link(&self.path, &self.target) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                     return Err(exists(&self.target));
                 }
-                // A file system without links.
+                // The file system does not support hard links.
                 Err(_) => {
                     fs::rename(&self.path, &self.target)
                         .map_err(|source| self.failed("cannot rename to", source))?;
@@ -280,7 +280,7 @@ mod tests {
         names
     }
 
-    /// Protects: the user's files, and that nothing unfinished stays behind.
+    /// Existing files are preserved, and no partial file is left.
     #[test]
     fn a_file_appears_whole_or_not_at_all() {
         let directory = tempfile::tempdir().unwrap();
@@ -306,7 +306,7 @@ mod tests {
             "{error}"
         );
 
-        // It appears between the check and the end.
+        // The target appears between the check and the rename.
         let late = directory.path().join("b.db");
         let unfinished = PartialFile::create(&late, false).unwrap();
         fs::write(&late, "theirs").unwrap();
@@ -315,7 +315,7 @@ mod tests {
         assert_eq!(names(directory.path()), ["a.db", "b.db"]);
     }
 
-    /// Protects: a new database from an old one's log.
+    /// A leftover WAL file blocks the export, because SQLite would apply it to the new database.
     #[test]
     fn a_log_of_another_file_is_in_the_way() {
         let directory = tempfile::tempdir().unwrap();

@@ -1,7 +1,7 @@
-//! What a file is that somebody wants to import, by its first bytes, and what to do with it.
+//! File type detection for imports, with advice for files of the wrong type.
 //!
-//! `ferrolite import` takes databases and the shell's `.import` takes tables. Each is given the other's files,
-//! and dumps, compressed files and spreadsheets; the message then says the way that leads in.
+//! `ferrolite import` accepts databases, and the shell's `.import` accepts tables. Users confuse the two, and also pass
+//! dumps, compressed files and spreadsheets. The error then explains how to import the file.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -9,41 +9,41 @@ use std::path::Path;
 use crate::error::Error;
 use crate::sql::literal;
 
-/// Bytes that are enough to tell.
+/// The number of leading bytes needed for detection.
 const START_BYTES: u64 = 4096;
 
-/// Who asks.
+/// The type of file that a command expects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExpectedType {
-    /// `ferrolite import`.
+    /// A database, for `ferrolite import`.
     Database,
-    /// `.import`.
+    /// A table, for `.import`.
     Table,
 }
 
-/// What a file is.
+/// The detected type of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FileType {
     /// An SQLite database.
     Database,
-    /// Text that is nothing else: lines of a table, perhaps.
+    /// Any other text, possibly a table.
     Text,
-    /// SQL that makes a database, of SQLite or in its dialect.
+    /// An SQL dump in SQLite's dialect.
     Dump,
     /// SQL in the dialect of another product.
     ForeignDump(&'static str),
     /// JSON.
     Json,
-    /// HTML or XML, which some programs call a spreadsheet.
+    /// HTML or XML, which some programs export as a spreadsheet.
     Markup,
-    /// A workbook of this program.
+    /// A workbook of the named program.
     Workbook(&'static str),
-    /// Compressed; the command that undoes it.
+    /// A compressed file, with the command that decompresses it.
     Compressed(&'static str),
-    /// A file of this kind, for which there is no way in.
+    /// A file of the named type, which cannot be imported.
     Other(&'static str),
-    /// No text, and nothing that is known: an encrypted database looks so.
+    /// Unrecognized binary data, such as an encrypted database.
     Unknown,
 }
 
@@ -65,7 +65,8 @@ const OTHER: &[(&[u8], &str)] = &[
     (b"PGDMP", POSTGRES),
     (b"\0\x01\0\0Standard ", ACCESS),
 ];
-/// What statements begin with, word by word. A header line of a table may begin with one of these words, not with two.
+/// The first and second words of SQL statements. A table's header may begin with one of these words, but not with a
+/// pair.
 const STATEMENTS: &[(&str, &[&str])] = &[
     (
         "BEGIN",
@@ -93,10 +94,10 @@ const STATEMENTS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// The first bytes of a file, as many as [`Kind::of`] needs.
+/// Reads the leading bytes that [`FileType::of`] needs.
 ///
 /// # Errors
-/// When they cannot be read.
+/// Fails if the file cannot be read.
 pub fn start(file: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     file.take(START_BYTES).read_to_end(&mut start)?;
@@ -104,7 +105,7 @@ pub fn start(file: &mut impl Read) -> io::Result<Vec<u8>> {
 }
 
 impl FileType {
-    /// What a file is that begins with these bytes.
+    /// Detects the type of a file from its leading bytes.
     pub fn of(start: &[u8]) -> Self {
         if start.starts_with(ferrolite_pager::format::MAGIC) {
             return Self::Database;
@@ -126,14 +127,14 @@ impl FileType {
             return Self::Other(what);
         }
         match start {
-            // UTF-16, whose zeros are no control characters.
+            // UTF-16, whose zero bytes are not control characters.
             [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Self::Text,
             _ if is_binary(start) => Self::Unknown,
             _ => text(&String::from_utf8_lossy(start)),
         }
     }
 
-    /// What to say where something else was wanted.
+    /// Returns the error for a file of this type where another type is expected.
     pub fn refuse(self, path: &Path, wanted: ExpectedType) -> Error {
         let file = path.display();
         let quoted = shell_word(&file.to_string());
@@ -218,7 +219,7 @@ impl FileType {
     }
 }
 
-/// A word as `sh` and the shell's dot commands take it, with quotes if it needs them.
+/// Quotes a word for `sh` and for dot commands, if necessary.
 pub fn shell_word(text: &str) -> String {
     let plain = |c: char| c.is_alphanumeric() || "/._-+,:@%".contains(c);
     match !text.is_empty() && text.chars().all(plain) {
@@ -227,7 +228,7 @@ pub fn shell_word(text: &str) -> String {
     }
 }
 
-/// The first entries of a ZIP archive tell what is packed.
+/// Classifies a ZIP archive by its first entries.
 fn zip(start: &[u8]) -> FileType {
     let has = |part: &[u8]| start.windows(part.len()).any(|window| window == part);
     if has(b"opendocument.spreadsheet") {
@@ -245,8 +246,8 @@ fn zip(start: &[u8]) -> FileType {
     }
 }
 
-/// Whether there are too many control characters for a text in any encoding. UTF-16 without its mark has a zero in nearly every
-/// other place, and nothing else.
+/// Whether the data has too many control characters to be text in any encoding. Zeros do not count, because UTF-16
+/// without a byte order mark has one in nearly every other byte.
 fn is_binary(start: &[u8]) -> bool {
     let control = |byte: &&u8| matches!(**byte, 1..=8 | 11 | 14..=26 | 127);
     let others = start.iter().filter(control).count();
@@ -307,10 +308,10 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// Protects: the way that people are shown for the files they have.
+    /// Each file type is detected and gets the appropriate advice.
     #[test]
     fn files_are_told_apart() {
-        // Every byte equally often, as encryption leaves them.
+        // Uniformly distributed bytes, as in encrypted data.
         let random: Vec<u8> = (0..=255).map(|n: u8| n.wrapping_mul(167)).collect();
         let utf16: Vec<u8> = "a,b\n1,2\n"
             .encode_utf16()

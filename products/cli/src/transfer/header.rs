@@ -1,9 +1,8 @@
-//! What the first 100 bytes of an SQLite file say, checked before anything is sent.
+//! Validation of an SQLite file's 100-byte header before an import.
 //!
-//! The layout is the database header of <https://www.sqlite.org/fileformat2.html>. The check is there to
-//! turn the mistakes people make (a file that is no database, one whose newest data still lies in its
-//! `-wal` file, one that was cut short by a copy) into a message at once. The server checks the pages
-//! themselves.
+//! The layout is the database header of <https://www.sqlite.org/fileformat2.html>. The check reports common mistakes
+//! early: a file that is not a database, one whose latest data is still in its `-wal` file, or a truncated copy. The
+//! server validates the pages themselves.
 
 use std::fs::File;
 use std::io::{ErrorKind, Read, Seek};
@@ -17,14 +16,14 @@ pub const HEADER_BYTES: usize = 100;
 
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 
-/// What an SQLite file's header says about its pages.
+/// The page geometry from an SQLite file's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DatabaseHeader {
     /// Bytes per page: a power of two from 512 to 65,536.
     pub page_size: u32,
-    /// Pages of the database. The file may be longer.
+    /// The number of pages in the database. The file may be longer.
     pub pages: u32,
-    /// Counted up by every transaction that was written to the file.
+    /// The file change counter, incremented by each transaction that is written to the file.
     pub change_counter: u32,
 }
 
@@ -34,10 +33,10 @@ impl DatabaseHeader {
         u64::from(self.page_size).saturating_mul(u64::from(self.pages))
     }
 
-    /// Reads a header of a file of the given length.
+    /// Parses the header of a file of the given length.
     ///
     /// # Errors
-    /// What is wrong, and what to do, for the user.
+    /// Returns the reason if the header is invalid or does not match the length.
     pub fn parse(bytes: &[u8; HEADER_BYTES], file_bytes: u64) -> Result<Self, HeaderError> {
         let number = |at: usize| {
             let field = bytes.get(at..).and_then(|rest| rest.first_chunk::<4>());
@@ -47,7 +46,7 @@ impl DatabaseHeader {
         if bytes.get(..MAGIC.len()) != Some(MAGIC) {
             return Err(HeaderError::NotADatabase);
         }
-        // The field is 16 bits wide, so that the largest size, 65,536, is written as 1.
+        // The field is 16 bits wide, so the largest size, 65,536, is stored as 1.
         let page_size = match u32::from(byte(16)) << 8 | u32::from(byte(17)) {
             1 => 65_536,
             size => size,
@@ -63,8 +62,8 @@ impl DatabaseHeader {
         }
         let change_counter = number(24);
         let file_pages = file_bytes / u64::from(page_size);
-        // The size in the header counts only if it was written together with the change counter; very
-        // old versions of SQLite did not.
+        // The page count is valid only if it was written together with the change counter. Very old versions of SQLite
+        // did not update it.
         let pages = match number(28) {
             pages if pages != 0 && change_counter == number(92) => pages,
             _ => u32::try_from(file_pages).map_err(|_| HeaderError::TooLarge)?,
@@ -83,26 +82,26 @@ impl DatabaseHeader {
     }
 }
 
-/// What is wrong with a file that should be a database.
+/// The reason why a file is not a usable database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HeaderError {
-    /// There is nothing in it.
+    /// The file is empty.
     Empty,
-    /// It does not begin as SQLite files do.
+    /// The file does not begin with an SQLite header.
     NotADatabase,
-    /// Its page size is none.
+    /// The page size is invalid.
     PageSize(u32),
-    /// It was written by a later version of the format.
+    /// The file uses a newer version of the format.
     NewerFormat,
-    /// It has fewer pages than its header counts.
+    /// The file has fewer pages than its header declares.
     Truncated {
-        /// Pages by the header.
+        /// The page count in the header.
         pages: u32,
-        /// Whole pages in the file.
+        /// The number of complete pages in the file.
         file_pages: u64,
     },
-    /// It has more pages than the format can count.
+    /// The file has more pages than the format allows.
     TooLarge,
 }
 
@@ -144,10 +143,10 @@ impl HeaderError {
     }
 }
 
-/// Opens an SQLite file and checks its header and the files beside it.
+/// Opens an SQLite file, and checks its header and its `-wal` and `-journal` files.
 ///
 /// # Errors
-/// When it cannot be read, is no database, or is not complete without its `-wal` or `-journal` file.
+/// Fails if the file is unreadable, is not a database, or is incomplete without its `-wal` or `-journal` file.
 pub fn open(path: &Path) -> Result<(File, DatabaseHeader)> {
     let mut file = File::open(path).map_err(Error::file("cannot read", path))?;
     let metadata = file.metadata().map_err(Error::file("cannot read", path))?;
@@ -170,10 +169,10 @@ pub fn open(path: &Path) -> Result<(File, DatabaseHeader)> {
     Ok((file, header))
 }
 
-/// Reads the header from where the file stands.
+/// Reads the header at the file's current position.
 ///
 /// # Errors
-/// When it cannot be read or is no database's.
+/// Fails if the header is unreadable or invalid.
 pub fn read_header(file: &mut File, file_bytes: u64, path: &Path) -> Result<DatabaseHeader> {
     let mut bytes = [0; HEADER_BYTES];
     match file.read_exact(&mut bytes) {
@@ -189,13 +188,13 @@ pub fn read_header(file: &mut File, file_bytes: u64, path: &Path) -> Result<Data
     }
 }
 
-/// The newest data of a database can lie in a file beside it, which SQLite merges on the next opening.
+/// Rejects a database with a WAL or journal file. Such a file can hold changes that SQLite applies at the next open.
 fn refuse_leftover(path: &Path, suffix: &str, statement: &str) -> Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     let beside = PathBuf::from(name);
     match first_byte(&beside) {
-        // SQLite may leave a journal and fill its header with zeros: then it has nothing to say.
+        // SQLite may keep a journal and zero its header. Such a journal is not hot.
         Ok(Some(0)) if suffix == "-journal" => Ok(()),
         Ok(Some(_)) => Err(Error::Input {
             message: format!(
@@ -239,7 +238,7 @@ mod tests {
         bytes
     }
 
-    /// Protects: which files are taken, and the reason given for those that are not.
+    /// Valid headers are accepted, and invalid ones are rejected with the correct reason.
     #[test]
     fn headers_are_told_apart() {
         let header = DatabaseHeader::parse(&valid(), 3 * 4096).unwrap();
@@ -268,11 +267,11 @@ mod tests {
                 file_pages: 3
             })
         );
-        // The size in the header is not valid, so the file's length counts.
+        // The page count in the header is not valid, so the file's length is used.
         assert_eq!(with(95, 1).unwrap().pages, 3);
     }
 
-    /// Protects: changes that are still beside the database from being lost without a word.
+    /// Changes that are still in a WAL file are not silently lost.
     #[test]
     fn a_wal_file_is_not_overlooked() {
         let directory = tempfile::tempdir().unwrap();
@@ -300,7 +299,7 @@ mod tests {
         );
     }
 
-    /// Protects: files of programs that keep their journal, as `PRAGMA journal_mode=PERSIST` has them do.
+    /// A persistent journal (`PRAGMA journal_mode=PERSIST`) is accepted unless it is hot.
     #[test]
     fn only_a_hot_journal_is_in_the_way() {
         let directory = tempfile::tempdir().unwrap();
@@ -309,7 +308,7 @@ mod tests {
         content.resize(3 * 4096, 0);
         std::fs::write(&path, &content).unwrap();
         let journal = directory.path().join("a.db-journal");
-        // <https://www.sqlite.org/fileformat2.html#the_rollback_journal>: with a magic number it is hot.
+        // A journal with the magic number is hot: <https://www.sqlite.org/fileformat2.html#the_rollback_journal>.
         for (first, is_hot) in [(0xd9, true), (0, false)] {
             std::fs::write(&journal, [first, 0xd5, 0x05, 0xf9]).unwrap();
             assert_eq!(open(&path).is_err(), is_hot);
@@ -317,7 +316,7 @@ mod tests {
     }
 
     proptest! {
-        /// Protects: the program, from any file.
+        /// No header causes a panic or declares more bytes than the file has.
         #[test]
         fn any_bytes_are_judged(bytes in proptest::array::uniform32(any::<u8>()), at in 0usize..69, len in any::<u64>()) {
             let mut header = valid();

@@ -1,4 +1,4 @@
-//! `ferrolite import`, which is `ferrolite restore` as well.
+//! `ferrolite import`, also available as `ferrolite restore`.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -53,19 +53,20 @@ pub struct ImportArgs {
 /// Runs `ferrolite import`.
 ///
 /// # Errors
-/// When the file is no complete database, changes meanwhile, or the cluster cannot be reached or refuses.
+/// Fails if the file is not a complete database or changes during the import, or if the cluster is unreachable or
+/// rejects it.
 pub async fn run(args: ImportArgs) -> Result<()> {
     let done = format!("{} imported", args.file.display());
     Interrupts::listen().or_interrupt(run_as(&done, args)).await
 }
 
-/// Runs it for another command, which says itself what is `done` then. Ctrl-C is that command's.
+/// Runs the import for another command, which provides the success message `done` and handles Ctrl-C.
 ///
 /// # Errors
-/// As [`run`].
+/// Same as [`run`].
 pub async fn run_as(done: &str, args: ImportArgs) -> Result<()> {
     let path = args.file.as_path();
-    // Looked at first, so that a wrong file is told before a wrong address.
+    // Check the file first, so that an invalid file is reported before an invalid address.
     header::open(path)?;
     let client = cluster::connect(&args.servers).await?;
     let options = Options {
@@ -82,17 +83,18 @@ pub async fn run_as(done: &str, args: ImportArgs) -> Result<()> {
     Ok(())
 }
 
-/// How databases are imported, whichever they are.
+/// The options that apply to every imported database.
 #[derive(Debug, Clone)]
 pub(super) struct Options {
     pub replace: bool,
     pub conversion: ConversionOptions,
 }
 
-/// A database of one page has no tables: somebody has only opened it, or has tried an import that was refused.
+/// The size of an empty database. One page means no tables: the database was only opened, or an import into it was
+/// rejected.
 const EMPTY_BYTES: u64 = 4096;
 
-/// Sees to it that a mistake is noticed before a gigabyte was sent; the server decides in the end.
+/// Rejects an existing database before a large upload starts. The server makes the final check.
 pub(super) async fn refuse_existing<'n>(
     client: &Client,
     options: &Options,
@@ -112,7 +114,7 @@ pub(super) async fn refuse_existing<'n>(
     }
 }
 
-/// Imports the file at `path`, which people know as `source`, and says how much that was.
+/// Imports the file at `path`, which messages call `source`. Returns a summary of the size and rate.
 pub(super) async fn load(
     client: &Client,
     path: &Path,
@@ -168,8 +170,8 @@ pub(super) async fn load(
     Ok(rate(found.total_bytes(), started.elapsed()))
 }
 
-/// A database file that fails to be read to its end if somebody wrote to it meanwhile: its pages would not
-/// belong together.
+/// A reader that fails at the end if the database file was modified in the meantime, because its pages would be
+/// inconsistent.
 struct StableFile<'p> {
     file: tokio::fs::File,
     path: &'p Path,
@@ -238,7 +240,7 @@ mod tests {
         source.read_exact(&mut bytes[512..]).await.map(|_| bytes)
     }
 
-    /// Protects: an import from pages of two different transactions.
+    /// A file that changes during the import is rejected.
     #[tokio::test]
     async fn a_file_that_changes_is_not_imported() {
         let directory = tempfile::tempdir().unwrap();

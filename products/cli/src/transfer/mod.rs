@@ -1,8 +1,7 @@
-//! `ferrolite import`, `import-dqlite` and `export`: whole databases in and out, page by page.
+//! `ferrolite import`, `import-dqlite` and `export`: page-level transfer of whole databases.
 //!
-//! An import becomes visible as a whole once a quorum has all of it, or not at all. An export is one
-//! consistent state of the database, and its file appears under its name only when it is complete and on
-//! the disk.
+//! An import becomes visible atomically once a quorum has all of it. An export is a consistent snapshot, and its file
+//! appears under its final name only when it is complete and synced.
 
 pub mod dqlite;
 pub mod export;
@@ -14,7 +13,8 @@ use std::time::Duration;
 
 use crate::progress::bytes;
 
-/// `48.2 MiB in 1.2 s (40.2 MiB/s)`, or `8 KiB in 21 ms`, of which nobody wants to know a rate.
+/// Formats a transfer summary: `48.2 MiB in 1.2 s (40.2 MiB/s)`, or `8 KiB in 21 ms` without a rate if it took less
+/// than a second.
 fn rate(amount_bytes: u64, elapsed: Duration) -> String {
     let amount = bytes(amount_bytes);
     let ms = elapsed.as_millis();
@@ -34,7 +34,7 @@ pub use self::file_type as kind;
 mod tests {
     use super::*;
 
-    /// Protects: the line below an import.
+    /// Transfer summaries are formatted readably.
     #[test]
     fn rates_read_well() {
         assert_eq!(rate(8192, Duration::from_micros(21_400)), "8 KiB in 21 ms");

@@ -1,4 +1,4 @@
-//! The users, changed by SQL in one transaction.
+//! Transactional changes to the users database.
 
 use std::time::{Duration, SystemTime};
 
@@ -12,11 +12,11 @@ use crate::error::{Error, Result};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// What a command has done, once it is committed.
+/// The result of a command, printed after the commit.
 #[derive(Default)]
 pub(super) struct Summary {
     pub(super) done: String,
-    /// A new token, which nobody sees again.
+    /// A new token, which is shown only once.
     pub(super) token: Option<String>,
     pub(super) notes: Vec<String>,
 }
@@ -30,7 +30,7 @@ impl Summary {
     }
 }
 
-/// The users, while a command changes them. Without a [commit](Self::commit) nothing has changed.
+/// A transaction on the users database. Changes take effect only with [`commit`](Self::commit).
 pub(super) struct UserEditor {
     transaction: Transaction<'static>,
 }
@@ -46,7 +46,7 @@ fn no_user(name: &str) -> Error {
     }
 }
 
-/// Gives a user another password.
+/// Changes a user's password.
 pub(super) async fn change_password(
     client: &Client,
     name: &str,
@@ -82,7 +82,7 @@ impl UserEditor {
     }
 
     pub(super) async fn commit(mut self) -> Result<()> {
-        // A key alone closes the cluster as well.
+        // A public key enables authentication even if there are no users.
         let known = "SELECT (SELECT count(*) FROM user) + (SELECT count(*) FROM public_key)";
         let known = self.count(known, vec![]).await?;
         let administrators = "SELECT count(*) FROM user JOIN allowed ON allowed.user = user.name \
@@ -107,7 +107,7 @@ impl UserEditor {
     }
 
     async fn add(&mut self, name: &str, hash: Option<String>) -> Result<()> {
-        // HTTP has the name before a colon.
+        // HTTP basic authentication ends the user name at the first colon.
         if name.is_empty() || name == EVERY || name.contains([':', '\0']) {
             return Err(Error::input(format!("a user cannot be named {name:?}")));
         }
@@ -221,7 +221,7 @@ impl UserEditor {
                 )))
             }
             UserCommand::Import { .. } => self.take(prepared.taken).await,
-            // They are no changes, or not in a transaction.
+            // These are read-only or run outside a transaction.
             UserCommand::List { .. } | UserCommand::Passwd { .. } => Ok(Summary::default()),
         }
     }
@@ -265,7 +265,7 @@ impl UserEditor {
         })
     }
 
-    /// Takes over users of rqlite.
+    /// Imports users from rqlite.
     async fn take(&mut self, taken: Vec<rqlite::Taken>) -> Result<Summary> {
         let mut summary = Summary::done(format!("{} users were taken over", taken.len()));
         for user in taken {

@@ -1,4 +1,4 @@
-//! Passwords, as somebody types them.
+//! Password prompts.
 
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
@@ -7,23 +7,23 @@ use ferrolite_users::password;
 use crate::error::{Error, Result};
 use crate::sys::HiddenInput;
 
-/// Asks for a new password, and returns its hash.
+/// Prompts for a new password and returns its hash.
 pub(super) async fn ask(name: String) -> Result<String> {
     let asking = tokio::task::spawn_blocking(move || type_twice(&name));
     hash(asking.await.map_err(|_| Error::Interrupted)??).await
 }
 
-/// The hash of a password. That takes a moment.
+/// Hashes a password on the blocking thread pool, because hashing is slow.
 pub(super) async fn hash(given: String) -> Result<String> {
     let hashing = tokio::task::spawn_blocking(move || password::hash(&given));
     let hashed = hashing.await.map_err(|_| Error::Interrupted)?;
     hashed.map_err(|error| Error::input(error.to_string()))
 }
 
-/// A line of standard input, hidden while it is typed on a terminal.
+/// Reads a line from standard input, without echo on a terminal.
 ///
 /// # Errors
-/// When there is none, or Ctrl-C is pressed.
+/// Fails if the input cannot be read or Ctrl-C is pressed.
 pub(crate) fn read_hidden(prompt: &str) -> Result<String> {
     let failed = |source| Error::Terminal {
         doing: "cannot read the password",
@@ -44,7 +44,7 @@ pub(crate) fn read_hidden(prompt: &str) -> Result<String> {
     typed.map_err(failed)?.ok_or(Error::Interrupted)
 }
 
-/// Takes keys up to Enter. None if somebody would rather not.
+/// Reads keys up to Enter. Returns `None` if the user cancels.
 fn take_line(keys: impl Iterator<Item = io::Result<u8>>) -> io::Result<Option<String>> {
     const CTRL_C: u8 = 3;
     const CTRL_D: u8 = 4;
@@ -60,7 +60,7 @@ fn take_line(keys: impl Iterator<Item = io::Result<u8>>) -> io::Result<Option<St
             CTRL_C | CTRL_D => return Ok(None),
             CTRL_U => line.clear(),
             key if BACKSPACES.contains(&key) => {
-                // A character may have several bytes, of which only the first looks like none that follows.
+                // Remove a whole UTF-8 character: its continuation bytes and its leading byte.
                 while line.pop().is_some_and(|byte| byte & 0xc0 == 0x80) {}
             }
             key => line.push(key),
@@ -69,7 +69,7 @@ fn take_line(keys: impl Iterator<Item = io::Result<u8>>) -> io::Result<Option<St
     Ok(None)
 }
 
-/// On a terminal a mistake would not be seen.
+/// Prompts twice on a terminal, where a typing error would be invisible.
 fn type_twice(name: &str) -> Result<String> {
     let typed = read_hidden(&format!("New password of {name}: "))?;
     if std::io::stdin().is_terminal() && typed != read_hidden("Once more: ")? {
@@ -83,7 +83,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: a password is what was meant, after all corrections, and Ctrl-C is none.
+    /// Editing keys are applied, and Ctrl-C cancels the prompt.
     #[test]
     fn keys() {
         let typed = |keys: &str| take_line(keys.bytes().map(Ok)).unwrap();

@@ -1,5 +1,5 @@
-//! `ferrolite bench` against servers that do what the test tells them: what is sent, what is sent again, and which
-//! tables are there afterwards. All is a bulk load, which ends when its rows are there and not after some time.
+//! `ferrolite bench` against scripted servers: requests, retries and table cleanup. All tests use the bulk load phase,
+//! which ends after a number of rows instead of a duration.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -47,10 +47,10 @@ async fn bench(server: &Server, html: &Path) -> ferrolite_cli::Result<()> {
     ferrolite_cli::run(Line::parse_from(words).command).await
 }
 
-/// The rows that are committed, by number, and how often.
+/// The number of times that each row id was committed.
 type Committed = Arc<Mutex<BTreeMap<i64, u32>>>;
 
-/// A server that remembers what is committed.
+/// A server script that records committed rows.
 fn table_server(
     committed: &Committed,
 ) -> impl Fn(usize, &Request) -> Option<Vec<Act>> + Send + Sync + 'static {
@@ -79,7 +79,7 @@ fn table_server(
     }
 }
 
-/// Each number of clients loads all rows once.
+/// Asserts that each of the two client counts loaded every row once.
 fn assert_loaded_twice(committed: &Committed) {
     let committed = committed.lock().unwrap();
     let wrong: Vec<_> = committed.iter().filter(|(_, times)| **times != 2).collect();
@@ -87,7 +87,7 @@ fn assert_loaded_twice(committed: &Committed) {
     assert!(committed.keys().copied().eq(1..=ROWS));
 }
 
-/// The names in statements that begin with this.
+/// Returns the table names in statements that begin with `verb`.
 fn tables(server: &Server, verb: &str) -> Vec<String> {
     let of = |(_, sql): (usize, String)| {
         let rest = sql.strip_prefix(verb)?;
@@ -96,7 +96,7 @@ fn tables(server: &Server, verb: &str) -> Vec<String> {
     server.sql().into_iter().filter_map(of).collect()
 }
 
-/// Protects: a bulk load has every row once, however many clients share it; the tables go; the report is written.
+/// A bulk load inserts each row once for any client count, drops its tables and writes the report.
 #[tokio::test]
 async fn a_load_is_whole_and_leaves_nothing() {
     let directory = tempfile::tempdir().unwrap();
@@ -124,7 +124,7 @@ async fn a_load_is_whole_and_leaves_nothing() {
     }
 }
 
-/// Protects: what is refused as busy, wherever in the transaction, is made again as a whole.
+/// A transaction that gets a busy error at any point is retried as a whole.
 #[tokio::test]
 async fn busy_transactions_are_made_again() {
     let directory = tempfile::tempdir().unwrap();
@@ -133,7 +133,7 @@ async fn busy_transactions_are_made_again() {
     let server = Server::start(&Leadership::default(), move |connection, request| {
         let writes = matches!(request, Request::Exec { .. })
             || matches!(request, Request::ExecSql { sql, .. } if sql.starts_with("BEGIN"));
-        // At a BEGIN, and within transactions; not for ever.
+        // Fail a BEGIN and a few statements within transactions.
         if writes && [0, 5, 13, 40].contains(&count.fetch_add(1, Ordering::SeqCst)) {
             return Some(vec![Act::Answer(failure(
                 ErrorCode::BUSY,
@@ -149,7 +149,7 @@ async fn busy_transactions_are_made_again() {
     assert_loaded_twice(&committed);
 }
 
-/// Protects: the clients, and the dropping of the tables, follow the leader.
+/// The clients and the cleanup follow a leader change.
 #[tokio::test]
 async fn the_clients_follow_the_leader() {
     let directory = tempfile::tempdir().unwrap();
@@ -187,7 +187,7 @@ async fn the_clients_follow_the_leader() {
     );
 }
 
-/// Protects: a run whose report could not be written is not begun.
+/// A run does not start if its report cannot be written.
 #[tokio::test]
 async fn an_unwritable_report_is_noticed_first() {
     let directory = tempfile::tempdir().unwrap();
@@ -199,7 +199,7 @@ async fn an_unwritable_report_is_noticed_first() {
     assert!(server.log().is_empty());
 }
 
-/// Protects: an error that does not pass ends the run with the server's words, and the tables are dropped.
+/// A permanent error ends the run with the server's message, and the tables are dropped.
 #[tokio::test]
 async fn a_refusal_is_reported() {
     let directory = tempfile::tempdir().unwrap();

@@ -1,5 +1,4 @@
-//! The commands against servers that do what the test tells them: which statements are sent, which are
-//! sent again after a failover, what ends a script, and which files exist afterwards.
+//! The commands against scripted servers: statements sent, retries after failover, script errors and output files.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -37,13 +36,13 @@ fn text_of(request: &Request) -> &str {
     }
 }
 
-/// Fails what contains the word "bad".
+/// Fails statements that contain the word "bad".
 fn fails_bad(_: usize, request: &Request) -> Option<Vec<Act>> {
     let refusal = Act::Answer(failure(ErrorCode::ERROR, "no such table: bad"));
     text_of(request).contains("bad").then(|| vec![refusal])
 }
 
-/// Protects: a script stops at its first error and says where that is; nothing after it is run.
+/// A script stops at its first error and reports the position.
 #[tokio::test]
 async fn a_script_stops_at_the_first_error() {
     let server = Server::start(&Leadership::default(), fails_bad).await;
@@ -65,7 +64,7 @@ async fn a_script_stops_at_the_first_error() {
     );
 }
 
-/// Protects: `--continue-on-error` runs all, and still fails.
+/// `--continue-on-error` runs all statements and still fails.
 #[tokio::test]
 async fn a_script_may_continue_after_errors() {
     let server = Server::start(&Leadership::default(), fails_bad).await;
@@ -83,8 +82,8 @@ async fn a_script_may_continue_after_errors() {
     );
 }
 
-/// Protects: results reach the file whole, in the format asked for, also in several batches; the output goes
-/// back; and `.read` runs a file.
+/// A result of several batches is written to a file in the selected format, the output is then restored, and `.read`
+/// runs a file.
 #[tokio::test]
 async fn results_go_to_a_file() {
     let directory = tempfile::tempdir().unwrap();
@@ -134,7 +133,7 @@ async fn failing_over(word: &'static str, act: fn() -> Vec<Act>) -> (Server, Ser
     (first, second)
 }
 
-/// Protects: a statement that was refused because the leader changed is run at the new leader, once.
+/// A statement that is rejected after a leader change runs exactly once on the new leader.
 #[tokio::test]
 async fn a_refused_statement_follows_the_leader() {
     let (first, second) = failing_over("t2", not_leader).await;
@@ -150,7 +149,7 @@ async fn a_refused_statement_follows_the_leader() {
     );
 }
 
-/// Protects: a write that may have taken effect is not sent a second time.
+/// A write that may have been applied is not retried.
 #[tokio::test]
 async fn a_write_without_an_answer_is_not_repeated() {
     let (first, second) = failing_over("t2", || vec![Act::Close]).await;
@@ -161,7 +160,7 @@ async fn a_write_without_an_answer_is_not_repeated() {
     assert_eq!(statements(&second), [""; 0]);
 }
 
-/// Protects: half of a transaction is never run at a new leader as if it were whole.
+/// The remainder of a transaction is never run on a new leader.
 #[tokio::test]
 async fn a_transaction_does_not_follow_the_leader() {
     let (first, second) = failing_over("t2", not_leader).await;
@@ -174,7 +173,7 @@ async fn a_transaction_does_not_follow_the_leader() {
     assert_eq!(statements(&second), [""; 0]);
 }
 
-/// A server that takes rows: it knows one table of two columns and remembers what is committed.
+/// A server script with one table of two columns that records committed rows.
 fn table_server(
     committed: Arc<Mutex<Vec<Value>>>,
 ) -> impl Fn(usize, &Request) -> Option<Vec<Act>> + Send + Sync {
@@ -217,7 +216,7 @@ fn write_csv(path: &Path, rows: u64) -> Vec<Value> {
         .collect()
 }
 
-/// Protects: every row of a file arrives exactly once and in order, over several transactions.
+/// Every row of a file arrives exactly once and in order.
 #[tokio::test]
 async fn a_csv_file_is_imported() {
     let directory = tempfile::tempdir().unwrap();
@@ -234,7 +233,7 @@ async fn a_csv_file_is_imported() {
     assert_eq!(*committed.lock().unwrap(), expected);
 }
 
-/// Protects: a batch that the old leader refused half-way is imported by the new one, whole and once.
+/// A batch that the old leader rejected midway is imported completely and exactly once by the new leader.
 #[tokio::test]
 async fn an_import_follows_the_leader() {
     let directory = tempfile::tempdir().unwrap();
@@ -277,8 +276,7 @@ async fn an_import_follows_the_leader() {
     );
 }
 
-/// A server that exports three pages of 512 bytes, and breaks off before page `ends_before`.
-/// A sound database of three pages: the schema, which is empty, and two free ones.
+/// Returns a valid database of three 512-byte pages: an empty schema and two free pages.
 fn shop() -> Vec<[u8; 512]> {
     let mut pages = vec![[0; 512]; 3];
     let mut put = |page: usize, at: usize, bytes: &[u8]| {
@@ -288,11 +286,11 @@ fn shop() -> Vec<[u8; 512]> {
     put(0, 16, &[2, 0, 1, 1, 0, 64, 32, 32]);
     // Change counter, pages, the first page of the free list and its length.
     put(0, 24, &[0, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0, 2, 0, 0, 0, 2]);
-    // Schema format 4, text in UTF-8, and the change counter for which the number of pages holds.
+    // Schema format 4, UTF-8 encoding, and the change counter for which the page count is valid.
     put(0, 47, &[4]);
     put(0, 59, &[1]);
     put(0, 95, &[1]);
-    // A leaf of a table without cells, whose content begins at the page's end.
+    // An empty table leaf page, whose content area begins at the end of the page.
     put(0, 100, &[13, 0, 0, 0, 0, 2, 0]);
     // The free list: no further trunk, one leaf, page 3.
     put(1, 4, &[0, 0, 0, 1, 0, 0, 0, 3]);
@@ -348,7 +346,7 @@ fn export_args(server: &Server, database: &str, file: &Path, force: bool) -> exp
     }
 }
 
-/// Protects: an export is whole under its name, or leaves nothing, and never takes a file away unasked.
+/// An export creates a complete file or none, and replaces an existing file only with `--force`.
 #[tokio::test]
 async fn an_export_is_whole_or_not_there() {
     let directory = tempfile::tempdir().unwrap();
@@ -381,7 +379,7 @@ async fn an_export_is_whole_or_not_there() {
     assert_eq!(std::fs::read(&file).unwrap(), expected);
 }
 
-/// Protects: the pages that an import sends, and a database that exists.
+/// An import sends every page and does not replace an existing database by default.
 #[tokio::test]
 async fn an_import_sends_every_page() {
     let directory = tempfile::tempdir().unwrap();

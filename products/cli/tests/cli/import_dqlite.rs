@@ -1,4 +1,4 @@
-//! `ferrolite import-dqlite` with a directory as dqlite leaves it, against a server that does what the test tells it.
+//! `ferrolite import-dqlite` with a dqlite data directory and a scripted server.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::collections::BTreeMap;
@@ -42,7 +42,7 @@ fn content(name: &str) -> Vec<u8> {
     page_one(1, name.as_bytes())
 }
 
-/// A server with a database `shop`, which does not take one that is called `bad`.
+/// Starts a server that has a database `shop` and rejects the import of one named `bad`.
 async fn server() -> Server {
     Server::start(&Leadership::default(), |_, request| match request {
         Request::Databases => {
@@ -68,7 +68,7 @@ async fn run(server: &Server, place: &Path, options: &[&str]) -> Result<(), Erro
     ferrolite_cli::run(Line::try_parse_from(words).unwrap().command).await
 }
 
-/// The pages that a server got for each database, and whether it may replace one.
+/// Returns the replace flag and the pages that a server received for each database.
 fn imported(server: &Server) -> BTreeMap<String, (bool, Vec<u8>)> {
     let mut imported = BTreeMap::new();
     let mut current = String::new();
@@ -91,7 +91,7 @@ fn imported(server: &Server) -> BTreeMap<String, (bool, Vec<u8>)> {
     imported
 }
 
-/// Protects: every database, also where the cluster refuses one of the others.
+/// All databases are imported even if the cluster rejects one.
 #[tokio::test]
 async fn every_database_is_imported() {
     let place = directory(&["app", "bad", "c/d"]);
@@ -105,7 +105,7 @@ async fn every_database_is_imported() {
     assert_eq!(imported(&server), expected.into());
 }
 
-/// Protects: a database that is there already, before anything is sent.
+/// An existing database is detected before anything is sent.
 #[tokio::test]
 async fn nothing_is_replaced_unasked() {
     let place = directory(&["app", "shop"]);
@@ -120,7 +120,7 @@ async fn nothing_is_replaced_unasked() {
     assert_eq!(imported(&server), expected.into());
 }
 
-/// Protects: files that are whole when they are there, and a place without leftovers.
+/// Extraction creates complete files and leaves no temporary files.
 #[tokio::test]
 async fn databases_are_extracted() {
     let place = directory(&["app", "c/d"]);
@@ -147,7 +147,7 @@ async fn databases_are_extracted() {
     assert!(server.log().is_empty());
 }
 
-/// Protects: what is said of a wrong directory, and of a damaged one.
+/// A wrong or corrupt directory is rejected with a helpful message.
 #[tokio::test]
 async fn wrong_directories_are_refused() {
     let place = directory(&["app"]);

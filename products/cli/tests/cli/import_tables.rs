@@ -1,4 +1,4 @@
-//! `.import` against servers that do what the test tells them: what is one transaction, and what is left when something fails.
+//! `.import` against scripted servers: transaction boundaries and the state after a failure.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,10 +16,10 @@ use ferrolite_wire::Request;
 
 use crate::scripted::{Act, Leadership, Server, failure, not_leader};
 
-/// What each transaction did that was committed: the tables it made, and the values it brought.
+/// The CREATE statements and values of each committed transaction.
 type Committed = Arc<Mutex<Vec<Vec<String>>>>;
 
-/// A server without tables. It refuses rows with the value `bad`.
+/// A server script without tables that rejects rows with the value `bad`.
 fn empty_server(
     committed: &Committed,
 ) -> impl Fn(usize, &Request) -> Option<Vec<Act>> + Send + Sync + use<> {
@@ -72,7 +72,7 @@ async fn import(content: &str) -> (Result<(), ferrolite_cli::Error>, Vec<Vec<Str
     (ran, committed)
 }
 
-/// Protects: that a new table and its rows appear together, and that nothing is left of a file with a row that is refused.
+/// A new table and its rows are committed together, and a rejected row leaves nothing behind.
 #[tokio::test]
 async fn a_file_is_imported_whole_or_not_at_all() {
     let (ran, committed) = import("a,b\n1,x\n2,y\n").await;
@@ -87,7 +87,7 @@ async fn a_file_is_imported_whole_or_not_at_all() {
     assert_eq!(committed, [[""; 0]; 0]);
 }
 
-/// Protects: a large file, whose parts are committed once each although the leader is lost within one of them.
+/// Each transaction of a large file is committed exactly once, despite a failover during one of them.
 #[tokio::test]
 async fn a_large_import_resumes_after_failover() {
     let directory = tempfile::tempdir().unwrap();
@@ -100,7 +100,7 @@ async fn a_large_import_resumes_after_failover() {
     let (shared, count) = (leadership.clone(), AtomicU64::new(0));
     let answer = empty_server(&committed);
     let _first = Server::start(&leadership, move |connection, request| {
-        // A part is 5000 rows in statements of 255.
+        // A transaction has 5000 rows, in statements of 255.
         if matches!(request, Request::Exec { .. }) && count.fetch_add(1, Ordering::SeqCst) == 25 {
             shared.set(&shared.member(1));
         }

@@ -1,5 +1,4 @@
-//! The shell against a server that does what the test tells it: what it sends for what is typed by habit from sqlite3, and what
-//! becomes of a long dump.
+//! The shell against a scripted server: sqlite3 compatibility, and the batching of long dumps.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -36,7 +35,7 @@ fn insert(number: usize) -> String {
     format!("INSERT INTO t VALUES({number});")
 }
 
-/// Protects: the time that a dump takes: its rows do not go one by one. And `changes()`, which tells of the last one alone.
+/// The rows of a dump are batched, and the last one is sent alone so that `changes()` is correct.
 #[tokio::test]
 async fn rows_of_a_dump_go_together() {
     let server = Server::start(&Leadership::default(), |_, _| None).await;
@@ -56,7 +55,7 @@ async fn rows_of_a_dump_go_together() {
     assert!(sent.ends_with(&end.map(str::to_owned)), "{sent:?}");
 }
 
-/// Protects: the time that INSERTs without a transaction take, each of which would be committed by itself.
+/// INSERTs outside a transaction are batched instead of committed individually.
 #[tokio::test]
 async fn rows_outside_of_a_transaction_go_together() {
     let server = Server::start(&Leadership::default(), |_, _| None).await;
@@ -75,7 +74,7 @@ async fn rows_outside_of_a_transaction_go_together() {
     assert_eq!(rows + single.len(), 2_500);
 }
 
-/// Protects: a row that is refused is named by its line, those before it are there, and none is there twice.
+/// A rejected row is reported with its line, and each earlier row is inserted exactly once.
 #[tokio::test]
 async fn a_wrong_row_of_a_dump_has_a_line() {
     let refuses = |_: usize, request: &Request| {
@@ -100,7 +99,7 @@ async fn a_wrong_row_of_a_dump_has_a_line() {
     }
 }
 
-/// Protects: the prompt after Ctrl-C in a file that is read. A transaction that nobody knows of would take all that follows with it.
+/// A cancelled batch is rolled back before the next statement, which would otherwise run inside its hidden transaction.
 #[tokio::test]
 async fn a_cancelled_batch_is_undone_first() {
     let hangs = |_: usize, request: &Request| {
@@ -132,7 +131,7 @@ async fn a_cancelled_batch_is_undone_first() {
     assert!(!connection.in_transaction());
 }
 
-/// Protects: who has to find out what is there after a failover in the middle of a dump.
+/// After a failover during a dump, the error states how many rows have an unknown outcome.
 #[tokio::test]
 async fn an_unknown_outcome_is_about_all_rows_that_went_together() {
     let loses =
@@ -147,7 +146,7 @@ async fn an_unknown_outcome_is_about_all_rows_that_went_together() {
     assert!(error.advice().unwrap().contains("19 in all"), "{error:?}");
 }
 
-/// Protects: who loads a dump with a trigger on a view, which has to be there first; and `--data-only`.
+/// A dump creates a view before its triggers, and `--data-only` omits the schema.
 #[tokio::test]
 async fn a_dump_keeps_the_order_of_the_schema() {
     let schema = [
@@ -200,7 +199,7 @@ async fn a_dump_keeps_the_order_of_the_schema() {
     }
 }
 
-/// Protects: habits from sqlite3: results to one file and the next one not, values for parameters, and going on after errors.
+/// sqlite3's commands for one-off output files, parameters and continuing after errors work.
 #[tokio::test]
 async fn habits_from_sqlite3() {
     let answers = |_: usize, request: &Request| match text_of(request) {

@@ -1,4 +1,4 @@
-//! `ferrolite certificate`: an authority of one's own, and certificates of nodes and clients.
+//! `ferrolite certificate`: creates a private certificate authority and issues node and client certificates.
 
 use std::fs;
 use std::io::{self, Write};
@@ -54,7 +54,7 @@ pub(crate) struct CertificateArgs {
     renew: bool,
 }
 
-/// The names of one holder, the first of which its directory gets.
+/// The names of one certificate holder. The first is also its directory name.
 #[derive(Debug, Clone)]
 struct Names(Vec<String>);
 
@@ -97,7 +97,7 @@ fn make(args: &CertificateArgs) -> Result<()> {
     Ok(())
 }
 
-/// The authority of this directory, and its certificate: the one that is there, or a new one.
+/// Loads or creates the directory's authority, and returns it with its certificate.
 fn authority(directory: &Path) -> Result<(Authority, String)> {
     let (certificate, key) = (directory.join(AUTHORITY), directory.join(AUTHORITY_KEY));
     if !certificate.exists() && !key.exists() {
@@ -122,7 +122,7 @@ fn read(path: &Path) -> Result<String> {
     text.map_err(|error| format!("cannot read {}: {error}", path.display()).into())
 }
 
-/// Makes the directory of one holder. `issue` returns its certificate, and whom it is to trust.
+/// Writes the directory of one holder. `issue` returns its certificate and the certificates that it should trust.
 fn write_holder_files(
     args: &CertificateArgs,
     names: &Names,
@@ -136,7 +136,7 @@ fn write_holder_files(
         println!("{}: kept, {days} days are left", directory.display());
         return Ok(());
     }
-    // A name that cannot be certified ends here, before it is one of a directory.
+    // Issue first, so that an invalid name is rejected before it is used as a directory name.
     let (issued, trusted) = issue()?;
     fs::create_dir_all(&directory)?;
     write(&key, &issued.key, 0o600, args.renew)?;
@@ -146,7 +146,7 @@ fn write_holder_files(
     Ok(())
 }
 
-/// Writes a file as a whole, so that a node which reads it again never sees half of it.
+/// Writes a file atomically, so that a node that reloads it never reads a partial file.
 fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
     let attempt = || -> io::Result<()> {
         let mut file = tempfile::Builder::new()
@@ -198,7 +198,7 @@ mod tests {
         Credentials::read(files).unwrap()
     }
 
-    /// One call makes all; later ones add to it, and replace only what they are told to.
+    /// The first call creates all certificates. Later calls add more, and replace only those that are renewed.
     #[test]
     fn certificates_are_added_and_renewed() {
         let temporary = tempfile::tempdir().unwrap();
@@ -238,7 +238,7 @@ mod tests {
         credentials(&directory.join("a.example"));
     }
 
-    /// Nothing is written over, or outside of the directory.
+    /// Nothing is overwritten, or written outside the directory.
     #[test]
     fn certificates_that_are_not_made() {
         let temporary = tempfile::tempdir().unwrap();

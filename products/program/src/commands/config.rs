@@ -1,7 +1,8 @@
-//! `ferrolite serve --config FILE`: flags from a file, one `name = value` a line, named as on the command line but without dashes.
+//! The configuration file of `ferrolite serve --config FILE`: one `name = value` per line, with the flag names without
+//! their dashes.
 //!
-//! What the file says becomes arguments, so it is checked like those. What the command line or the environment says counts more than the
-//! file: a setting gives way to the same flag, and to one that excludes it.
+//! Settings are converted to arguments and validated like them. The command line and the environment take precedence: a
+//! setting is ignored if they set the same flag or a conflicting one.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt::Write as _;
@@ -11,7 +12,7 @@ use std::process;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, Command, Parser};
 
-/// The status of a program that was called in a way that makes no sense.
+/// The exit status for a usage error.
 const USAGE: i32 = 2;
 
 const SERVE: &str = "serve";
@@ -25,7 +26,7 @@ struct Setting<'text> {
     value: &'text str,
 }
 
-/// Reads the program's arguments, and the file that `serve --config` names. What makes no sense ends the program.
+/// Parses the program's arguments and the file that `serve --config` names. Exits on invalid input.
 pub(crate) fn parse<P: Parser>() -> P {
     let given = std::env::args_os();
     #[cfg(feature = "shell")]
@@ -86,7 +87,7 @@ fn file_in(given: &[OsString]) -> Option<OsString> {
     None
 }
 
-/// Reads the lines of the file. An error says where it is.
+/// Parses the lines of the file. Errors include the line number.
 fn settings(text: &str) -> Result<Vec<Setting<'_>>, String> {
     let mut settings = Vec::new();
     for (line, text) in (1..).zip(text.lines()) {
@@ -105,7 +106,7 @@ fn settings(text: &str) -> Result<Vec<Setting<'_>>, String> {
     Ok(settings)
 }
 
-/// A value without the quotes around it, or the comment after it.
+/// Returns a value without its quotes or trailing comment.
 fn value_in(text: &str) -> Result<&str, &'static str> {
     let value = if let Some(quoted) = text.strip_prefix('"') {
         let (value, rest) = quoted
@@ -119,7 +120,7 @@ fn value_in(text: &str) -> Result<&str, &'static str> {
     } else if text.starts_with('#') {
         ""
     } else {
-        // In the midst of a word it belongs to the value.
+        // A `#` inside a word is part of the value.
         let comment = text.find(" #").or_else(|| text.find("\t#"));
         comment
             .and_then(|at| text.get(..at))
@@ -134,7 +135,7 @@ fn value_in(text: &str) -> Result<&str, &'static str> {
     Ok(value)
 }
 
-/// The arguments with those of the file, as far as nothing else sets them.
+/// Merges the file's settings into the arguments, except those that are overridden.
 fn arguments(
     program: &Command,
     settings: &[Setting<'_>],
@@ -215,7 +216,7 @@ fn excludes(serve: &Command, one: &Arg, other: &Arg) -> bool {
         .any(|excluded| excluded.get_id() == other.get_id())
 }
 
-/// Says that there is no such setting, and which there are.
+/// Returns the error for an unknown setting, with a list of the valid ones.
 fn unknown(serve: &Command, name: &str) -> String {
     let mut text = format!("there is no setting {name:?}; there are");
     let names = serve.get_arguments().filter_map(Arg::get_long);
@@ -225,7 +226,7 @@ fn unknown(serve: &Command, name: &str) -> String {
     text
 }
 
-/// The setting that an error is about.
+/// Finds the setting that caused a clap error.
 fn setting_of<'a>(error: &clap::Error, settings: &'a [Setting<'a>]) -> Option<&'a Setting<'a>> {
     let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg) else {
         return None;
@@ -271,7 +272,7 @@ mod tests {
         },
     }
 
-    /// The arguments after `ferrolite serve` that a file and a command line come to.
+    /// Returns the arguments after `ferrolite serve` that result from merging a file and a command line.
     fn together(file: &str, given: &[&str]) -> Result<Vec<String>, String> {
         let given: Vec<OsString> = ["ferrolite", "serve"]
             .iter()
@@ -287,7 +288,7 @@ mod tests {
         Ok(texts.map(|text| text.into_string().unwrap()).collect())
     }
 
-    /// What people write into such files is read as they mean it.
+    /// Comments, quotes, booleans and repeated settings are parsed correctly.
     #[test]
     fn lines_become_arguments() {
         let file = "# a node\n\nid = 3\n  data-dir=\"/srv/my # data\"   # quoted\njoin = a:1,b#2:1 # two\njoin = c:1\nbootstrap = false\n";
@@ -304,7 +305,7 @@ mod tests {
         assert_eq!(together("data-dir = -x", &[]).unwrap(), ["--data-dir=-x"]);
     }
 
-    /// The command line counts more than the file, also where a flag excludes a setting or has several values.
+    /// The command line takes precedence, including for conflicting and multi-valued flags.
     #[test]
     fn the_command_line_wins() {
         let file = "id = 3\nbootstrap = true\n";
@@ -322,7 +323,7 @@ mod tests {
         );
     }
 
-    /// A mistake is refused with its line, and never ignored.
+    /// An invalid line is rejected with its number and is never ignored.
     #[test]
     fn mistakes_are_refused_with_their_line() {
         for (file, reason) in [
@@ -349,7 +350,7 @@ mod tests {
         }
     }
 
-    /// A value that the flag itself refuses is found in the file.
+    /// A value that the flag's parser rejects is traced to its line.
     #[test]
     fn a_wrong_value_is_traced_to_its_line() {
         let file = "data-dir = x\nid = many\n";
@@ -361,7 +362,7 @@ mod tests {
         assert_eq!(setting_of(&error, &settings).unwrap().line, 2);
     }
 
-    /// The file is looked for where the flag stands, and only for `serve`.
+    /// `--config` is found at any position, and only for `serve`.
     #[test]
     fn finds_the_file() {
         let find = |words: &[&str]| {

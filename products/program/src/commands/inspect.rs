@@ -1,4 +1,4 @@
-//! `ferrolite inspect` and `ferrolite verify`: the data directory of a node that does not run.
+//! `ferrolite inspect` and `ferrolite verify`: offline examination of a stopped node's data directory.
 
 use std::io::{self, ErrorKind, Write};
 use std::path::PathBuf;
@@ -70,7 +70,7 @@ pub(crate) fn inspect(args: &InspectArgs) -> ExitCode {
     )
 }
 
-/// The exit status of a command, once it has said what it had to say to whoever is still there to read it.
+/// Returns `status`, or a failure if the output could not be written. A closed pipe is not a failure.
 fn exit_after_output(command: &str, written: io::Result<()>, status: ExitCode) -> ExitCode {
     match written {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
@@ -272,7 +272,7 @@ fn to_json(found: &Inspection) -> Json {
     })
 }
 
-/// The exit status of `ferrolite verify` when it cannot look.
+/// The exit status of `ferrolite verify` if the data cannot be examined.
 pub(super) const EXIT_UNREADABLE: u8 = 2;
 
 pub(crate) async fn verify(args: &VerifyArgs) -> ExitCode {
@@ -291,7 +291,7 @@ fn verify_directory(args: &VerifyArgs) -> ExitCode {
     let mut written = Ok(());
     let mut list = Vec::new();
     let verified = inspection::verify(&args.directory, |damage| match args.format {
-        // A directory that is nothing but damage must not take memory before it says so.
+        // Print each finding immediately, so that a badly corrupted directory does not use unbounded memory.
         ReportFormat::Table if written.is_ok() => written = writeln!(out, "{damage}"),
         ReportFormat::Table => {}
         ReportFormat::Json => list.push(json!(damage.to_string())),

@@ -1,4 +1,4 @@
-//! Where what a node logs goes: to standard error, an event a line.
+//! Logging to standard error, one event per line.
 
 use std::io::{self, Write};
 
@@ -8,13 +8,13 @@ use ferrolite_node::RemembersWarnings;
 use log::LevelFilter;
 use log::kv::{Error, Key, Source, Value, VisitSource};
 
-/// Sends the node's log to standard error: from a level on, or as directives (`info,ferrolite_node::peers=debug`) say.
+/// Installs the logger, filtered by a level or by directives (`info,ferrolite_node::peers=debug`).
 ///
-/// What the engine says of itself is not in it: what of that concerns a client is in the answer to it, and some
-/// of what it calls an error (a checkpoint that it was kept from) is none here.
+/// The SQL engine's own events are excluded. Those that concern a client are in the response to it, and some that the
+/// engine calls errors, such as a blocked checkpoint, are normal here.
 pub(crate) fn log_to_stderr(directives: &str) -> Result<(), String> {
     let logger = logger(directives)?.build();
-    // The status page shows warnings, whatever the log does.
+    // The status page shows warnings regardless of the log level.
     let level = logger.filter().max(LevelFilter::Warn);
     log::set_boxed_logger(Box::new(RemembersWarnings(logger)))
         .map_err(|error| error.to_string())?;
@@ -25,7 +25,7 @@ pub(crate) fn log_to_stderr(directives: &str) -> Result<(), String> {
 fn logger(directives: &str) -> Result<Builder, String> {
     let wrong = |error: &dyn std::fmt::Display| format!("--log-level {directives}: {error}");
     if !directives.contains(['=', ',', ':']) {
-        // A word that is no level would be a module of which everything is logged, and nothing of the others.
+        // Otherwise a misspelled level would be parsed as a module name and disable all other logging.
         directives
             .parse::<LevelFilter>()
             .map_err(|_| wrong(&"expected error, warn, info, debug or trace"))?;
@@ -42,8 +42,8 @@ fn logger(directives: &str) -> Result<Builder, String> {
     Ok(builder)
 }
 
-/// Writes ` key=value` for each. Values may be what strangers sent: with line ends and escape sequences in them, they could
-/// write lines of their own into the log, and commands to the terminal of whoever reads it.
+/// Writes ` key=value` for each field. Values can come from untrusted peers, so control characters are escaped to
+/// prevent forged log lines and terminal escape sequences.
 fn key_values(line: &mut Formatter, fields: &dyn Source) -> io::Result<()> {
     fields.visit(&mut KeyValues(line)).map_err(io::Error::other)
 }
@@ -88,7 +88,7 @@ mod tests {
         }
     }
 
-    /// What an event gives, without its time.
+    /// Returns the log line for an event, without its timestamp.
     fn logged(directives: &str, level: Level, fields: &[(&str, &str)]) -> String {
         let written = Written::default();
         let logger = logger(directives)
@@ -107,7 +107,7 @@ mod tests {
         String::from_utf8(bytes).unwrap()
     }
 
-    /// Protects: the log from strangers, whose names and addresses are in it.
+    /// Untrusted values cannot inject log lines or escape sequences.
     #[test]
     fn a_value_is_no_line_and_no_command() {
         let fields = [("address", "10.0.0.1:9001\n[ERROR] é\u{1b}[2J\u{9b}")];
@@ -117,7 +117,7 @@ mod tests {
         );
     }
 
-    /// Protects: what is asked for is shown, and only that.
+    /// Levels and module directives select the expected events.
     #[test]
     fn levels_and_modules_are_chosen() {
         for directives in ["debug", "warn,ferrolite_node::peers=debug"] {
@@ -128,7 +128,7 @@ mod tests {
         }
     }
 
-    /// Protects: a slip of the pen is told of, and does not silence a node.
+    /// A misspelled level is rejected and does not silence the node.
     #[test]
     fn what_is_neither_a_level_nor_a_module_is_refused() {
         for wrong in ["loud", "", "a,b=c=d", "ferrolite_node=loud"] {

@@ -1,4 +1,4 @@
-//! `ferrolite manual`: the manual pages and the shells' completions, as files for packages. They say what `--help` says.
+//! `ferrolite manual`: generates manual pages and shell completions for packages, from the `--help` text.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -41,7 +41,7 @@ fn write(command: impl Fn() -> Command, directory: &Path) -> io::Result<()> {
     pages(&command, &man)
 }
 
-/// The program as people are shown it. Completions would offer hidden commands as well.
+/// Returns the program without its hidden commands, which completions would otherwise offer.
 fn shown(command: &Command) -> Command {
     let below = command
         .get_subcommands()
@@ -53,7 +53,7 @@ fn shown(command: &Command) -> Command {
         .subcommands(below.cloned())
 }
 
-/// Writes the page of a command, and those of the commands below it.
+/// Writes the pages of a command and its subcommands.
 fn pages(command: &Command, directory: &Path) -> io::Result<()> {
     let below = || {
         command
@@ -82,7 +82,7 @@ fn pages(command: &Command, directory: &Path) -> io::Result<()> {
     file.flush()
 }
 
-/// Writes the usage as `--help` has it: with the values, and without the flags that may be left out.
+/// Writes the usage as `--help` shows it: with value names and without optional flags.
 fn synopsis(command: &Command, file: &mut File) -> io::Result<()> {
     let usage = command.clone().render_usage().to_string();
     let usage = usage.trim_start_matches("Usage: ");
@@ -92,7 +92,7 @@ fn synopsis(command: &Command, file: &mut File) -> io::Result<()> {
     roff.to_writer(file)
 }
 
-/// Writes what stands below the options in `--help`. Lines that begin with blanks stay as they are: most are commands.
+/// Writes the text that follows the options in `--help`. Indented lines, which are mostly commands, are not reflowed.
 fn examples(text: &str, file: &mut File) -> io::Result<()> {
     let (heading, lines) = match text.split_once('\n') {
         Some((first, rest)) if first.ends_with(':') => (first.trim_end_matches(':'), rest),
@@ -135,7 +135,7 @@ mod tests {
         Command::new("ferrolite").subcommands([go, secret])
     }
 
-    /// Each command that people are shown has a page, whose examples can be copied line by line, and each shell its file.
+    /// Each visible command gets a page with copyable examples, and each shell gets a completion file.
     #[test]
     fn writes_pages_and_completions() {
         let directory = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! The commands that run nodes; those that only talk to them are in `ferrolite-cli`.
+//! The commands that run nodes or work on their files. The client commands are in `ferrolite-cli`.
 
 #[cfg(feature = "shell")]
 pub(crate) mod backup;
@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 pub(crate) use logging::log_to_stderr;
 
-/// Checks an argument that is an address.
+/// Validates a `HOST:PORT` argument.
 pub(crate) fn address(text: &str) -> Result<String, String> {
     match text.rsplit_once(':') {
         Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => {
@@ -32,7 +32,7 @@ pub(crate) fn address(text: &str) -> Result<String, String> {
     }
 }
 
-/// Checks an argument that is a directory, which may be made yet.
+/// Validates a directory argument. The directory need not exist yet.
 pub(crate) fn directory() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(|path| match path.is_file() {
         true => Err("this is a file, and has to be a directory"),

@@ -1,13 +1,13 @@
-//! Tells systemd how the node fares, for services of `Type=notify`: a datagram to the socket that it names.
+//! systemd readiness notification for services of `Type=notify`: datagrams to `NOTIFY_SOCKET`.
 
 use crate::sys::send_datagram;
 
-/// The node can be talked to. The status is shown by `systemctl status`.
+/// Reports that the node accepts connections. `systemctl status` shows the status text.
 pub(crate) fn ready(status: &str) {
     notify("READY=1", status);
 }
 
-/// The node is about to end.
+/// Reports that the node is shutting down.
 pub(crate) fn stopping(status: &str) {
     notify("STOPPING=1", status);
 }
@@ -21,7 +21,7 @@ fn notify(state: &str, status: &str) {
     }
 }
 
-/// A line each. A status may hold what strangers have sent, and must not say more than one thing.
+/// Formats one assignment per line. The status can contain untrusted text, which must not inject further assignments.
 fn message(state: &str, status: &str) -> String {
     let status = status.replace(char::is_control, " ");
     format!("{state}\nSTATUS={status}\n")
@@ -36,7 +36,7 @@ mod tests {
 
     use super::*;
 
-    /// systemd gets the message on a socket of either kind.
+    /// The message is delivered to both file system and abstract sockets.
     #[test]
     fn sends_to_both_kinds_of_socket() {
         let directory = tempfile::tempdir().unwrap();
@@ -58,7 +58,7 @@ mod tests {
         }
     }
 
-    /// An address that another node has given itself cannot tell systemd anything.
+    /// An address chosen by another node cannot inject an assignment.
     #[test]
     fn a_status_is_one_line() {
         assert_eq!(

@@ -1,8 +1,8 @@
-//! `ferrolite playground`: a whole cluster in one process, and a shell on it.
+//! `ferrolite playground`: a whole cluster in one process, with a shell connected to it.
 //!
-//! Data that nobody wants to keep is gone at the end, however that comes: the signals that end a program, a closed terminal's
-//! too, only end the shell. For the one that cannot be caught a small process waits until this one is gone, and removes the directory;
-//! what is left all the same, as after a power cut, the next run removes.
+//! Temporary data is removed however the process ends. Termination signals, including a terminal hangup, end only the
+//! shell, so that cleanup still runs. For SIGKILL, a small child process waits for this one to exit and removes the
+//! directory. The next run removes anything that remains, for example after a power failure.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -19,13 +19,13 @@ use tempfile::TempDir;
 
 use crate::sys;
 
-/// Where the addresses are kept, so that a playground can be opened again.
+/// The file that stores the nodes' addresses, so that a playground can be reopened.
 const ADDRESSES: &str = "playground-addresses";
-/// What the names of temporary directories begin with.
+/// The name prefix of the temporary directories.
 const TEMPORARY: &str = "ferrolite-playground-";
-/// A file in them that is locked as long as somebody plays there.
+/// A file in each of them that is locked while the playground runs.
 const IN_USE: &str = "in-use";
-/// How long the nodes may take to agree on a leader.
+/// The timeout for the nodes to agree on a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(5);
 
@@ -114,7 +114,7 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
         result = shell::run(ShellOptions::new(addresses)) => ferrolite_cli::exit_code(result),
     };
     for node in nodes.into_iter().rev() {
-        // Nobody is left to take over from the last ones, so none hands leadership over.
+        // Stop without a leadership transfer, because the last nodes would have no successor.
         node.stop().await;
     }
     if let Some(temporary) = temporary {
@@ -126,25 +126,25 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
     Ok(status)
 }
 
-/// What removes the directory once nobody holds the other end of its standard input.
+/// A shell script that removes the directory when its standard input is closed.
 const CLEANUP_SCRIPT: &str = "trap '' HUP INT TERM; cat; exec rm -rf -- \"$0\"";
 
-/// A directory for a cluster that nobody wants to keep. It goes when this is dropped, and when the process is killed.
+/// The temporary directory of a playground. It is removed on drop, and also if the process is killed.
 struct Temporary {
     directory: TempDir,
-    /// None on a system without a shell.
+    /// The cleanup process, or `None` on a system without a shell.
     _remover: Option<Child>,
-    /// Locked until the process ends, however it does.
+    /// Locked until the process ends.
     _in_use: File,
 }
 
 impl Temporary {
-    /// Makes one in `parent`, and removes what is left there of others.
+    /// Creates a directory in `parent`, and removes the leftovers of earlier runs.
     fn new(parent: &Path) -> io::Result<Self> {
         let directory = tempfile::Builder::new()
             .prefix(TEMPORARY)
             .tempdir_in(parent)?;
-        // It has its name only once it is locked, so that nobody takes this directory for a leftover.
+        // Lock the file before giving it its name, so that another run does not treat this directory as a leftover.
         let new = directory.path().join("new");
         let in_use = File::create_new(&new)?;
         in_use.lock()?;
@@ -157,7 +157,7 @@ impl Temporary {
                 remove_unused(&entry.path());
             }
         }
-        // In a group of its own it gets no signals of this terminal.
+        // In its own process group, the child receives no signals from this terminal.
         let remover = sys::spawn_in_own_group(
             Command::new("/bin/sh")
                 .args([
@@ -178,7 +178,7 @@ impl Temporary {
     }
 }
 
-/// Removes a directory that a playground has left. That it cannot is no reason not to play.
+/// Removes the directory of a playground that has ended. A failure is only logged.
 fn remove_unused(directory: &Path) {
     let is_unused = File::open(directory.join(IN_USE)).is_ok_and(|file| file.try_lock().is_ok());
     if is_unused && let Err(error) = std::fs::remove_dir_all(directory) {
@@ -249,7 +249,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: the disk from what killed playgrounds leave, and those that run from the next one.
+    /// Leftovers of killed playgrounds are removed, and the directories of running ones are kept.
     #[test]
     fn leftovers_are_removed() {
         let parent = tempfile::tempdir().unwrap();
@@ -260,7 +260,7 @@ mod tests {
             _in_use,
         } = Temporary::new(parent.path()).unwrap();
         let killed = directory.keep();
-        // Closing it would not do: a child that a test is just starting has the file open, too.
+        // Closing the file is not enough, because a child that another test is spawning may have inherited it.
         _in_use.unlock().unwrap();
         std::fs::write(killed.join("data"), "much").unwrap();
         std::fs::create_dir(parent.path().join("ferrolite-playground-mine")).unwrap();
@@ -269,7 +269,7 @@ mod tests {
         assert!(running.directory.path().exists() && next.directory.path().exists());
         assert!(parent.path().join("ferrolite-playground-mine").exists());
     }
-    /// Protects: the disk from a playground that is killed, and after which there is no other.
+    /// The directory of a killed playground is removed even if there is no later run.
     #[test]
     fn a_killed_playground_leaves_nothing() {
         let parent = tempfile::tempdir().unwrap();
@@ -277,7 +277,7 @@ mod tests {
         let killed = made.directory.keep();
         std::fs::create_dir(killed.join("node-1")).unwrap();
         let mut remover = made._remover.unwrap();
-        // As the system does for a process that ends.
+        // Close the pipe, as the system does when a process ends.
         drop(remover.stdin.take());
         remover.wait().unwrap();
         assert!(!killed.exists());

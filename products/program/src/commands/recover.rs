@@ -1,4 +1,5 @@
-//! `ferrolite recover`: go on with what one node has, when a majority is gone for good, or all nodes have moved.
+//! `ferrolite recover`: disaster recovery from one node's data, after a permanent loss of quorum or a move of all
+//! nodes.
 
 use std::io::{BufRead, IsTerminal, Write};
 use std::path::PathBuf;
@@ -113,14 +114,14 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
             "  ferrolite serve --id {other} --address {its_address} --data-dir DIR --join {address}"
         );
     }
-    // Nodes that join become voters by themselves while there are fewer than three.
+    // Joining nodes are promoted automatically only while there are fewer than three voters.
     for (other, _) in others.iter().skip(2) {
         println!("  ferrolite cluster assign {other} voter --servers {address}");
     }
     Ok(true)
 }
 
-/// Leaves the directory of node `id` to these voters.
+/// Reconfigures the directory of node `id` so that these voters can start on copies of it.
 fn leave(args: &RecoverArgs, id: u64, voters: &[(u64, String)]) -> Result<bool, Error> {
     if !args.yes && !confirmed(&args.directory, id)? {
         return Ok(false);

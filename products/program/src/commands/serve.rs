@@ -1,4 +1,4 @@
-//! `ferrolite serve`: a node until it is told to stop.
+//! `ferrolite serve`: runs a node until it receives a termination signal.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -268,10 +268,10 @@ impl ServeArgs {
     }
 }
 
-/// What says to take the sockets that systemd has opened.
+/// The `--listen` value that selects systemd socket activation.
 const SYSTEMD: &str = "systemd";
 
-/// Checks an argument that says where to listen.
+/// Validates a listen address.
 fn listen_address(text: &str) -> Result<String, String> {
     let is_unix = text.starts_with('@')
         || text
@@ -317,7 +317,8 @@ pub(crate) async fn run(args: ServeArgs) -> ExitCode {
     }
 }
 
-/// Where nodes have no certificates, and the cluster has users, one joins as the user that the variables name.
+/// Applies the credentials from the environment, which a node without certificates needs to join a cluster that has
+/// users.
 fn with_login(builder: NodeBuilder) -> NodeBuilder {
     let variable = |name| std::env::var(name).ok().filter(|text| !text.is_empty());
     let user = (variable("FERROLITE_USER"), variable("FERROLITE_PASSWORD"));
@@ -338,7 +339,8 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     };
     let mut terminate = sys::terminate_signal().map_err(signals)?;
     let mut interrupt = sys::interrupt_signal().map_err(signals)?;
-    // It never ends the process: service managers send it to have something read again, and terminals when they are closed.
+    // SIGHUP never ends the process: service managers send it to request a reload, and terminals send it when they
+    // close.
     let mut hangup = sys::hangup_signal().map_err(signals)?;
     let no_temporary = |source| Error::Io {
         what: "making a place for temporary files".to_owned(),
@@ -395,7 +397,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         reason = node.failed() => log::error!(reason:%; "stopping after a failure"),
     }
     notify::stopping("hands leadership over, and writes the database files");
-    // A second signal does not wait for an orderly end: the next start recovers.
+    // A second signal skips the graceful shutdown. The next start recovers.
     tokio::select! {
         stopped = node.shutdown() => stopped,
         _ = terminate.recv() => Ok(()),
@@ -403,7 +405,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     }
 }
 
-/// What the node is, now that it can be talked to.
+/// Describes the node's state once it accepts connections.
 fn state_of(node: &Node, listen_addresses: &[String]) -> String {
     let mut state = match node.leader() {
         Some((id, _)) if id == node.id() => "leads".to_owned(),

@@ -1,9 +1,9 @@
-//! Where statements put what does not fit into memory, on a system that has no place for temporary files.
+//! A fallback directory for temporary files on systems that have none.
 //!
-//! The SQL engine asks for a directory of its own for what it sorts, or indexes on the way, beyond a few megabytes. A static program in
-//! a root directory of its own, or a device with a small image, may have no `/tmp`, and a container one that is read-only. Then such
-//! files go below the data directory, into a directory for each run of the program, which its end removes. What a run that was killed
-//! has left, the next one removes once the data directory is its own.
+//! The SQL engine spills sorts and transient indexes of more than a few megabytes to a temporary directory. A static
+//! program in a chroot or a device with a minimal image may have no `/tmp`, and in a container it may be read-only.
+//! Temporary files then go into a per-run directory below the data directory, which is removed on exit. The next run
+//! removes the leftovers of a killed one, once it has locked the data directory.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 const NAME: &str = "temporary";
 
-/// The directory for temporary files, when the system has none. It goes when this is dropped.
+/// The fallback directory for temporary files. It is removed on drop.
 #[derive(Debug)]
 pub(super) struct Temporary {
     all: PathBuf,
@@ -20,10 +20,11 @@ pub(super) struct Temporary {
 }
 
 impl Temporary {
-    /// Makes one below `data_dir` and has it used, if the system has no directory in which temporary files can be made.
+    /// Creates a directory below `data_dir` and makes it the default for temporary files, if the system's directory is
+    /// unusable.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// Fails if the directory cannot be created.
     pub(super) fn replace_missing(data_dir: &Path) -> io::Result<Option<Temporary>> {
         let system = std::env::temp_dir();
         let Err(why) = tempfile::tempfile_in(&system) else {
@@ -44,10 +45,10 @@ impl Temporary {
         Ok(Some(Temporary { all, own }))
     }
 
-    /// Removes what runs that were killed have left. The data directory must be this process's alone.
+    /// Removes the leftovers of killed runs. This process must have exclusive use of the data directory.
     ///
     /// # Errors
-    /// When something of it cannot be removed.
+    /// Fails if a leftover cannot be removed.
     pub(super) fn remove_leftovers(&self) -> io::Result<()> {
         for entry in std::fs::read_dir(&self.all)? {
             let path = entry?.path();

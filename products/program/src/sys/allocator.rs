@@ -1,8 +1,8 @@
-//! Makes glibc's allocator return freed memory on a node that has little.
+//! Tuning of glibc's allocator, so that it returns freed memory on a small node.
 //!
-//! By default glibc keeps up to 64 MiB of freed memory in each of up to eight arenas per processor. After a burst of large
-//! statements that can be most of a small node's memory, and the node then refuses statements that would fit. The settings are read
-//! when a process starts, so `serve` replaces itself once with a copy that has them.
+//! By default glibc keeps up to 64 MiB of freed memory in each of up to eight arenas per processor. After a burst of
+//! large statements that can be most of a small node's memory, and the node then rejects statements that would fit. The
+//! settings are read at process start, so `serve` re-executes itself once with them.
 
 use std::env;
 use std::ffi::{CString, OsString};
@@ -14,8 +14,8 @@ const SMALL_NODE_BYTES: u64 = 4 << 30;
 /// Above the buffers for log entries, which are allocated all the time.
 const THRESHOLD_BYTES: u64 = 4 << 20;
 
-/// Restarts the program with the settings, if it is `serve` on a small node and its operator has chosen none. Returns otherwise, or
-/// if the restart fails.
+/// Re-executes the program with the settings if it is `serve` on a small node and the operator has set none. Returns
+/// otherwise, or if the exec fails.
 pub(crate) fn tune() {
     let is_serve = env::args_os()
         .nth(1)

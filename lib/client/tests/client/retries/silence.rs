@@ -92,7 +92,7 @@ async fn a_stream_of_rows_fails() {
     assert!(matches!(error, Error::ConnectionLost { .. }), "{error}");
 }
 
-/// A server that accepts the connection and never answers is given up, with and without a login.
+/// A server that accepts the connection and never responds causes a timeout, with and without a login.
 #[tokio::test]
 async fn a_silent_node_is_given_up() {
     let proxy = Proxy::start().await;

@@ -1,5 +1,5 @@
-//! A server that does what a test tells it: it speaks the protocol, and for every request asks a closure what to
-//! do. What the closure leaves open is answered as a leader would that knows nothing but itself.
+//! A scripted mock server. It implements the wire protocol and calls a closure for each request. If the closure returns
+//! `None`, the server responds like a leader without data.
 
 #![allow(
     clippy::unwrap_used,
@@ -23,19 +23,19 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// What the server takes of one request; it refuses those that are longer, and closes the connection.
+/// The maximum request size. The server rejects larger requests and closes the connection.
 pub const MAX_REQUEST_BYTES: u64 = 16 << 20;
 
-/// What the server does about a request.
+/// An action that the server performs in response to a request.
 #[derive(Debug, Clone)]
 pub enum Act {
-    /// Answers.
+    /// Sends a response.
     Answer(Response),
-    /// Sends these bytes, whatever they are.
+    /// Sends raw bytes.
     Raw(Vec<u8>),
-    /// Sends batches of rows without end, until an INTERRUPT comes; answers that.
+    /// Sends row batches until an INTERRUPT arrives, then responds to the INTERRUPT.
     StreamUntilInterrupt,
-    /// Says nothing until an INTERRUPT comes; answers the request with a failure and the INTERRUPT with EMPTY.
+    /// Waits for an INTERRUPT, then responds to the request with a failure and to the INTERRUPT with EMPTY.
     HangUntilInterrupt,
     /// Closes the connection.
     Close,
@@ -43,7 +43,7 @@ pub enum Act {
 
 type Script = dyn Fn(usize, &Request) -> Option<Vec<Act>> + Send + Sync;
 
-/// Who leads, as all servers of a test say.
+/// The leader and the members that all servers of a test report.
 #[derive(Debug, Clone, Default)]
 pub struct Leadership(Arc<Mutex<(String, Vec<String>)>>);
 
@@ -56,7 +56,7 @@ impl Leadership {
         self.0.lock().unwrap().0.clone()
     }
 
-    /// The address of the server that was started as this one, from 0.
+    /// Returns the address of a server by its zero-based start order.
     pub fn member(&self, number: usize) -> String {
         self.0.lock().unwrap().1.get(number).unwrap().clone()
     }
@@ -91,7 +91,7 @@ impl Leadership {
                 rows_affected: 0,
             },
             Request::Query { .. } | Request::QuerySql { .. } => rows(&[], false),
-            // It has nothing to do for it.
+            // No conversion is needed.
             Request::PrepareImport { .. } => Response::Result {
                 last_insert_id: 1,
                 rows_affected: 1,
@@ -101,7 +101,7 @@ impl Leadership {
     }
 }
 
-/// A server on a port of the system's choice; dropping it ends it and its connections.
+/// A mock server on an ephemeral port. Dropping it stops the server and its connections.
 pub struct Server {
     pub address: String,
     /// Every request, with the number of its connection.
@@ -110,7 +110,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a server that becomes a member; the first one leads.
+    /// Starts a server and adds it as a member. The first server is the leader.
     pub async fn start(
         leadership: &Leadership,
         script: impl Fn(usize, &Request) -> Option<Vec<Act>> + Send + Sync + 'static,
@@ -143,7 +143,7 @@ impl Server {
         Self { address, log, task }
     }
 
-    /// Every request but those about who leads and what is open.
+    /// Returns all requests except LEADER, CLUSTER and OPEN.
     pub fn log(&self) -> Vec<(usize, Request)> {
         let log = self.log.lock().unwrap();
         let housekeeping = |request: &Request| {
@@ -158,7 +158,7 @@ impl Server {
             .collect()
     }
 
-    /// The databases that were opened: their names, and how.
+    /// Returns the name and `vfs` field of each OPEN request.
     pub fn opened(&self) -> Vec<(String, String)> {
         let log = self.log.lock().unwrap();
         let opened = log.iter().filter_map(|(_, request)| match request {
@@ -168,7 +168,7 @@ impl Server {
         opened.collect()
     }
 
-    /// The texts of all statements, with the number of their connection.
+    /// Returns the SQL of all statements, each with the number of its connection.
     pub fn sql(&self) -> Vec<(usize, String)> {
         let text = |(number, request)| match request {
             Request::ExecSql { sql, .. } | Request::QuerySql { sql, .. } => Some((number, sql)),
@@ -198,7 +198,7 @@ async fn serve(
 ) {
     let (read, mut write) = stream.into_split();
     let (sender, mut requests) = mpsc::unbounded_channel();
-    // Aborted with this connection; an INTERRUPT is seen while rows are being sent.
+    // A separate reader task, aborted with this connection, detects an INTERRUPT while rows are being sent.
     let mut reader = tokio::task::JoinSet::new();
     reader.spawn(read_requests(number, read, sender, log));
     while let Some(request) = requests.recv().await {

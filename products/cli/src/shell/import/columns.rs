@@ -1,11 +1,11 @@
-//! What a new table's columns are, by all of the values that come into them.
+//! Column type inference from all values of a column.
 
 use std::fmt;
 
 use super::numbers::{Kind, localized};
 use crate::render::cell;
 
-/// Values of which one is shown to the user are cut to this width.
+/// The width to which an example value is truncated in a message.
 const SHOWN_WIDTH: usize = 40;
 
 /// A value and its line, for a message.
@@ -30,44 +30,44 @@ impl fmt::Display for Example {
     }
 }
 
-/// Numbers under the assumption of a decimal sign.
+/// Number statistics under one assumed decimal separator.
 #[derive(Debug, Clone, Copy, Default)]
 struct Localized {
     numbers: u64,
     some_have_fractions: bool,
 }
 
-/// What the values of a column have been so far.
+/// Statistics of the values seen in a column.
 #[derive(Debug, Clone, Default)]
 pub struct ColumnStats {
     integers: u64,
     reals: u64,
     codes: u64,
     texts: u64,
-    /// What they are if a comma, or a point, is the decimal sign.
+    /// The statistics if the decimal separator is a comma, and if it is a point.
     with_comma: Localized,
     with_point: Localized,
-    /// The first that is not a number as it is written.
+    /// The first value that would not round-trip as a number.
     odd: Option<Example>,
-    /// The first that is no number at all.
+    /// The first value that is not numeric at all.
     text: Option<Example>,
-    /// The first with a point that may stand between thousands.
+    /// The first value with a point that may be a thousands separator.
     grouped: Option<Example>,
     some_have_commas: bool,
-    /// The line of the first value that is empty.
+    /// The line of the first empty value.
     empty: Option<u64>,
-    /// The last number, its line, and the sum of those before it.
+    /// The last number and its line. `sum` is the sum of the numbers before it.
     last: (f64, u64),
     sum: f64,
 }
 
 impl ColumnStats {
-    /// Takes an empty value.
+    /// Records an empty value.
     pub fn add_empty(&mut self, line: u64) {
         self.empty.get_or_insert(line);
     }
 
-    /// Takes a value that is not empty.
+    /// Records a non-empty value.
     pub fn add(&mut self, text: &str, line: u64) {
         let kind = Kind::of(text);
         let example = || Example {
@@ -88,13 +88,13 @@ impl ColumnStats {
             self.last = (number, line);
         }
         if kind == Kind::Integer {
-            // It is one everywhere.
+            // An integer is a number under either decimal separator.
             for found in [&mut self.with_comma, &mut self.with_point] {
                 found.numbers = found.numbers.saturating_add(1);
             }
             return;
         }
-        // What is an ordinary text needs no closer look.
+        // Skip ordinary text, which cannot be a localized number.
         if kind != Kind::Text || text.starts_with(|c: char| c.is_ascii_digit() || c == '-') {
             let assumptions = [(b',', &mut self.with_comma), (b'.', &mut self.with_point)];
             for (decimal, found) in assumptions {
@@ -117,20 +117,21 @@ impl ColumnStats {
         }
     }
 
-    /// Whether there are only numbers, and something else in that line, which is the first.
+    /// Whether the column is numeric except for one string in `line`, its first line.
     pub fn begin_with_name(&self, line: u64) -> bool {
         let text = self.text.as_ref().filter(|_| self.texts == 1);
         self.numbers() > 0 && text.is_some_and(|text| text.line == line)
     }
 
-    /// Whether the number in that line, which is the last, is the sum of those above it; nothing if there is none.
+    /// Whether the number in `line`, the last line, is the sum of those above it. Returns `None` if that line has no
+    /// number.
     pub fn ends_with_sum(&self, line: u64) -> Option<bool> {
         let (last, last_line) = self.last;
         let difference = (last - self.sum).abs();
         (last_line == line).then_some(last != 0.0 && difference <= self.sum.abs() * 1e-9)
     }
 
-    /// Whether the file's numbers have decimal commas, as far as this column tells.
+    /// Whether this column indicates that the file uses decimal commas.
     pub fn have_commas(&self) -> bool {
         self.some_have_commas && self.with_comma.numbers == self.all()
     }
@@ -151,7 +152,7 @@ impl ColumnStats {
         }
     }
 
-    /// Whether all are numbers: as they are written, or with this decimal sign.
+    /// Whether all values are numbers, either as written or with this decimal separator.
     pub fn are_numbers(&self, decimal: Option<u8>) -> bool {
         let numbers = match decimal {
             Some(decimal) => self.localized(decimal).numbers,
@@ -160,23 +161,23 @@ impl ColumnStats {
         self.all() > 0 && numbers == self.all()
     }
 
-    /// The type for a column of such values.
+    /// Returns the declared type for a column of these values.
     pub fn declared_type(&self, decimal: Option<u8>) -> &'static str {
         if !self.are_numbers(decimal) {
             return "TEXT";
         }
         match decimal {
-            // Who names the sign wants numbers to reckon with.
+            // An explicit decimal separator means that the user wants a numeric column.
             Some(decimal) if self.localized(decimal).some_have_fractions => "REAL",
             Some(_) => "INTEGER",
             None if self.reals == 0 => "INTEGER",
             None if self.integers == 0 => "REAL",
-            // Whole numbers stay whole, and others do not.
+            // NUMERIC preserves both integers and reals.
             None => "NUMERIC",
         }
     }
 
-    /// The options by which all values would be numbers.
+    /// Returns the options under which all values would be numbers.
     fn remedies(&self) -> Option<String> {
         let options = [
             (self.with_comma, "--decimal ,"),
@@ -189,7 +190,7 @@ impl ColumnStats {
         (!fitting.is_empty()).then(|| fitting.join(" or "))
     }
 
-    /// What the user should know about a new column that is text although most of it looks like numbers.
+    /// Returns a note if a new column is TEXT although most of its values look like numbers.
     pub fn note_new(&self, name: &str) -> Option<String> {
         let odd = self.odd.as_ref()?;
         if let Some(remedies) = self.remedies() {
@@ -206,7 +207,7 @@ impl ColumnStats {
         })
     }
 
-    /// The same about an existing column for numbers that gets something else.
+    /// Returns a note if an existing numeric column receives non-numeric values.
     pub fn note_existing(&self, name: &str) -> Option<String> {
         let Some(text) = &self.text else {
             return self.empty.map(|line| {
@@ -222,7 +223,7 @@ impl ColumnStats {
         ))
     }
 
-    /// What to ask about numbers with points in a file that has decimal commas.
+    /// Returns a note about ambiguous points in the numbers of a file with decimal commas.
     pub fn doubt(&self, name: &str) -> Option<String> {
         let grouped = self.grouped.as_ref()?;
         (self.with_comma.numbers == self.all()).then(|| {
@@ -248,7 +249,7 @@ mod tests {
         values
     }
 
-    /// Protects: a column's type, which is a number's only where nothing is lost; and what is said where that may surprise.
+    /// A column is numeric only if nothing is lost, and surprising choices get a note.
     #[test]
     fn types_follow_all_values() {
         for (texts, decimal, expected, note) in [
@@ -302,7 +303,7 @@ mod tests {
         }
     }
 
-    /// Protects: that numbers of other countries do not become other numbers, or texts, in a column for numbers without a word.
+    /// Localized numbers are not silently stored as different numbers or as text in a numeric column.
     #[test]
     fn columns_for_numbers_are_watched() {
         let existing = |texts: &[&str]| values(texts).note_existing("c");

@@ -1,33 +1,33 @@
-//! How the bytes of a text file are characters: recognised where that is certain, else asked for.
+//! Character encoding detection and decoding.
 //!
-//! A byte order mark and the zeros of UTF-16 are certain. Which of the many encodings with one byte for a
-//! character a file has is not, so one that is not UTF-8 is refused until the user names it; the message
-//! shows what the most common one would make of it.
+//! A byte order mark or the zero bytes of UTF-16 identify an encoding reliably. Single-byte encodings cannot be
+//! distinguished, so a file that is not UTF-8 is rejected until the user names its encoding. The message shows how the
+//! most common encoding would decode it.
 
 use std::io::{self, Read};
 
-/// An encoding of text.
+/// A character encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
-    /// What everything else is turned into.
+    /// UTF-8, to which all other encodings are converted.
     Utf8,
-    /// What Excel calls "Unicode text".
+    /// Little-endian UTF-16, which Excel calls "Unicode text".
     Utf16Le,
-    /// The same in the other byte order.
+    /// Big-endian UTF-16.
     Utf16Be,
-    /// ASCII, and 128 characters more.
+    /// A single-byte extension of ASCII.
     Bytes(&'static Table),
 }
 
-/// What the bytes from 128 on are.
+/// The mapping of the bytes 128 to 255 in a single-byte encoding.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Table {
     name: &'static str,
-    /// 128 characters, U+FFFD for those that there are not.
+    /// 128 characters, with U+FFFD for unassigned bytes.
     high: &'static str,
 }
 
-/// Other names of encodings, in small letters and without `-`, `_` and blanks.
+/// Aliases of encodings, in lower case and without `-`, `_` or spaces.
 const ALIASES: &[(&str, &str)] = &[
     ("utf8", "utf-8"),
     ("utf16", "utf-16le"),
@@ -40,16 +40,16 @@ const ALIASES: &[(&str, &str)] = &[
     ("macroman", "macintosh"),
 ];
 
-/// How many bytes are read at once.
+/// The size of one read.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Stands for what is no character. It is no UTF-8 either, so that the reader of the text finds its line.
+/// The replacement for undecodable input. It is invalid UTF-8, so that the record reader reports its line.
 const NO_CHARACTER: u8 = 0xff;
 
 impl Encoding {
-    /// The encoding of that name.
+    /// Looks up an encoding by name.
     ///
     /// # Errors
-    /// A message for the user, with those that there are.
+    /// Returns a message for the user that lists the supported encodings.
     pub fn named(name: &str) -> Result<Self, String> {
         let plain = |name: &str| {
             let kept = name.chars().filter(|c| c.is_alphanumeric());
@@ -58,7 +58,7 @@ impl Encoding {
         let asked = plain(name);
         let alias = ALIASES.iter().find(|(alias, _)| *alias == asked);
         let asked = alias.map_or(asked, |(_, name)| plain(name));
-        // `cp1252` is what Windows calls windows-1252, and the other way round.
+        // `cp1252` and `windows-1252` name the same encoding.
         let without_maker = |name: &str| {
             name.trim_start_matches("windows")
                 .trim_start_matches("cp")
@@ -85,7 +85,7 @@ impl Encoding {
         })
     }
 
-    /// Its name.
+    /// Returns the encoding's name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Utf8 => "UTF-8",
@@ -95,7 +95,8 @@ impl Encoding {
         }
     }
 
-    /// What a file that begins with these bytes certainly is, else UTF-8, and the length of its byte order mark.
+    /// Detects the encoding from the start of a file, with UTF-8 as the default. Also returns the length of the byte
+    /// order mark.
     pub fn detect(start: &[u8]) -> (Self, usize) {
         match start {
             [0xef, 0xbb, 0xbf, ..] => return (Self::Utf8, 3),
@@ -108,7 +109,8 @@ impl Encoding {
             bytes.filter(|byte| **byte == 0).count()
         };
         let (even, odd, pairs) = (zeros(0), zeros(1), start.len() / 2);
-        // Separators, digits and line ends have a zero byte in any script. A single one may be a mistake.
+        // In UTF-16, separators, digits and line ends have a zero byte in any script. A single zero may be a stray
+        // byte.
         let (some, few) = ((pairs / 8).max(1), pairs / 50);
         if odd > some && even <= few {
             (Self::Utf16Le, 0)
@@ -119,7 +121,7 @@ impl Encoding {
         }
     }
 
-    /// What the bytes would be in the most common encoding that is not UTF-8.
+    /// Decodes the bytes as windows-1252, the most common encoding other than UTF-8.
     pub fn guess(bytes: &[u8]) -> Option<(&'static str, String)> {
         let table = TABLES.iter().find(|table| table.name == "windows-1252")?;
         let mut text = Vec::new();
@@ -130,19 +132,19 @@ impl Encoding {
     }
 }
 
-/// Turns text in another encoding into UTF-8 while it is read.
+/// A reader that converts text to UTF-8.
 pub struct Decoder<R> {
     source: R,
     encoding: Encoding,
     high: Vec<char>,
-    /// Bytes read and not decoded: half of a character.
+    /// The bytes of an incomplete character.
     rest: Vec<u8>,
     text: Vec<u8>,
     served: usize,
 }
 
 impl<R: Read> Decoder<R> {
-    /// Reads from `source`, which stands behind the byte order mark.
+    /// Reads from `source`, which must be positioned after the byte order mark.
     pub fn new(source: R, encoding: Encoding) -> Self {
         let high = match encoding {
             Encoding::Bytes(table) => table.high.chars().collect(),
@@ -169,7 +171,7 @@ impl<R: Read> Decoder<R> {
         }
     }
 
-    /// Decodes what has been read. At the file's end nothing is left for later.
+    /// Decodes the buffered bytes. If `ends` is set, an incomplete character is invalid.
     fn decode(&mut self, ends: bool) {
         let bytes = std::mem::take(&mut self.rest);
         let unit = match self.encoding {
@@ -192,7 +194,7 @@ impl<R: Read> Decoder<R> {
         };
         let (pairs, odd) = bytes.as_chunks::<2>();
         let mut units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
-        // The first half of a surrogate pair waits for the second.
+        // Keep a high surrogate until its low surrogate arrives.
         let waits = !ends
             && units
                 .last()
@@ -236,7 +238,7 @@ impl<R: Read> Read for Decoder<R> {
     }
 }
 
-/// From the mappings that the Unicode Consortium publishes. Control characters are left out: no text has them.
+/// From the Unicode Consortium's mappings. Control characters are omitted, because text files do not contain them.
 #[rustfmt::skip]
 const TABLES: &[Table] = &[
     Table {
@@ -302,7 +304,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// Hands out a byte at a time.
+    /// A reader that returns one byte at a time.
     struct OneByteReader<'b>(&'b [u8]);
 
     impl Read for OneByteReader<'_> {
@@ -324,7 +326,7 @@ mod tests {
         fast
     }
 
-    /// Protects: every character of files in other encodings, wherever a read ends; and that what is none is found.
+    /// Text is decoded correctly across read boundaries, and invalid input is marked.
     #[test]
     fn text_is_decoded() {
         let text = "naïve;7\r\n€ 饺 👩";
@@ -348,7 +350,7 @@ mod tests {
         assert_eq!(decoded(b"a\x81", named("latin1")), b"a\xff");
     }
 
-    /// Protects: that every byte has its place in the tables.
+    /// Every table maps all 128 bytes.
     #[test]
     fn tables_are_whole() {
         for table in TABLES {
@@ -357,7 +359,7 @@ mod tests {
         }
     }
 
-    /// Protects: UTF-16 with and without its mark, and that UTF-8 is not taken for it.
+    /// UTF-16 is detected with and without a byte order mark, and UTF-8 is not mistaken for it.
     #[test]
     fn encodings_are_recognised() {
         let wide =

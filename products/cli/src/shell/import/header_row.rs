@@ -1,5 +1,4 @@
-//! Finds the names of the columns in a file, below titles and groups, and the columns of the table that they
-//! are.
+//! Header row detection: finds the column names below any title or grouping rows, and maps them to the table's columns.
 
 use super::numbers;
 use super::options::ImportOptions;
@@ -11,44 +10,44 @@ use crate::error::{Error, Result};
 use crate::render::cell;
 use crate::sql::literal;
 
-/// Where the names of columns can be.
+/// The number of leading records that are searched for the header.
 const MAX_LINES_ABOVE: usize = 20;
-/// Records that are looked at.
+/// The maximum number of records in the sample.
 const MAX_RECORDS: usize = 1_000;
 
-/// A column of a table that exists.
+/// A column of an existing table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExistingColumn {
-    /// Its name.
+    /// The column's name.
     pub name: String,
-    /// Whether it is meant for numbers.
+    /// Whether the column has a numeric type.
     pub is_for_numbers: bool,
 }
 
-/// Where a table's rows begin, and what their columns are.
+/// The columns of a file and the line at which its rows begin.
 pub struct HeaderRow {
-    /// The columns that values go into, in the file's order.
+    /// The target columns, in the file's order.
     pub columns: Vec<String>,
-    /// The line behind the names.
+    /// The line after the header.
     pub first_line: u64,
-    /// The first row's line, if the file names no columns.
+    /// The line of the first row, if the file has no header.
     pub unnamed: Option<u64>,
-    /// What the user should know.
+    /// Notes for the user.
     pub notes: Vec<String>,
 }
 
-/// A record of the sample, and the line behind it.
+/// A record of the sample, with the number of the line after it.
 pub struct SampleRecord {
     line: u64,
     next_line: u64,
     width: usize,
     fields: Vec<String>,
-    /// The first field that cannot be a name, and its number.
+    /// The number and content of the first field that cannot be a name.
     odd: Option<(usize, Vec<u8>)>,
 }
 
 impl SampleRecord {
-    /// Fields up to the last one with something in it.
+    /// Returns the fields up to the last non-empty one.
     fn used(&self) -> &[String] {
         self.fields.get(..self.width).unwrap_or_default()
     }
@@ -63,10 +62,10 @@ impl SampleRecord {
     }
 }
 
-/// The file's first records. One that does not end within the sample is left to the survey.
+/// Reads the file's first records. A record that extends beyond the sample is left to the full scan.
 ///
 /// # Errors
-/// When the quotes in the first one do not fit together.
+/// Fails if the first record has unbalanced quotes.
 pub fn sample(records: &mut Records<&[u8]>, is_cut: bool) -> Result<Vec<SampleRecord>> {
     let mut sample = Vec::new();
     let mut record = Record::default();
@@ -74,7 +73,7 @@ pub fn sample(records: &mut Records<&[u8]>, is_cut: bool) -> Result<Vec<SampleRe
         match records.read(&mut record) {
             Ok(true) => {}
             Ok(false) => break,
-            // What is wrong there has its message when all is read, unless the names are concerned.
+            // The full scan reports errors, unless they affect the header.
             Err(error) if sample.is_empty() && !is_cut => return Err(error),
             Err(_) => break,
         }
@@ -99,10 +98,10 @@ pub fn sample(records: &mut Records<&[u8]>, is_cut: bool) -> Result<Vec<SampleRe
     Ok(sample)
 }
 
-/// Finds the names for a new table.
+/// Finds the column names for a new table.
 ///
 /// # Errors
-/// When there are none.
+/// Fails if the file has no header.
 pub fn new_head(
     sample: &[SampleRecord],
     options: &ImportOptions,
@@ -116,7 +115,7 @@ pub fn new_head(
             source.name
         )));
     };
-    // Programs that number the rows leave the name above the numbers out.
+    // Programs that write a row index leave its column name empty.
     let is_index = |record: &SampleRecord| {
         record.width > 1
             && record.used().iter().position(String::is_empty) == Some(0)
@@ -179,7 +178,7 @@ pub fn new_head(
     })
 }
 
-/// Names that a table can have: each one once, and none empty.
+/// Makes the column names unique and non-empty.
 fn column_names(given: &[String], count: usize, notes: &mut Vec<String>) -> Vec<String> {
     let mut names: Vec<String> = Vec::with_capacity(count);
     let mut changed = Vec::new();
@@ -195,7 +194,7 @@ fn column_names(given: &[String], count: usize, notes: &mut Vec<String>) -> Vec<
                 .iter()
                 .skip(number)
                 .any(|other| other.to_lowercase() == lower);
-            // The first of several keeps its name.
+            // The first of several duplicates keeps its name.
             names.iter().any(|other| other.to_lowercase() == lower) || (later && name != wanted)
         };
         let mut name = wanted.clone();
@@ -219,7 +218,7 @@ fn column_names(given: &[String], count: usize, notes: &mut Vec<String>) -> Vec<
     names
 }
 
-/// A name as it is compared: `First name` is `first_name`.
+/// Normalizes a name for comparison, so that `First name` matches `first_name`.
 fn plain(name: &str) -> String {
     let kept = name.chars().filter(|c| c.is_alphanumeric());
     let plain: String = kept.flat_map(char::to_lowercase).collect();
@@ -229,7 +228,7 @@ fn plain(name: &str) -> String {
     }
 }
 
-/// What to do about a line that may have names or values.
+/// Returns advice for a line that may be either a header or a data row.
 pub fn order_advice(line: u64) -> String {
     format!(
         "write the table's names there; or leave the line out and take values in their order: --skip {line}; or, if it is a row: --skip {}",
@@ -237,10 +236,10 @@ pub fn order_advice(line: u64) -> String {
     )
 }
 
-/// Finds out whether a file names columns of the table that it is for.
+/// Determines whether the file has a header that names the existing table's columns.
 ///
 /// # Errors
-/// When it does so, and has one that the table has not.
+/// Fails if the header names a column that the table does not have.
 pub fn existing_head(
     sample: &[SampleRecord],
     options: &ImportOptions,

@@ -1,9 +1,8 @@
-//! Puts the rows of a planned file into the table.
+//! Loading of a planned file into its table.
 //!
-//! A thread reads the file ahead; rows go to the server in statements of many. All of them are one
-//! transaction, with the statement that creates the table, unless the file is so large that others would wait
-//! too long for their turn to write: then there are several. A transaction that failed because the leader
-//! changed is simply run again. When a row is refused, the message names its line.
+//! A thread reads ahead, and rows are sent in multi-row statements. The rows and any CREATE TABLE form one transaction.
+//! A very large file is split into several, so that other writers do not wait too long for the write lock. A
+//! transaction that fails because of a leader change is retried. If a row is rejected, the error names its line.
 
 use std::sync::Arc;
 
@@ -18,36 +17,36 @@ use crate::progress::Bar;
 use crate::shell::reconnect::ReconnectingSession;
 use crate::sql::literal;
 
-/// Rows that are read ahead at once.
+/// The maximum number of rows in a read-ahead batch.
 const BATCH_ROWS: usize = 5_000;
-/// Bytes of values that are read ahead at once; the row that reaches them is the last.
+/// A read-ahead batch ends with the row that reaches this number of value bytes.
 const BATCH_BYTES: usize = 4 << 20;
-/// Parameters in a statement: what every version of the protocol can carry.
+/// The maximum number of parameters per statement that all protocol versions support.
 const STATEMENT_PARAMS: usize = 255;
-/// How often a transaction is run again after it failed for a reason that passes.
+/// The maximum number of attempts after transient failures.
 const MAX_ATTEMPTS: u32 = 5;
 
-/// A file, and what is to become of it.
+/// A file and its import plan.
 #[derive(Debug)]
 pub struct Prepared {
     /// The file.
     pub source: Source,
-    /// What is to become of it.
+    /// The import plan.
     pub plan: Plan,
-    /// Bytes of values in a transaction, which ends with the batch that reaches them.
+    /// A transaction ends with the batch that reaches this number of value bytes.
     pub transaction_bytes: usize,
 }
 
-/// How far an import is.
+/// The progress of an import.
 pub struct ImportProgress {
-    /// Shows it, in bytes.
+    /// The progress bar, in bytes.
     pub bar: Bar,
-    /// Rows that are in the table for good.
+    /// The number of committed rows.
     pub rows: u64,
 }
 
 impl ImportProgress {
-    /// Shows that so many rows have been sent.
+    /// Updates the bar for this number of sent rows.
     fn show(&self, rows: u64, prepared: &Prepared) {
         let done = u128::from(prepared.source.bytes) * u128::from(rows)
             / u128::from(prepared.plan.rows.max(1));
@@ -59,15 +58,15 @@ impl ImportProgress {
 /// Why an import stopped.
 #[derive(Debug)]
 pub enum Failure {
-    /// The file, or the way to the cluster.
+    /// A file or connection error.
     Other(Error),
-    /// The server.
+    /// An error from the server.
     Client(ferrolite_client::Error),
-    /// The server refused the row of this line.
+    /// The server rejected a row.
     Refused {
-        /// The line.
+        /// The row's line.
         line: u64,
-        /// Why.
+        /// The server's error.
         source: ferrolite_client::Error,
     },
 }
@@ -78,7 +77,7 @@ impl From<ferrolite_client::Error> for Failure {
     }
 }
 
-/// Rows that are read together.
+/// A read-ahead batch of rows.
 #[derive(Debug, Default)]
 struct Batch {
     rows: Vec<Row>,
@@ -88,7 +87,7 @@ struct Batch {
 /// Loads all rows.
 ///
 /// # Errors
-/// When the file has changed, the cluster cannot be reached, or a row is refused.
+/// Fails if the file has changed, the cluster is unreachable, or a row is rejected.
 pub async fn load(
     connection: &mut ReconnectingSession,
     prepared: &Arc<Prepared>,
@@ -125,7 +124,7 @@ pub async fn load(
     }
 }
 
-/// Runs one transaction. Whether there is more to come.
+/// Runs one transaction. Returns whether more rows may follow.
 async fn transaction(
     session: &mut Session,
     queue: &mut mpsc::Receiver<Result<Batch>>,
@@ -210,7 +209,8 @@ impl Insert {
         Ok(())
     }
 
-    /// Runs the rows of a refused statement one by one, to learn which one it was. All of it is undone afterwards.
+    /// Inserts the rows of a rejected statement one by one to find the failing row. The caller then rolls everything
+    /// back.
     async fn blame(
         &self,
         transaction: &mut Transaction<'_>,
@@ -218,7 +218,7 @@ impl Insert {
         error: ferrolite_client::Error,
     ) -> Failure {
         let is_about_rows = error.sqlite_code().is_some() && !error.is_retryable();
-        // Some errors end the transaction. Then this begins another one, so that nothing is kept in any case.
+        // Some errors end the transaction. The savepoint then begins a new one, so that no row is committed.
         if !is_about_rows || transaction.execute("SAVEPOINT blame", ()).await.is_err() {
             return Failure::Client(error);
         }
@@ -233,7 +233,7 @@ impl Insert {
     }
 }
 
-/// Collects rows into batches on a thread of its own, without the first ones.
+/// Reads batches of rows on a separate thread, and skips the first `without` rows.
 fn read_ahead(prepared: Arc<Prepared>, without: u64) -> Result<mpsc::Receiver<Result<Batch>>> {
     let (sender, queue) = mpsc::channel(2);
     let read_all = move || {
@@ -241,7 +241,7 @@ fn read_ahead(prepared: Arc<Prepared>, without: u64) -> Result<mpsc::Receiver<Re
             sender.blocking_send(Ok(batch)).is_ok()
         });
         if let Err(error) = read {
-            // Where nobody waits any more, nobody needs to know.
+            // If the receiver has been dropped, the error is not needed.
             let _ = sender.blocking_send(Err(error));
         }
     };
@@ -285,7 +285,7 @@ mod tests {
     use super::*;
     use crate::shell::import::ImportOptions;
 
-    /// Protects: memory, and that batches neither lose nor repeat a row, also when the first ones are in already.
+    /// Batches are bounded and neither lose nor repeat rows, including when committed rows are skipped.
     #[test]
     fn batches_are_bounded() {
         let directory = tempfile::tempdir().unwrap();
@@ -320,7 +320,7 @@ mod tests {
         }
     }
 
-    /// Protects: the statement's size, for any number of columns.
+    /// Statements stay within the parameter limit for any number of columns.
     #[test]
     fn statements_stay_within_the_protocols_parameters() {
         let columns = |n: usize| (0..n).map(|i| format!("c{i}")).collect::<Vec<_>>();

@@ -1,11 +1,11 @@
-//! `.import`: the rows of a CSV or TSV file into a table.
+//! `.import`: loads a CSV or TSV file into a table.
 //!
-//! The file is read twice. The first time everything about it is found out and checked ([`plan`]): its
-//! encoding, separator and names, the types of a new table's columns, and whether each line fits. So what
-//! cannot be imported is told before anything is written. The second time its rows are loaded ([`load`]).
+//! The file is read twice. The first pass ([`plan`]) determines the encoding, separator, header and column types and
+//! validates every line, so that problems are reported before anything is written. The second pass ([`load`]) inserts
+//! the rows.
 //!
-//! What is written in the file is what is in the table; see [`numbers`]. Whatever was decided for the user is
-//! said on standard error, with the option that decides otherwise.
+//! Values are stored as written; see [`numbers`]. Each automatic decision is reported on standard error, with the
+//! option that overrides it.
 
 pub mod columns;
 pub mod encoding;
@@ -35,23 +35,23 @@ use load::{Failure, ImportProgress, Prepared};
 pub use options::ImportOptions;
 use source::Source;
 
-/// Bytes of values in a transaction. Others who write wait for its end, some seconds.
+/// The number of value bytes per transaction. Other writers wait a few seconds for each transaction.
 const TRANSACTION_BYTES: usize = 64 << 20;
 
-/// What an import did.
+/// The result of an import.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Imported {
-    /// Rows that are in the table now.
+    /// The number of imported rows.
     pub rows: u64,
-    /// Rows that had fewer fields than the table has columns.
+    /// The number of rows that had fewer fields than the table has columns.
     pub short_rows: u64,
 }
 
-/// Loads a file.
+/// Imports a file.
 ///
 /// # Errors
-/// When the file cannot be read or is no table, or a row is refused. Of a large file some rows may stay in the
-/// table, and the message says how many.
+/// Fails if the file is unreadable or not tabular, or if a row is rejected. Part of a large file may remain in the
+/// table; the message gives the number of rows.
 pub async fn import(
     connection: &mut ReconnectingSession,
     options: &ImportOptions,
@@ -87,7 +87,7 @@ pub async fn import(
     })
 }
 
-/// The columns of a table that can be written, in order; none if there is no such table.
+/// Returns the writable columns of a table in order, or none if the table does not exist.
 async fn columns_of(
     connection: &mut ReconnectingSession,
     table: &str,
@@ -112,14 +112,15 @@ async fn columns_of(
     Ok(rows.into_iter().filter_map(column).collect())
 }
 
-/// Whether a column of this type is meant for numbers. SQLite also turns texts into numbers where a column is for dates.
+/// Whether a declared type is meant for numbers. Affinity does not decide this, because date columns also have numeric
+/// affinity.
 fn is_for_numbers(declared: &str) -> bool {
     let declared = declared.to_ascii_uppercase();
     let parts = ["INT", "REAL", "FLOA", "DOUB", "DEC", "NUM", "MONEY"];
     parts.iter().any(|part| declared.contains(part))
 }
 
-/// Looks through the file on a thread, so that Ctrl-C is heard.
+/// Scans the file on a separate thread, so that Ctrl-C stays responsive.
 async fn prepare(options: ImportOptions, existing: Vec<ExistingColumn>) -> Result<Prepared> {
     let (answer, answered) = oneshot::channel();
     spawn(move || {
@@ -132,7 +133,7 @@ async fn prepare(options: ImportOptions, existing: Vec<ExistingColumn>) -> Resul
                 transaction_bytes: TRANSACTION_BYTES,
             })
         });
-        // Where nobody waits any more, nobody needs to know.
+        // If the receiver has been dropped, the result is not needed.
         let _ = answer.send(made);
     })?;
     answered.await.map_err(|_| Error::Interrupted)?
@@ -148,7 +149,7 @@ fn spawn(work: impl FnOnce() + Send + 'static) -> Result<()> {
     })
 }
 
-/// An import that has begun. When Ctrl-C drops it, it says what is in the table already.
+/// A running import. If Ctrl-C drops it, it reports how many rows were committed.
 struct Interruptible<'o> {
     table: &'o str,
     import_progress: ImportProgress,
@@ -166,7 +167,7 @@ impl Drop for Interruptible<'_> {
     }
 }
 
-/// What became of an import that did not end well.
+/// Describes what a failed import left in the table.
 fn partial_import_note(rows: u64, table: &str) -> String {
     match rows {
         0 => format!("nothing was imported into {table}"),
@@ -214,7 +215,7 @@ pub use self::header_row as head;
 mod tests {
     use super::*;
 
-    /// Protects: which columns are watched for values that are no numbers.
+    /// Only columns with numeric types are checked for non-numeric values.
     #[test]
     fn columns_for_numbers_have_such_types() {
         for declared in ["INTEGER", "double", "DECIMAL(10,2)"] {

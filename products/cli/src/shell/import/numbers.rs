@@ -1,28 +1,28 @@
-//! Which texts are numbers, and what is lost when one is stored as a number.
+//! Classification of strings as numbers.
 //!
-//! A number is stored as one only if it comes back as it was written. `01234`, `+49`, `1.10`, `1e5` and
-//! whatever has more than 15 digits are codes as often as numbers, and stay texts.
+//! A value is stored as a number only if it round-trips. `01234`, `+49`, `1.10`, `1e5` and values of more than 15
+//! digits are often codes, and remain strings.
 
-/// Digits that a floating-point number certainly keeps.
+/// The number of decimal digits that a double always preserves.
 const MAX_DIGITS: usize = 15;
-/// Zeros behind the point before a number is written with an exponent.
+/// The maximum number of zeros after the point before a number is printed with an exponent.
 const MAX_LEADING_ZEROS: usize = 3;
 
-/// What a value is.
+/// The class of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A whole number.
+    /// An integer.
     Integer,
     /// A number with a fraction.
     Real,
-    /// Digits that would not come back as they are.
+    /// A numeric string that would not round-trip.
     Code,
     /// Anything else.
     Text,
 }
 
 impl Kind {
-    /// What a text is that is not empty.
+    /// Classifies a non-empty string.
     pub fn of(text: &str) -> Self {
         let digits = text.strip_prefix('-').unwrap_or(text);
         let (whole, fraction) = match digits.split_once('.') {
@@ -58,8 +58,8 @@ impl Kind {
     }
 }
 
-/// A number as it is written in some country, as SQL writes it: `1.234,50` is `1234.50` if a comma is the
-/// decimal sign. Nothing if it is none.
+/// Converts a localized number to SQL syntax: with a decimal comma, `1.234,50` becomes `1234.50`. Returns `None` if the
+/// string is not a number.
 pub fn localized(text: &str, decimal: u8) -> Option<String> {
     let decimal = char::from(decimal);
     let other = if decimal == ',' { '.' } else { ',' };
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Protects: codes that look like numbers.
+    /// Codes that look like numbers are not classified as numbers.
     #[test]
     fn only_what_comes_back_is_a_number() {
         for text in ["0", "-7", "42", "123456789012345"] {
@@ -147,7 +147,7 @@ mod tests {
         }
     }
 
-    /// Protects: numbers with decimal commas and thousands, and that what could mean something else is left alone.
+    /// Decimal commas and thousands separators are parsed, and ambiguous strings are left unchanged.
     #[test]
     fn numbers_of_other_countries_are_read() {
         for (text, decimal, expected) in [
@@ -172,7 +172,7 @@ mod tests {
     }
 
     proptest! {
-        /// Protects: the promise of this module, with the formatting that databases have for numbers.
+        /// Every value that is classified as a number round-trips through SQLite's number formatting.
         #[test]
         fn numbers_come_back(text in "-?[0-9]{1,9}(\\.[0-9]{1,8})?") {
             match Kind::of(&text) {

@@ -1,8 +1,8 @@
-//! What `.import` can be told. Whatever is not said is found out from the file.
+//! The options of `.import`. Unspecified settings are detected from the file.
 
 use super::encoding::Encoding;
 
-/// What `.help import` says below the first line.
+/// The details that `.help import` prints after its first line.
 pub const HELP: &str = "\
 A table that does not exist is created with the names in the file's first line. A column gets
 a number's type if every value in it comes back as it is written, else TEXT. If the table exists
@@ -19,43 +19,43 @@ Separator, encoding and titles above the table are recognised. Options before FI
 
 const USAGE: &str = "usage: .import [OPTIONS] FILE TABLE; .help import lists the options";
 
-/// What `.import` was asked to do.
+/// The parsed arguments of `.import`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ImportOptions {
     /// The file.
     pub file: String,
     /// The table, which is created if it does not exist.
     pub table: String,
-    /// Lines of the file to leave out at its start. None leaves out what stands above the names.
+    /// The number of leading lines to skip. `None` skips any lines above the header.
     pub skip_lines: Option<u64>,
-    /// The byte between fields.
+    /// The field separator.
     pub separator: Option<u8>,
-    /// How the file's bytes are characters.
+    /// The file's character encoding.
     pub encoding: Option<Encoding>,
-    /// The decimal sign of the file's numbers.
+    /// The decimal separator of the file's numbers.
     pub decimal: Option<u8>,
-    /// The text that means NULL, if any does.
+    /// The string that represents NULL, if any.
     pub null_text: Option<String>,
-    /// Whether blanks around values belong to them.
+    /// Whether whitespace around values is kept.
     pub keep_blanks: bool,
     /// Whether quotes are ordinary characters.
     pub no_quotes: bool,
 }
 
-/// Reads the words behind `.import`.
+/// Parses the arguments of `.import`.
 ///
 /// # Errors
-/// A message for the user.
+/// Returns a message for the user if they are invalid.
 pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
     let mut options = ImportOptions::default();
     let mut names = Vec::new();
     let mut words = arguments.iter();
     while let Some(word) = words.next() {
         let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
-        // sqlite3 takes one dash or two.
+        // sqlite3 accepts one dash or two.
         let name = word.strip_prefix('-');
         match name.map(|name| name.strip_prefix('-').unwrap_or(name)) {
-            // sqlite3 wants the first said; here it is the only format. What the second asks for is told anyway.
+            // Accepted for sqlite3 compatibility: CSV is the only format, and the output is always verbose.
             Some("csv" | "v") => {}
             Some("schema") if value()? == "main" => {}
             Some("skip") => {
@@ -92,10 +92,10 @@ pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
     }
 }
 
-/// A separator as people write one.
+/// Parses a separator argument.
 ///
 /// # Errors
-/// A message for the user: it is none.
+/// Returns a message for the user if it is not a valid separator.
 pub fn separator(text: &str) -> Result<u8, String> {
     match text.as_bytes() {
         b"\\t" | b"tab" => Ok(b'\t'),
@@ -116,7 +116,7 @@ mod tests {
         parse(&words)
     }
 
-    /// Protects: the options, also as sqlite3 spells them, and that a wrong one is not taken for a file.
+    /// Options are parsed, including sqlite3's spellings, and an unknown option is not treated as a file name.
     #[test]
     fn options_are_read() {
         let read_all = read(

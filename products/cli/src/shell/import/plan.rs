@@ -1,10 +1,10 @@
-//! Reads the whole file once before anything is written, and decides what becomes of it.
+//! Import planning: a full scan of the file before anything is written.
 //!
-//! So a file is refused for its last line before its first one is in the table, and a new table's columns
-//! have the types that all values allow.
+//! An error in the last line therefore rejects the file before the first line is inserted, and a new table's column
+//! types fit all values.
 //!
-//! What stands above the table, a title or the groups of the columns, is left out where it is certain that
-//! the names come below it. Whatever is decided without being asked for is in [`Plan::notes`].
+//! Title and grouping rows are skipped if the header is clearly below them. Automatic decisions are recorded in
+//! [`Plan::notes`].
 
 use std::io::BufRead;
 
@@ -21,56 +21,56 @@ use crate::error::{Error, Result};
 use crate::shell::runner::counted;
 use crate::sql::literal;
 
-/// Text in which separator and names are looked for.
+/// The size of the sample in which the separator and the header are detected.
 const SAMPLE_BYTES: u64 = 256 << 10;
-/// Columns of which something is said.
+/// The maximum number of columns mentioned in notes.
 pub const MAX_NOTES: usize = 5;
 
-/// How a file goes into a table.
+/// The plan for importing a file into a table.
 #[derive(Debug)]
 pub struct Plan {
-    /// The statement that makes the table, if it is new.
+    /// The CREATE TABLE statement, if the table is new.
     pub create: Option<String>,
-    /// The columns that values go into, in the file's order.
+    /// The target columns, in the file's order.
     pub columns: Vec<String>,
-    /// How many rows there are.
+    /// The number of rows.
     pub rows: u64,
-    /// Rows with fewer fields than there are columns.
+    /// The number of rows with fewer fields than there are columns.
     pub short_rows: u64,
-    /// What the user should know.
+    /// Notes for the user.
     pub notes: Vec<String>,
     format: Format,
     first_line: u64,
     null_text: Option<String>,
-    /// What is done with the values of each column.
+    /// The conversion for each column.
     treatments: Vec<Treatment>,
 }
 
-/// What is done with a column's values.
+/// The conversion applied to a column's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Treatment {
-    /// They stay as they are.
+    /// Values are stored unchanged.
     Keep,
-    /// Of a new table's numbers: where there is none, it is NULL.
+    /// A numeric column of a new table. Empty values become NULL.
     Number,
-    /// Numbers with this decimal sign.
+    /// Numbers with this decimal separator.
     Localized(u8),
 }
 
 /// A row of the table.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Row {
-    /// Where it is in the file.
+    /// The row's line in the file.
     pub line: u64,
     /// A value for each of the columns.
     pub values: Vec<Value>,
 }
 
-/// Plans the import of a file into a table with the columns `existing`, or into a new one if there are none. It stops when
-/// nobody waits for the answer any more.
+/// Plans the import of a file into a table with the columns `existing`, or into a new table if there are none. Stops
+/// early when `is_awaited` returns false.
 ///
 /// # Errors
-/// What is wrong with the file, with the line and the option that may help.
+/// Fails if the file is invalid. The error gives the line and, if possible, an option that may help.
 pub fn make(
     source: &Source,
     options: &ImportOptions,
@@ -144,7 +144,7 @@ pub fn make(
     }
     let treatments = plan.treatments.iter_mut().zip(&plan.columns);
     for ((treatment, name), values) in treatments.zip(&values) {
-        // In an existing column for texts they stay as they are.
+        // Values for an existing text column are stored unchanged.
         let may_be_numbers = is_new || is_for_numbers(existing, name);
         *treatment = match options.decimal {
             Some(decimal) if may_be_numbers && values.are_numbers(Some(decimal)) => {
@@ -172,7 +172,7 @@ fn is_for_numbers(existing: &[ExistingColumn], name: &str) -> bool {
     columns.any(|column| column.name == name && column.is_for_numbers)
 }
 
-/// What there is to say about the values of some columns.
+/// Returns notes about the values of some columns.
 fn remarks(
     plan: &Plan,
     values: &[ColumnStats],
@@ -187,7 +187,7 @@ fn remarks(
         if values.are_numbers(options.decimal) {
             let in_doubt = options.decimal.is_none() && has_commas;
             let doubt = in_doubt.then(|| values.doubt(name)).flatten();
-            // A new column has NULL there.
+            // A new column stores NULL for empty values, so it needs no note.
             return doubt.or_else(|| values.note_existing(name).filter(|_| !existing.is_empty()));
         }
         match existing {
@@ -201,10 +201,10 @@ fn remarks(
 }
 
 impl Plan {
-    /// The table's rows, from the beginning.
+    /// Returns a reader of the rows from the beginning.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn rows<'p>(&'p self, source: &'p Source) -> Result<Rows<'p>> {
         let mut records = Records::new(source.text()?, self.format, &source.name);
         records.skip_to(self.first_line)?;
@@ -216,7 +216,7 @@ impl Plan {
         })
     }
 
-    /// Reads all rows, counts them, and learns what the values are.
+    /// Scans and counts all rows, and collects statistics for each column.
     fn survey(
         &mut self,
         source: &Source,
@@ -241,12 +241,12 @@ impl Plan {
                 first_trimmed.get_or_insert(record.line);
             }
             last_line = record.line;
-            // Sums have a word in front of them, or nothing.
+            // A totals row begins with a label or an empty field.
             let is_number = |field: &[u8]| field.first().is_some_and(u8::is_ascii_digit);
             last_may_be_sums = record.fields().any(<[u8]>::is_empty)
                 && !record.fields().next().is_some_and(is_number);
             for (values, field) in values.iter_mut().zip(record.fields()) {
-                // `next_record` has seen that it is UTF-8.
+                // `next_record` has validated the UTF-8.
                 match std::str::from_utf8(field) {
                     Ok(text) if self.null_text.as_deref() == Some(text) => {}
                     Ok("") => values.add_empty(record.line),
@@ -297,7 +297,7 @@ impl Plan {
     }
 }
 
-/// Reads a file's rows as its plan has it.
+/// A reader of a file's rows according to its plan.
 pub struct Rows<'p> {
     plan: &'p Plan,
     source: &'p Source,
@@ -306,10 +306,10 @@ pub struct Rows<'p> {
 }
 
 impl Rows<'_> {
-    /// The next row, or none at the end.
+    /// Returns the next row, or `None` at the end.
     ///
     /// # Errors
-    /// When the file cannot be read, or a line of it does not fit.
+    /// Fails if the file cannot be read or a line is invalid.
     pub fn next_row(&mut self) -> Result<Option<Row>> {
         let plan = self.plan;
         let Some(record) = self.next_record()? else {
@@ -324,7 +324,7 @@ impl Rows<'_> {
         Ok(Some(Row { line, values }))
     }
 
-    /// The next record that is not blank, if it fits the columns and is text.
+    /// Returns the next non-blank record, after checking its width and encoding.
     fn next_record(&mut self) -> Result<Option<&Record>> {
         loop {
             if !self.records.read(&mut self.record)? {
@@ -389,7 +389,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// The plan for a file, and its rows with blanks for NULL.
+    /// Returns the plan for a file, and its rows as strings.
     fn planned(text: &str, options: &str, existing: &[&str]) -> Result<(Plan, Vec<String>)> {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("f.csv");
@@ -425,7 +425,7 @@ mod tests {
     const ROWS: [&str; 2] = [r#""1" "Ana" "12.5""#, r#""2" "B, C" -"#];
     const CREATE: &str = r#"CREATE TABLE "t" ("id" INTEGER, "name" TEXT, "score" REAL)"#;
 
-    /// Protects: the same table from the same data, however a spreadsheet or a person writes it; and that what was decided is said.
+    /// Different spellings of the same data produce the same table, and automatic decisions are reported.
     #[test]
     fn one_table_has_many_forms() {
         for (text, options, note) in [
@@ -497,7 +497,7 @@ mod tests {
         }
     }
 
-    /// Protects: names that are missing or there twice, and files of one column or line.
+    /// Missing and duplicate names are replaced, and files with one column or one line are accepted.
     #[test]
     fn columns_get_names() {
         for (text, options, expected) in [
@@ -526,7 +526,7 @@ mod tests {
         }
     }
 
-    /// Protects: that values go where a header says, and that it does not become a row; what is in order stays in order.
+    /// A header maps values to columns and is not imported as a row. Without a header, values are assigned in order.
     #[test]
     fn a_header_finds_its_table() {
         for (text, options, columns, rows) in [
@@ -557,7 +557,7 @@ mod tests {
         }
     }
 
-    /// Protects: that a row of sums is not taken for data without a word, and data not for sums.
+    /// A totals row gets a note, and data is not mistaken for totals.
     #[test]
     fn totals_are_noticed() {
         for (text, expected) in [
@@ -572,7 +572,7 @@ mod tests {
         }
     }
 
-    /// Protects: that a file which does not fit is refused with its line, and with the option or the change that helps.
+    /// An invalid file is rejected with its line number and a remedy.
     #[test]
     fn what_does_not_fit_is_explained() {
         let existing = ["a", "b", "c"];
@@ -646,7 +646,7 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(100))]
-        /// Protects: the shell, from any file; and that the rows are those that were looked at.
+        /// No file causes a panic, and the rows that are read match the plan.
         #[test]
         fn any_file_is_judged(pieces in proptest::collection::vec(prop_oneof![
             proptest::sample::select(vec![",", ";", "\t", "|", "\n", "\r\n", "\n", "\"", " ", "a", "b", "1", "0.5", "1,5", "sep=", "\0", "é"])

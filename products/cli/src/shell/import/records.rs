@@ -1,33 +1,33 @@
-//! Cuts text into records and fields, and knows the line of each.
+//! A CSV parser that tracks the line of each record.
 //!
-//! The rules are those of RFC 4180 as spreadsheets write it, and stricter than most readers where data would
-//! be lost: a quote that is never closed, or text behind a closing one, is an error with its line, and does
-//! not swallow the rest of the file. Blanks around a field are no part of it unless they stand in quotes.
+//! It follows RFC 4180 as spreadsheets write it, and is strict where data could be lost: an unclosed quote, or text
+//! after a closing quote, is an error with a line number and does not consume the rest of the file. Unquoted whitespace
+//! around a field is trimmed.
 
 use std::io::BufRead;
 
 use crate::error::{Error, Result};
 
-/// A record may not be longer: whatever is, has an open quote or no line ends.
+/// The maximum size of a record. A longer one indicates an unclosed quote or missing line ends.
 const MAX_RECORD_BYTES: usize = 256 << 20;
 
-/// How fields are written.
+/// A CSV dialect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Format {
-    /// The byte between fields.
+    /// The field separator.
     pub separator: u8,
-    /// Whether a field can stand in quotes.
+    /// Whether fields can be quoted.
     pub quotes: bool,
-    /// Whether blanks around a field belong to it.
+    /// Whether whitespace around a field is kept.
     pub keep_blanks: bool,
 }
 
-/// A line of a table.
+/// One record of the file.
 #[derive(Debug, Clone, Default)]
 pub struct Record {
-    /// The line on which it begins, from 1.
+    /// The one-based line on which the record begins.
     pub line: u64,
-    /// Whether blanks were left out.
+    /// Whether whitespace was trimmed.
     pub trimmed: bool,
     text: Vec<u8>,
     fields: Vec<Field>,
@@ -41,12 +41,12 @@ struct Field {
 }
 
 impl Record {
-    /// How many fields it has.
+    /// Returns the number of fields.
     pub fn count(&self) -> usize {
         self.fields.len()
     }
 
-    /// The fields, none of which has to be UTF-8.
+    /// Returns the fields, which need not be valid UTF-8.
     pub fn fields(&self) -> impl Iterator<Item = &[u8]> {
         let text = |field: &Field| self.text.get(field.start..field.end);
         self.fields
@@ -54,7 +54,7 @@ impl Record {
             .map(move |field| text(field).unwrap_or_default())
     }
 
-    /// How many fields there are up to the last one that is not empty.
+    /// Returns the number of fields up to the last non-empty one.
     pub fn width(&self) -> usize {
         let last = self
             .fields
@@ -63,7 +63,7 @@ impl Record {
         last.map_or(0, |last| last.saturating_add(1))
     }
 
-    /// Whether a quote stands in a field that has none around it, as when the separator is another one.
+    /// Whether an unquoted field contains a quote, which suggests a wrong separator.
     pub fn has_stray_quotes(&self) -> bool {
         let has_quote = |field: &Field| {
             let text = self.text.get(field.start..field.end).unwrap_or_default();
@@ -74,22 +74,22 @@ impl Record {
             .any(|field| !field.quoted && has_quote(field))
     }
 
-    /// Whether nothing is in it. An empty text in quotes is something.
+    /// Whether all fields are empty. A quoted empty string counts as a value.
     pub fn is_blank(&self) -> bool {
         let mut fields = self.fields.iter();
         fields.all(|field| field.end == field.start && !field.quoted)
     }
 }
 
-/// Where in a field the reader is.
+/// The parser's state within a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Start,
     Plain,
     Quoted,
-    /// Behind a quote, which closes the field unless another one follows.
+    /// After a quote, which closes the field unless another quote follows.
     Closed,
-    /// Behind a closed field and blanks.
+    /// After a closed field and whitespace.
     AfterQuoted,
 }
 
@@ -104,7 +104,7 @@ pub struct Records<R> {
 }
 
 impl<R: BufRead> Records<R> {
-    /// Reads UTF-8 from its first line on.
+    /// Creates a reader of UTF-8 text that starts at line 1.
     pub fn new(source: R, format: Format, file: &str) -> Self {
         Self {
             source,
@@ -120,10 +120,10 @@ impl<R: BufRead> Records<R> {
         self.line
     }
 
-    /// Goes on at that line, or at the end if there are not as many.
+    /// Skips to this line, or to the end of a shorter file.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn skip_to(&mut self, line: u64) -> Result<()> {
         while self.line < line {
             let buffer = self.source.fill_buf();
@@ -144,10 +144,10 @@ impl<R: BufRead> Records<R> {
         Ok(())
     }
 
-    /// Reads the next record in the place of the last one. Whether there was one.
+    /// Reads the next record into `record`. Returns false at the end of the file.
     ///
     /// # Errors
-    /// When the file cannot be read, or quotes do not fit together.
+    /// Fails if the file cannot be read or its quotes are unbalanced.
     pub fn read(&mut self, record: &mut Record) -> Result<bool> {
         record.text.clear();
         record.fields.clear();
@@ -170,7 +170,7 @@ impl<R: BufRead> Records<R> {
                 let ends_pair = byte == b'\n' && self.after_return;
                 count(byte, &mut self.line, &mut self.after_return);
                 if ends_pair && !began {
-                    // The second half of the last record's line end.
+                    // The `\n` of the previous record's `\r\n`.
                     continue;
                 }
                 began = true;
@@ -194,7 +194,7 @@ impl<R: BufRead> Records<R> {
                 }
                 state = match (state, byte) {
                     (State::Start, b'"') if self.format.quotes => {
-                        // Blanks before the quote.
+                        // Discard whitespace before the quote.
                         record.text.truncate(start);
                         opened = self.line;
                         State::Quoted
@@ -256,7 +256,7 @@ impl<R: BufRead> Records<R> {
     }
 }
 
-/// Counts line ends, of which `\r\n` is one.
+/// Counts line ends. `\r\n` counts as one.
 fn count(byte: u8, line: &mut u64, after_return: &mut bool) {
     if byte == b'\r' || (byte == b'\n' && !*after_return) {
         *line = line.saturating_add(1);
@@ -292,7 +292,7 @@ mod tests {
     };
 
     fn read(text: &[u8], format: Format) -> Result<Vec<(u64, Vec<String>)>> {
-        // Buffers of one byte, so that each state meets the end of one.
+        // A one-byte buffer exercises a buffer boundary in every state.
         let source = std::io::BufReader::with_capacity(1, text);
         let mut records = Records::new(source, format, "f.csv");
         let (mut record, mut all) = (Record::default(), Vec::new());
@@ -309,7 +309,7 @@ mod tests {
         (line, fields.iter().map(|&field| field.to_owned()).collect())
     }
 
-    /// Protects: what is a field, with quotes, line breaks and blanks, and the line that a message would name.
+    /// Quotes, line breaks and whitespace are parsed correctly, and each record has the right line.
     #[test]
     fn records_know_their_line() {
         let text = b"a,\"b \"\"x\"\"\"\r\n\"two\r\nlines\",\n last , \" q \" \r\r5\" pipe,";
@@ -329,7 +329,7 @@ mod tests {
         assert_eq!(read(b" a ;\"b\n", kept).unwrap(), [row(1, &[" a ", "\"b"])]);
     }
 
-    /// Protects: the rest of a file from an open quote.
+    /// Unbalanced quotes are errors and do not consume the rest of the file.
     #[test]
     fn quotes_that_do_not_fit_are_errors() {
         for (text, complaint) in [
@@ -348,7 +348,7 @@ mod tests {
         }
     }
 
-    /// Protects: that lines which are left out are counted as records count them.
+    /// Skipping counts lines in the same way as reading.
     #[test]
     fn lines_are_skipped() {
         let mut records = Records::new(b"x\r\ny\rz\n1\n".as_slice(), COMMAS, "f");
@@ -366,7 +366,7 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
-        /// Protects: every text, written as spreadsheets write it.
+        /// Any string round-trips through spreadsheet-style quoting.
         #[test]
         fn any_text_comes_back(rows in proptest::collection::vec(proptest::collection::vec("[a-c \",;\r\n\t]{0,5}", 1..4), 0..5)) {
             let mut written = String::new();

@@ -1,8 +1,8 @@
-//! Which character stands between the fields of a file.
+//! Field separator detection.
 //!
-//! The separator is the one by which the lines, the one with the names among them, fall into the same number
-//! of fields. Where two do that equally well, or none of the usual ones does and an unusual one would, the
-//! user is asked: a wrong guess would fill a table with halves of values.
+//! The separator is the character that splits the lines, including the header, into the same number of fields. If two
+//! characters fit equally well, or only an unusual one fits, the user must choose, because a wrong guess would fill the
+//! table with split values.
 
 use std::cmp::Ordering;
 
@@ -11,45 +11,46 @@ use crate::error::{Error, Result};
 
 /// The separators of spreadsheets and databases.
 const USUAL: [u8; 4] = [b',', b';', b'\t', b'|'];
-/// These are in ordinary texts too often.
+/// Separators that are too common in ordinary text to be selected automatically.
 const UNUSUAL: [u8; 3] = [b':', b'^', b'~'];
-/// Separates nothing, as no text has it: each line is one value.
+/// A separator that does not occur in text, so that each line is one value.
 pub const NONE: u8 = 0x1f;
-/// Records that are looked at.
+/// The maximum number of records examined.
 const MAX_RECORDS: usize = 1_000;
 
-/// What was found out.
+/// The result of separator detection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Detection {
-    /// This is it.
+    /// The separator is unambiguous.
     Certain(u8),
-    /// One of these, most likely.
+    /// The likely candidates, among which the user must choose.
     Either(Vec<u8>),
-    /// All is one column.
+    /// The file has a single column.
     None,
 }
 
-/// How well a character separates.
+/// A measure of how well a character works as the separator.
 #[derive(Debug, Clone, Copy)]
 struct Fit {
     separator: u8,
     /// The most frequent number of fields.
     fields: usize,
-    /// Records with that number, and all.
+    /// The number of records with that field count, and the total number of records.
     fitting: usize,
     records: usize,
-    /// The first record with that number: the names, if nothing stands above them.
+    /// The index of the first record with that field count. This is the header, unless there are title rows.
     first: usize,
-    /// Whether quotes do not fit together so.
+    /// Whether quotes are unbalanced with this separator.
     broken: bool,
-    /// Records with quotes inside of fields.
+    /// The number of records with quotes inside unquoted fields.
     stray_quotes: usize,
-    /// Whether a blank follows wherever it stands, and the first line is without it: a list of `Surname, Name` looks so.
+    /// Whether the character is always followed by a space and is absent from the first line, as in a list of
+    /// `Surname, Name`.
     is_like_prose: bool,
 }
 
 impl Fit {
-    /// Less is better. Shares are compared without a division.
+    /// Orders fits from best to worst. Ratios are compared by cross-multiplication.
     fn compare(&self, other: &Self) -> Ordering {
         let share = |a: &Self, b: &Self| a.fitting.saturating_mul(b.records);
         (self.broken, self.first)
@@ -59,7 +60,7 @@ impl Fit {
     }
 }
 
-/// The separator in Excel's line `sep=;`, if the file begins with one.
+/// Returns the separator from Excel's `sep=;` line, if the file begins with one.
 pub fn said(start: &[u8]) -> Option<u8> {
     let line = start.split(|byte| matches!(byte, b'\r' | b'\n')).next()?;
     let line = line.strip_prefix(b"\"").unwrap_or(line);
@@ -76,10 +77,10 @@ pub fn said(start: &[u8]) -> Option<u8> {
     }
 }
 
-/// The separator that was found, or the question which one it is. What was found is added to `notes`.
+/// Returns the detected separator and adds a note about it to `notes`.
 ///
 /// # Errors
-/// The question.
+/// Fails if the separator is ambiguous. The error lists the candidates.
 pub fn choose(
     found: Detection,
     start: &[u8],
@@ -123,8 +124,8 @@ pub fn choose(
     }
 }
 
-/// Looks at the beginning of a file. `columns` is how many there should be, if that is known, and `is_cut` whether the
-/// file goes on.
+/// Detects the separator from the start of a file. `columns` is the expected number of columns, if known, and `is_cut`
+/// is set if the file is longer than `start`.
 pub fn find(
     start: &[u8],
     is_cut: bool,
@@ -141,7 +142,7 @@ pub fn find(
         fits.retain(|fit| Some(fit.fields) == columns);
     }
     let Some(best) = fits.iter().min_by(|a, b| a.compare(b)) else {
-        // One column, unless something else cuts all lines alike.
+        // Assume one column, unless an unusual character splits all lines equally.
         let others = UNUSUAL.into_iter().filter_map(fit);
         let perfect: Vec<u8> = others
             .filter(|fit| fit.fitting == fit.records && fit.records > 1 && !fit.broken)
@@ -150,7 +151,7 @@ pub fn find(
         if !perfect.is_empty() && columns != Some(1) {
             return Detection::Either(perfect);
         }
-        // The names may have what most rows go without.
+        // The header may contain a separator that most rows lack.
         let line = start.split(|byte| matches!(byte, b'\r' | b'\n'));
         let names = line.clone().find(|line| !line.trim_ascii().is_empty());
         let names = USUAL
@@ -175,13 +176,13 @@ pub fn find(
     }
 }
 
-/// Whether each comma stands between digits.
+/// Whether every comma is between two digits.
 fn commas_are_decimal(start: &[u8]) -> bool {
     let mut around = start.windows(3).filter(|three| three.get(1) == Some(&b','));
     around.all(|three| matches!(three, [b'0'..=b'9', _, b'0'..=b'9']))
 }
 
-/// How a character would separate; nothing if most lines are whole then.
+/// Measures how well a character works as the separator. Returns `None` if it leaves most lines unsplit.
 fn fit(start: &[u8], is_cut: bool, quotes: bool, separator: u8) -> Option<Fit> {
     let format = Format {
         separator,
@@ -204,7 +205,7 @@ fn fit(start: &[u8], is_cut: bool, quotes: bool, separator: u8) -> Option<Fit> {
             }
             Ok(false) => break,
             Err(_) => {
-                // An open quote at the end may be closed behind it.
+                // A quote that is open at the end of the sample may be closed later in the file.
                 broken = !is_cut;
                 break;
             }
@@ -229,7 +230,7 @@ fn fit(start: &[u8], is_cut: bool, quotes: bool, separator: u8) -> Option<Fit> {
     })
 }
 
-/// The number that is there most often, the largest of several; 0 if there is none.
+/// Returns the most frequent number, the largest in a tie, or 0 if the slice is empty.
 pub fn most_frequent(numbers: &[usize]) -> usize {
     let mut sorted = numbers.to_vec();
     sorted.sort_unstable();
@@ -238,7 +239,7 @@ pub fn most_frequent(numbers: &[usize]) -> usize {
     longest.and_then(|run| run.first().copied()).unwrap_or(0)
 }
 
-/// A separator for people.
+/// Returns a separator's name for messages.
 pub fn name(separator: u8) -> &'static str {
     match separator {
         b',' => "commas",
@@ -251,7 +252,7 @@ pub fn name(separator: u8) -> &'static str {
     }
 }
 
-/// The option that says so.
+/// Returns the option that selects this separator.
 pub fn option(separator: u8) -> String {
     match separator {
         b'\t' => "--separator \\t".to_owned(),
@@ -272,7 +273,7 @@ mod tests {
         find(text.as_bytes(), false, true, columns, false)
     }
 
-    /// Protects: a whole line from going into one column, or a value into two.
+    /// Separators are detected, so that lines are split and values are not.
     #[test]
     fn separators_are_recognised() {
         for (text, expected) in [
@@ -298,7 +299,7 @@ mod tests {
         assert_eq!(found("", None), Detection::None);
     }
 
-    /// Protects: a guess where there are two answers.
+    /// An ambiguous separator is reported instead of guessed.
     #[test]
     fn ambiguity_is_reported() {
         let both = "a,b;c,d\nx,y;z,w\n";

@@ -1,4 +1,4 @@
-//! The file that is imported, as UTF-8 and as often as it is needed.
+//! The input of an import, readable repeatedly as UTF-8.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
@@ -11,29 +11,29 @@ use super::options::ImportOptions;
 use crate::error::{Error, Result};
 use crate::transfer::file_type::{self, ExpectedType, FileType};
 
-/// Bytes that are read at once.
+/// The size of the read buffer.
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// A file of which the encoding is known.
+/// A file with a known encoding.
 #[derive(Debug)]
 pub struct Source {
-    /// As the user calls it.
+    /// The name that the user gave.
     pub name: String,
-    /// How its bytes are characters.
+    /// The character encoding.
     pub encoding: Encoding,
-    /// Its length.
+    /// The file's length.
     pub bytes: u64,
     path: PathBuf,
     mark_bytes: u64,
-    /// The content of a pipe, which can be read only once.
+    /// A copy of a pipe's content, because a pipe can be read only once.
     _copy: Option<NamedTempFile>,
 }
 
 impl Source {
-    /// Opens the file and looks what it is.
+    /// Opens the file and detects its type and encoding.
     ///
     /// # Errors
-    /// When it cannot be read, is empty, or is no text.
+    /// Fails if the file is unreadable, empty or not text.
     pub fn open(options: &ImportOptions) -> Result<Self> {
         let given = Path::new(&options.file);
         let unable = || Error::file("cannot read", given);
@@ -68,7 +68,7 @@ impl Source {
         let is_explicit = options.encoding.is_some() || options.separator.is_some();
         match FileType::of(&start) {
             FileType::Text => {}
-            // A table can begin as these do, and the user knows more.
+            // A table can begin like these types, so explicit options override the detection.
             FileType::Dump | FileType::ForeignDump(_) | FileType::Json | FileType::Markup
                 if is_explicit => {}
             FileType::Unknown if options.encoding.is_some() => {}
@@ -77,7 +77,7 @@ impl Source {
         let (detected, mark) = Encoding::detect(&start);
         let encoding = match options.encoding {
             Some(asked) if mark == 0 => asked,
-            // The mark is certain.
+            // A byte order mark takes precedence over the option.
             _ => detected,
         };
         Ok(Self {
@@ -90,10 +90,10 @@ impl Source {
         })
     }
 
-    /// Reads it from the beginning.
+    /// Returns a reader of the text from the beginning.
     ///
     /// # Errors
-    /// When it cannot be opened again.
+    /// Fails if the file cannot be reopened.
     pub fn text(&self) -> Result<Box<dyn BufRead + Send>> {
         let opened = File::open(&self.path).and_then(|mut file| {
             file.seek(SeekFrom::Start(self.mark_bytes))?;
@@ -109,10 +109,10 @@ impl Source {
         })
     }
 
-    /// The first bytes of the text.
+    /// Returns the first bytes of the text.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Fails if the file cannot be read.
     pub fn start(&self, bytes: u64) -> Result<Vec<u8>> {
         let mut start = Vec::new();
         let read = self.text()?.take(bytes).read_to_end(&mut start);
@@ -120,7 +120,7 @@ impl Source {
         Ok(start)
     }
 
-    /// Why a field is no text. None if it is one that can be stored.
+    /// Returns an error if a field cannot be stored as text.
     pub fn objection(&self, field: &[u8], line: u64, column: &str) -> Option<Error> {
         let text = std::str::from_utf8(field);
         if text.is_ok_and(|text| !text.contains('\0')) {
@@ -153,7 +153,8 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// Protects: that files with a mark, in UTF-16, and of one byte a character are read as text, and others refused.
+    /// Files with a byte order mark, in UTF-16 or in a single-byte encoding are decoded, and non-text files are
+    /// rejected.
     #[test]
     fn files_become_text() {
         let directory = tempfile::tempdir().unwrap();

@@ -1,6 +1,6 @@
-//! `ferrolite forget`: a backup that nobody wants any more, deleted.
+//! `ferrolite forget`: deletes a backup.
 //!
-//! There is no way back, so a person is asked; a script has to say `--yes`.
+//! Deletion is irreversible, so the command asks for confirmation. Scripts must pass `--yes`.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 

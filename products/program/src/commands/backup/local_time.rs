@@ -1,4 +1,4 @@
-//! Moments, as people write and read them: by the clock on their wall.
+//! Parsing and formatting of timestamps in local time.
 
 use std::str::FromStr;
 
@@ -7,10 +7,10 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-/// Reads a moment: local time, unless a zone is said.
+/// Parses a timestamp. It is in local time unless it has a UTC offset.
 pub(crate) fn read(text: &str) -> Result<Time, String> {
     let text = text.trim();
-    // The hyphens of a date come before.
+    // Skip the date, whose hyphens would look like an offset.
     let clock = text.get(10..).unwrap_or_default();
     if clock.contains(['Z', 'z', '+', '-']) {
         return Time::from_str(text).map_err(|error| error.to_string());
@@ -27,7 +27,7 @@ pub(crate) fn read(text: &str) -> Result<Time, String> {
         .map_err(|_| expected.to_owned())
 }
 
-/// Writes one, as [`read`] takes it.
+/// Formats a timestamp in local time, in a form that [`read`] accepts.
 pub(crate) fn local(time: Time) -> String {
     written(time, TimeZone::system())
 }
@@ -49,13 +49,13 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// What is shown can be typed, and means the same, wherever one is.
+    /// Formatted timestamps parse to the same instant in any time zone.
     #[test]
     fn what_is_shown_is_read() {
         let time = read("2026-12-17 14:03:05.25+01:00").unwrap();
         assert_eq!(time, read("2026-12-17T13:03:05.25Z").unwrap());
         for zone in ["Europe/Berlin", "America/St_Johns", "UTC"] {
-            // A machine need not have the zones of others.
+            // The machine may not have a time zone database.
             let zone = TimeZone::get(zone).unwrap_or(TimeZone::UTC);
             assert_eq!(read(&written(time, zone)).unwrap(), time);
         }

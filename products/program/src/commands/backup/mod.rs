@@ -1,4 +1,4 @@
-//! Commands for backups that nodes make by themselves (`ferrolite serve --backup`). They need no node.
+//! Commands for the continuous backups that `ferrolite serve --backup` creates. They need no running node.
 
 pub(crate) mod forget;
 pub(crate) mod local_time;
@@ -15,13 +15,13 @@ use serde_json::{Value as Json, json};
 
 pub(crate) use self::selector::BackupSelector;
 
-/// Reads a cluster's number.
+/// Parses a cluster id.
 pub(crate) fn number(text: &str) -> Result<Cluster, String> {
     let wrong = "a cluster's number has 32 digits, 0 to 9 and a to f; restore --list shows it";
     text.parse().map_err(|_| wrong.to_owned())
 }
 
-/// Whether this names a backup, and neither an SQLite file nor a node's directory.
+/// Whether the argument names a backup, as opposed to an SQLite file or a node's data directory.
 pub(crate) fn is_backup(text: &str) -> bool {
     let path = Path::new(text);
     if let Ok(inside) = path.read_dir() {
@@ -39,7 +39,7 @@ pub(crate) fn is_backup(text: &str) -> bool {
     first.trim_ascii_start().starts_with(b"{")
 }
 
-/// Why a backup cannot be read.
+/// Converts an error from reading a backup, with advice if the encryption key is needed.
 pub(crate) fn read_error(error: &ferrolite_node::Error) -> Error {
     let advice = "name the file with the key: --key FILE".to_owned();
     Error::Input {
@@ -48,7 +48,7 @@ pub(crate) fn read_error(error: &ferrolite_node::Error) -> Error {
     }
 }
 
-/// An error in the words of the node's side.
+/// Converts a node error to a command error with the same message.
 pub(crate) fn failed(error: impl std::fmt::Display) -> Error {
     Error::Input {
         message: error.to_string(),
@@ -56,7 +56,7 @@ pub(crate) fn failed(error: impl std::fmt::Display) -> Error {
     }
 }
 
-/// The moments that can be had back, for people.
+/// Describes the restorable time ranges.
 pub(crate) fn describe(spans: &[Span]) -> String {
     if spans.is_empty() {
         return "nothing can be restored from it".to_owned();
@@ -75,13 +75,13 @@ pub(crate) fn describe(spans: &[Span]) -> String {
     format!("any moment can be restored from\n{}", lines.join("\n"))
 }
 
-/// How many bytes a cluster's backup has in the bucket.
+/// Returns the size of a cluster's backup in the bucket.
 pub(crate) fn bytes(archive: &Archive) -> u64 {
     let names = archive.everything().into_iter();
     names.filter_map(|name| archive.bytes(&name)).sum()
 }
 
-/// The same for people.
+/// Formats the size of a cluster's backup.
 pub(crate) fn size(archive: &Archive) -> String {
     ferrolite_cli::progress::bytes(bytes(archive))
 }

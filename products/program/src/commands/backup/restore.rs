@@ -1,4 +1,4 @@
-//! `ferrolite restore`: databases as they were at any moment, out of a backup; or an SQLite file into a cluster, as with `import`.
+//! `ferrolite restore`: point-in-time recovery from a backup. Given an SQLite file, it is equivalent to `import`.
 
 use std::path::{Path, PathBuf};
 
@@ -96,7 +96,8 @@ impl RestoreArgs {
         match (self.at, self.at_index) {
             (Some(time), _) => Target::At(time),
             (None, Some(index)) => Target::Index(index),
-            // Not just the last that can be had: nobody is to take what was before a hole for the newest.
+            // Request the last index, not the last restorable state, so that a state before a gap is not mistaken for
+            // the latest.
             (None, None) => archive.last_index().map_or(Target::Last, Target::Index),
         }
     }
@@ -167,7 +168,8 @@ fn clock_step(step: ClockStep) -> String {
     )
 }
 
-/// The history to restore from. Of several, it is the last written one that reaches back to the requested moment, and the choice is reported.
+/// Selects the history to restore from: the most recently written one that covers the requested time. If there are
+/// several, the choice is reported.
 fn choose<'b>(backup: &'b Backup, args: &RestoreArgs) -> Result<&'b Archive> {
     let mut histories = args.selector.of_one_cluster(backup)?;
     let reaches_back = |archive: &&Archive| {
@@ -188,14 +190,14 @@ fn choose<'b>(backup: &'b Backup, args: &RestoreArgs) -> Result<&'b Archive> {
     Ok(archive)
 }
 
-/// Where databases go.
+/// The destination of the restored databases.
 #[derive(Clone, Copy)]
 enum Destination<'a> {
-    /// The only one.
+    /// A file, for a single database.
     File(&'a Path),
-    /// Each into a file with its name.
+    /// A directory, with one file per database.
     Directory(&'a Path),
-    /// Into the cluster, the only one under this name.
+    /// The cluster, optionally under a new name for a single database.
     Cluster(Option<&'a str>),
 }
 
@@ -233,7 +235,7 @@ impl<'a> Destination<'a> {
         }
     }
 
-    /// A directory for the work: where the files are to be, so that they need not be copied.
+    /// Creates the staging directory, next to the destination files so that they need not be copied.
     fn staging(self) -> Result<tempfile::TempDir> {
         let above = |path: &Path| match path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent.to_owned(),
@@ -269,7 +271,7 @@ async fn restore(args: RestoreArgs) -> Result<()> {
             clock_step(step)
         );
     }
-    // It loses what turns out to be damaged.
+    // Objects that turn out to be corrupt are removed from this copy.
     let mut left = archive.clone();
     let staging = to.staging()?;
     let on_event = &mut |event: Event<'_>| {
@@ -294,7 +296,7 @@ async fn restore(args: RestoreArgs) -> Result<()> {
     if wanted.is_empty() {
         return Err(unknown(only, &rebuilt));
     }
-    // Once users are there, only they are let in.
+    // Restore the users last, because the cluster requires authentication once they exist.
     wanted.sort_by_key(|found| found.name == USERS);
     let put = |found: &Database, file: &Path| {
         rebuilt.take(&found.name, file).map_err(failed)?;
@@ -321,7 +323,7 @@ async fn restore(args: RestoreArgs) -> Result<()> {
     Ok(())
 }
 
-/// The files for these databases in a directory, which is made. None is replaced unless that is wanted.
+/// Creates the directory and returns the file path for each database. Fails if a file exists and `replaces` is not set.
 fn targets(
     rebuilt: &Rebuilt,
     wanted: &[&Database],
@@ -347,7 +349,7 @@ fn targets(
     wanted.iter().map(target).collect()
 }
 
-/// Says which disk it is that is full.
+/// Returns the error for a full disk, with the affected directory.
 fn full(to: Destination<'_>, staging: &Path, error: &ferrolite_node::Error) -> Error {
     let place = staging.parent().unwrap_or(staging).display();
     let elsewhere = match to {
@@ -362,7 +364,7 @@ fn full(to: Destination<'_>, staging: &Path, error: &ferrolite_node::Error) -> E
     }
 }
 
-/// Why it cannot be restored, and what can be.
+/// Returns the error for a failed restore, with the ranges that can be restored.
 fn refused(left: &Archive, error: &ferrolite_node::Error) -> Error {
     if error.is_locked() {
         return read_error(error);
@@ -404,7 +406,7 @@ fn unknown(database: Option<&str>, rebuilt: &Rebuilt) -> Error {
     }
 }
 
-/// Which transaction it is that the database ends with.
+/// Describes the last transaction of a restored database.
 fn describe_restored(found: &Database, rebuilt: &Rebuilt) -> String {
     let name = &found.name;
     match (found.commit, rebuilt.last) {

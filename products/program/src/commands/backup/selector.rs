@@ -1,4 +1,4 @@
-//! Selects among the clusters and histories in a backup location. No command does so silently.
+//! Selection among the clusters and histories in a backup location. No command chooses one silently.
 
 use std::path::PathBuf;
 
@@ -31,10 +31,10 @@ impl BackupSelector {
         Backup::open(&config).await.map_err(failed)
     }
 
-    /// The histories that match the options, the one that was written to last first.
+    /// Returns the histories that match the options, most recently written first.
     ///
     /// # Errors
-    /// If there is none.
+    /// Fails if none matches.
     pub(super) fn matching<'b>(&self, backup: &'b Backup) -> Result<Vec<&'b Archive>, Error> {
         let all = backup.catalogue().archives();
         let mut matching = all.clone();
@@ -58,7 +58,7 @@ impl BackupSelector {
         })
     }
 
-    /// The same, if all of them belong to one cluster.
+    /// Like [`matching`](Self::matching), but fails unless all of them belong to one cluster.
     pub(super) fn of_one_cluster<'b>(&self, backup: &'b Backup) -> Result<Vec<&'b Archive>, Error> {
         let matching = self.matching(backup)?;
         let cluster = matching.first().map(|archive| archive.cluster());

@@ -109,7 +109,7 @@ impl Report {
     }
 }
 
-/// The identity and the moments of one history, with the totals and the damage of `all`.
+/// Returns the identity and time ranges of one history, with the totals and the corruption found in `all`.
 fn to_json(report: &Report, all: &[Report]) -> Json {
     let archive = &report.checked.archive;
     json!({
