@@ -19,6 +19,7 @@
 //! | `node` | [`Node`]: puts the parts together and runs them; the port |
 //! | `peers` | connections to the other nodes |
 //! | `web` | HTTP |
+//! | `context` | the node state that all front ends share |
 //! | `gateway` | the client protocol, administration, whole databases |
 //! | `changes` | who follows what changes in a database |
 //! | `users` | who has connected |
@@ -107,6 +108,8 @@ mod sessions;
 mod users;
 
 mod changes;
+
+mod context;
 
 mod gateway;
 

@@ -25,7 +25,6 @@ mod raft_metrics;
 mod watch;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -37,9 +36,7 @@ use self::import::{Import, Preparing};
 use self::inbox::{Inbox, Received};
 use self::output::Output;
 use self::watch::Watch;
-use crate::backup::progress::Progress;
-use crate::certificates::Certificates;
-use crate::replica::handle::Handle;
+use crate::context::Context;
 use crate::scheduling::permits::Purpose;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::client_session::{ClientSession, Effect};
@@ -47,32 +44,12 @@ use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
 use crate::sessions::text::{Text, has_tail};
-use crate::users::{Access, Caller, Users};
+use crate::users::{Access, Caller};
 
 /// Databases that one connection may have open.
 const MAX_OPEN_DATABASES: usize = 256;
 /// How long a client that is being turned away may say nothing.
 const TURNED_AWAY_PAUSE: Duration = Duration::from_secs(1);
-
-/// What every connection needs to know about its node.
-#[derive(Debug)]
-pub(crate) struct Context {
-    pub(crate) handle: Handle,
-    pub(crate) max_body_bytes: u64,
-    pub(crate) busy_timeout: Duration,
-    /// Zero: no limit.
-    pub(crate) idle_transaction: Duration,
-    /// The same for a client that has the write lock while others wait for it. Zero: no limit of its own.
-    pub(crate) idle_writer: Duration,
-    pub(crate) heartbeat: Duration,
-    pub(crate) failure_domain: u64,
-    pub(crate) weight: AtomicU64,
-    pub(crate) page_size: u32,
-    pub(crate) certificates: Option<Arc<Certificates>>,
-    pub(crate) users: Arc<Users>,
-    /// How the backup is doing, where there is one.
-    pub(crate) backup: Option<Arc<Progress>>,
-}
 
 /// Serves a client whose handshake was `version`; `received` is what came after it already.
 pub(crate) async fn serve(

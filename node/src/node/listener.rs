@@ -32,7 +32,8 @@ use tokio::time::{Instant, timeout};
 
 use super::handshake::{Accepted, Task, admit};
 use super::single_voter;
-use crate::gateway::{self, Context};
+use crate::context::Context;
+use crate::gateway;
 use crate::peers::{Addresses, Connector, Identity, Inbound};
 use crate::sys::descriptors::{self, limit_reached_by};
 use crate::sys::listener::Acceptor;

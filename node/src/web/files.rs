@@ -6,7 +6,7 @@ use ferrolite_http::{Chunks, Failure, Reads, Refusal, Upload};
 
 use super::session::{staleness, told};
 use crate::changes::resume::position_after;
-use crate::gateway::Context;
+use crate::context::Context;
 use crate::sessions::export::{Copied, Pages, TakesPages};
 use crate::sessions::failure;
 use crate::sessions::import::Uploaded;

@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ferrolite_http::{Family, Kind, Sample};
 
-use crate::gateway::Context;
+use crate::context::Context;
 use crate::replica::handle::Handle;
 use crate::storage::store::Store;
 

@@ -37,7 +37,7 @@ use self::node_adapter::NodeAdapter;
 use self::overview::History;
 pub(crate) use self::probe::PROBE_BYTES;
 use self::progress::Written;
-use crate::gateway::Context;
+use crate::context::Context;
 use crate::peers::{Addresses, Connector, Identity};
 use crate::replica::handle::Handle;
 

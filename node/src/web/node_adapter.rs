@@ -18,7 +18,7 @@ use super::session::{WebSession, told};
 use super::{
     Parts, backup, changes, counter_metrics, files, metrics, permit, process, readiness, webhook,
 };
-use crate::gateway::Context;
+use crate::context::Context;
 use crate::peers::Watched;
 use crate::replica::event;
 use crate::replica::handle::Handle;

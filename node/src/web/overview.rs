@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::metrics;
-use crate::gateway::Context;
+use crate::context::Context;
 use crate::metrics::{Counters, HistogramSnapshot, warnings};
 use crate::replica::handle::Handle;
 use crate::sessions::group_commit::queue::waiting_writers;

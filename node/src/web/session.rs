@@ -12,7 +12,7 @@ use tokio::task::coop::consume_budget;
 
 use super::permit::level;
 use super::pool::{Kept, Pool};
-use crate::gateway::Context;
+use crate::context::Context;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::failure;
 use crate::sessions::result_set::{self, Part, ResultSet};
