@@ -16,6 +16,7 @@
 //! with it everything that was said. So a transaction of many statements takes one way to the quorum, its COMMIT's, and while it
 //! is on that way the next transaction is at work already.
 
+mod deletion;
 mod eviction;
 mod execution;
 mod handover;
@@ -69,8 +70,8 @@ pub(crate) struct ClientDatabase {
     pub(crate) level: Level,
     /// By which name those who follow the database are told of the client.
     user: Option<Arc<str>>,
-    /// The present transaction [deletes](super::deletion) the database.
-    pub(crate) deletes: bool,
+    /// The present transaction [deletes](deletion) the database.
+    deletes: bool,
     /// The running statement may commit a write.
     may_commit: bool,
     /// The session is on a [`placeholder`].

@@ -76,7 +76,7 @@ pub(crate) enum Setting {
     Ask,
     /// Sets it; nothing is "off".
     Set(Option<Staleness>),
-    /// The transaction [deletes the database](super::deletion).
+    /// The transaction deletes the database.
     Delete,
 }
 

@@ -1,0 +1,69 @@
+//! `PRAGMA delete_database`, which deletes the database when its write transaction commits.
+
+use ferrolite_users::Level;
+use ferrolite_wire::ErrorCode;
+
+use super::{ClientDatabase, SessionState};
+use crate::sessions::failure::Failure;
+use crate::sessions::import::check_droppable;
+use crate::sessions::text::Text;
+
+impl ClientDatabase {
+    pub(crate) fn is_deleted(&self) -> bool {
+        matches!(&self.state, SessionState::Open(session) if session.database.is_deleted())
+    }
+
+    /// Notes that the present transaction deletes the database.
+    pub(super) fn delete_with_commit(&mut self) -> Result<(), Failure> {
+        if self.level < Level::Admin {
+            return Err(Failure::new(
+                ErrorCode::AUTH,
+                "not authorized: this user may not delete the database",
+            ));
+        }
+        check_droppable(&self.name)?;
+        let writes = |session: &super::ClientSession| {
+            session.sql.in_transaction() && session.sql.has_write_lock()
+        };
+        if !matches!(&self.state, SessionState::Open(session) if writes(session)) {
+            return Err(Failure::new(
+                ErrorCode::ERROR,
+                "PRAGMA delete_database belongs in a transaction that writes: BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT",
+            ));
+        }
+        self.deletes = true;
+        Ok(())
+    }
+
+    /// If this statement commits a transaction that deletes the database, does that, and says where the statement ends.
+    pub(super) async fn settle_deletion(&mut self, text: &Text) -> Result<Option<usize>, Failure> {
+        // Another transaction may have begun since, or none.
+        self.deletes &= self.in_transaction();
+        if !self.deletes {
+            return Ok(None);
+        }
+        let end = match text {
+            Text::Prepared(_) => {
+                let known = self.statements()?.get(text);
+                known.and_then(|kept| ferrolite_sql::commit(&kept.sql).map(|_| 0))
+            }
+            Text::Sql { sql, at } => {
+                let rest = sql.get(*at..).unwrap_or_default();
+                ferrolite_sql::commit(rest).map(|end| at + end)
+            }
+        };
+        if end.is_none() {
+            return Ok(None);
+        }
+        // The write lock is kept until then, so that nobody writes in between.
+        let (name, user) = (self.name.clone(), self.user().cloned());
+        let deleted = self.handle.delete_database(name, user).await;
+        self.deletes = false;
+        if let Err(error) = deleted {
+            self.run(|session| session.sql.roll_back()).await?;
+            return Err(error.into());
+        }
+        self.park();
+        Ok(end)
+    }
+}
