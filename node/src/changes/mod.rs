@@ -27,7 +27,7 @@ pub(crate) use self::filter::Filter;
 use self::lag_check::Currency;
 use crate::journal::{Cursor, FOLLOWED, SWITCH, Stored, Unread};
 use crate::replica::handle::Handle;
-use crate::sessions::client_database::ClientDatabase;
+use crate::sessions::client_database::{ClientDatabase, OpenOptions};
 use crate::sessions::export::off;
 use crate::sessions::failure::Failure;
 
@@ -314,6 +314,12 @@ pub(crate) async fn end(handle: &Handle, name: &str) -> Result<(), Failure> {
 
 /// Opens [`SWITCH`] for the node's own writes.
 fn switch(handle: &Handle) -> ClientDatabase {
-    let (name, handle) = (SWITCH.to_owned(), handle.clone());
-    ClientDatabase::new(name, Level::Write, handle, PATIENCE, Arc::default(), None)
+    let options = OpenOptions {
+        name: SWITCH,
+        level: Level::Write,
+        staleness: None,
+        busy_timeout: PATIENCE,
+        interrupts: Arc::default(),
+    };
+    ClientDatabase::lazy(handle, options)
 }

@@ -37,9 +37,8 @@ use self::inbox::{Inbox, Received};
 use self::output::Output;
 use self::watch::Watch;
 use crate::context::Context;
-use crate::scheduling::permits::Purpose;
-use crate::sessions::client_database::ClientDatabase;
-use crate::sessions::client_session::{ClientSession, Effect};
+use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions, wait_until_serving};
+use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
@@ -286,28 +285,8 @@ impl Connection {
         find(&mut self.databases, db)
     }
 
-    /// A node that was just elected is about to serve: clients that were sent here need not search again.
     async fn wait_until_serving(&self) -> Result<(), Failure> {
-        let mut status = self.context.handle.status.clone();
-        let decided = status.wait_for(|status| status.serves || !status.leads);
-        match tokio::time::timeout(self.context.busy_timeout, decided).await {
-            Ok(Ok(status)) if status.serves => Ok(()),
-            _ => Err(Failure::not_leader()),
-        }
-    }
-
-    async fn open_database(&self, name: String) -> Result<ClientSession, Failure> {
-        let handle = self.context.handle.clone();
-        self.wait_until_serving().await?;
-        let interrupts = Arc::clone(&self.interrupts);
-        let _place = self.context.handle.places.enter(Purpose::Preparing).await;
-        let open = move || ClientSession::new(&handle, &name, move || interrupts.pending());
-        self.context.handle.workers.run(open).await.map_err(|_| {
-            Failure::new(
-                ErrorCode::INTERNAL,
-                "opening the database failed; see the node's log",
-            )
-        })?
+        wait_until_serving(&self.context.handle, self.context.busy_timeout).await
     }
 
     async fn open(&mut self, name: &str, vfs: &str) -> Result<Response, Failure> {
@@ -319,19 +298,15 @@ impl Connection {
         }
         let (name, by_name) = Staleness::of_name(name)?;
         let staleness = Staleness::of_vfs(vfs)?.or(by_name);
-        let mut database = ClientDatabase::new(
-            name.to_owned(),
-            self.access.rights(name).await.database,
-            self.context.handle.clone(),
-            self.context.busy_timeout,
-            Arc::clone(&self.interrupts),
+        let options = OpenOptions {
+            name,
+            level: self.access.rights(name).await.database,
             staleness,
-        );
-        if staleness.is_some() {
-            database.open_stale().await?;
-        } else {
-            database = database.with(self.open_database(name.to_owned()).await?);
-        }
+            busy_timeout: self.context.busy_timeout,
+            interrupts: Arc::clone(&self.interrupts),
+        };
+        let mut database =
+            ClientDatabase::open(&self.context.handle, options, Create::OnOpen).await?;
         database.set_user(self.access.name().await);
         database.client.is(self.access.description());
         let id = u32::try_from(self.databases.len()).unwrap_or(u32::MAX);

@@ -6,19 +6,18 @@ use ferrolite_users::Level;
 use ferrolite_wire::{ErrorCode, Value};
 
 use super::Node;
-use crate::sessions::client_database::ClientDatabase;
+use crate::sessions::client_database::{ClientDatabase, OpenOptions};
 use crate::sessions::internal_queries::query;
 
 async fn session(node: &Node, name: &str, sql: &str) -> ClientDatabase {
-    let (handle, patience) = (node.handle.clone(), Duration::from_secs(60));
-    let mut database = ClientDatabase::new(
-        name.to_owned(),
-        Level::Write,
-        handle,
-        patience,
-        Arc::default(),
-        None,
-    );
+    let options = OpenOptions {
+        name,
+        level: Level::Write,
+        staleness: None,
+        busy_timeout: Duration::from_secs(60),
+        interrupts: Arc::default(),
+    };
+    let mut database = ClientDatabase::lazy(&node.handle, options);
     database.exec_text(sql, Vec::new()).await.unwrap();
     database
 }

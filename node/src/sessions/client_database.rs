@@ -21,6 +21,7 @@ mod eviction;
 mod execution;
 mod handover;
 mod metrics;
+mod open;
 mod placeholder;
 mod result_set;
 mod retry;
@@ -37,6 +38,7 @@ use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Value};
 use tokio::task::coop::consume_budget;
 
 use self::execution::Noting;
+pub(crate) use self::open::{Create, OpenOptions, wait_until_serving};
 pub(super) use self::placeholder::UNUSED_LOG_BYTES;
 pub(super) use self::retry::{Attempt, REOPEN_PAUSE, Source};
 use super::change_counters::SessionCounters;
@@ -108,49 +110,7 @@ pub(crate) trait BatchSink {
     async fn send(&mut self, batch: Bytes) -> Result<(), Failure>;
 }
 
-/// Registers a client in the list of open transactions.
-fn register(handle: &Handle, name: &str, interrupts: &Arc<Interrupts>) -> Arc<Client> {
-    let interrupts = Arc::clone(interrupts);
-    let transactions = &handle.store.counters.transactions;
-    transactions.register(name.to_owned(), move || interrupts.end())
-}
-
 impl ClientDatabase {
-    /// The database `name` for a client with access at `level`, without a session so far.
-    pub(crate) fn new(
-        name: String,
-        level: Level,
-        handle: Handle,
-        busy_timeout: Duration,
-        interrupts: Arc<Interrupts>,
-        staleness: Option<Staleness>,
-    ) -> Self {
-        Self {
-            state: SessionState::Parked(Box::default()),
-            client: register(&handle, &name, &interrupts),
-            name,
-            handle,
-            busy_timeout,
-            interrupts,
-            staleness,
-            level,
-            user: None,
-            deletes: false,
-            may_commit: false,
-            is_placeholder: false,
-            is_stateless: true,
-            ticket: None,
-            keeps_ticket: false,
-        }
-    }
-
-    /// The database with a session.
-    pub(crate) fn with(mut self, session: ClientSession) -> Self {
-        self.state = SessionState::Open(Box::new(session));
-        self.set_access(self.level);
-        self
-    }
-
     /// Says what the client may do with the database from now on.
     pub(crate) fn set_access(&mut self, level: Level) {
         self.level = level;
@@ -165,14 +125,6 @@ impl ClientDatabase {
             session.user.clone_from(&user);
         }
         self.user = user;
-    }
-
-    /// Lists the session's transactions under another client's description from now on.
-    pub(crate) fn list_as(&mut self, description: Option<String>) {
-        self.client = register(&self.handle, &self.name, &self.interrupts);
-        if let Some(description) = description {
-            self.client.is(description);
-        }
     }
 
     /// Whether a statement that was abandoned while it ran may have committed a write.

@@ -19,7 +19,7 @@ use ferrolite_wire::ErrorCode;
 use tokio::sync::mpsc;
 
 use self::position::exact_copy;
-use super::client_database::ClientDatabase;
+use super::client_database::{ClientDatabase, OpenOptions};
 use super::failure::Failure;
 use super::interrupts::Interrupts;
 use super::snapshots;
@@ -92,14 +92,14 @@ impl Copied {
         busy_timeout: Duration,
         interrupts: Arc<Interrupts>,
     ) -> Result<Self, Failure> {
-        let mut client_database = ClientDatabase::new(
-            name.to_owned(),
-            Level::Read,
-            handle.clone(),
+        let options = OpenOptions {
+            name,
+            level: Level::Read,
+            staleness: Some(staleness),
             busy_timeout,
             interrupts,
-            Some(staleness),
-        );
+        };
+        let mut client_database = ClientDatabase::lazy(handle, options);
         let attempt = client_database.attempt();
         client_database.get_ready(&attempt).await?;
         let session = client_database.session()?;

@@ -31,7 +31,7 @@ const COMMIT_PATIENCE: Duration = Duration::from_millis(10);
 
 impl ClientDatabase {
     /// Opens the database, as old as it may be. A bound is for the statements that come.
-    pub(crate) async fn open_stale(&mut self) -> Result<(), Failure> {
+    pub(super) async fn open_stale(&mut self) -> Result<(), Failure> {
         let attempt = self.attempt();
         while !self.is_usable() {
             let staleness = self.staleness.unwrap_or(Staleness::Unlimited);

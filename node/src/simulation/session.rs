@@ -12,7 +12,7 @@ use ferrolite_wire::{Header, Response, Value, decode_response};
 use tokio::time::Instant;
 
 use crate::replica::handle::Handle;
-use crate::sessions::client_database::{BatchSink, ClientDatabase};
+use crate::sessions::client_database::{BatchSink, ClientDatabase, OpenOptions};
 use crate::sessions::client_session::ClientSession;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
@@ -92,14 +92,14 @@ impl Session {
         let session = handle.workers.run(open).await;
         let session = session.map_err(|_| Failure::engine_failed())??;
         let interrupts = Arc::new(Interrupts::default());
-        let database = ClientDatabase::new(
-            name.to_owned(),
-            Level::Admin,
-            handle,
+        let options = OpenOptions {
+            name,
+            level: Level::Admin,
+            staleness: None,
             busy_timeout,
             interrupts,
-            None,
-        );
+        };
+        let database = ClientDatabase::lazy(&handle, options);
         Ok(Self {
             database: database.with(session),
         })

@@ -9,7 +9,7 @@ use ferrolite_users::{Directory, Key, Level};
 use ferrolite_wire::{ErrorCode, Value};
 
 use super::{Known, Users};
-use crate::sessions::client_database::ClientDatabase;
+use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::failure::Failure;
 use crate::sessions::internal_queries::query;
 use crate::sessions::staleness::Staleness;
@@ -67,20 +67,20 @@ impl Users {
 
     /// Reads them on any node, with a leader or without, and sees what the log has up to the entry `from`.
     async fn read(&self, from: Index) -> Result<Directory, Failure> {
-        let mut database = ClientDatabase::new(
-            DATABASE.to_owned(),
-            Level::Read,
-            self.handle.clone(),
-            OPENING,
-            Arc::default(),
-            Some(Staleness::Unlimited),
-        );
-        match database.open_stale().await {
+        let options = OpenOptions {
+            name: DATABASE,
+            level: Level::Read,
+            staleness: Some(Staleness::Unlimited),
+            busy_timeout: OPENING,
+            interrupts: Arc::default(),
+        };
+        let mut database = match ClientDatabase::open(&self.handle, options, Create::OnWrite).await
+        {
             Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => {
                 return Ok(Directory::default());
             }
             opened => opened?,
-        }
+        };
         // Where others read from it as well, it is open already, and may not have the last entries yet.
         let attached = database.session()?.attached.as_ref();
         if let Some(mut progress) = attached.map(|attached| attached.progress()) {

@@ -13,7 +13,7 @@ use tokio::task::coop::consume_budget;
 use super::permit::level;
 use super::pool::{Kept, Pool};
 use crate::context::Context;
-use crate::sessions::client_database::ClientDatabase;
+use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::failure;
 use crate::sessions::result_set::{self, Part, ResultSet};
 use crate::sessions::staleness::Staleness;
@@ -93,19 +93,14 @@ impl WebSession {
         staleness: Option<Staleness>,
     ) -> Result<Kept, failure::Failure> {
         let interrupts = Arc::default();
-        let mut database = ClientDatabase::new(
-            name.to_owned(),
-            level(permit.rights()),
-            context.handle.clone(),
-            context.busy_timeout,
-            Arc::clone(&interrupts),
+        let options = OpenOptions {
+            name,
+            level: level(permit.rights()),
             staleness,
-        );
-        if staleness.is_some() {
-            database.open_stale().await?;
-        } else {
-            database.open_without_creating().await?;
-        }
+            busy_timeout: context.busy_timeout,
+            interrupts: Arc::clone(&interrupts),
+        };
+        let database = ClientDatabase::open(&context.handle, options, Create::OnWrite).await?;
         Ok(Kept {
             database,
             interrupts,

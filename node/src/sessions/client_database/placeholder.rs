@@ -26,7 +26,7 @@ pub(crate) const UNUSED_LOG_BYTES: u64 = 1 << 20;
 
 impl ClientDatabase {
     /// Opens the database on the leader, or a placeholder if it does not exist.
-    pub(crate) async fn open_without_creating(&mut self) -> Result<(), Failure> {
+    pub(super) async fn open_without_creating(&mut self) -> Result<(), Failure> {
         let (attempt, level) = (self.attempt(), self.level);
         self.set_access(level.min(Level::Read));
         let opened = self.get_ready(&attempt).await;

@@ -1,0 +1,125 @@
+//! Opening a database: the entry point of the session API for every front end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ferrolite_users::Level;
+use ferrolite_wire::ErrorCode;
+
+use super::{ClientDatabase, SessionState};
+use crate::metrics::Client;
+use crate::replica::handle::Handle;
+use crate::scheduling::permits::Purpose;
+use crate::sessions::client_session::ClientSession;
+use crate::sessions::failure::Failure;
+use crate::sessions::interrupts::Interrupts;
+use crate::sessions::staleness::Staleness;
+
+/// The arguments for opening a database. There are no defaults, so that every caller has to state the client's access level.
+pub(crate) struct OpenOptions<'a> {
+    pub(crate) name: &'a str,
+    /// The client's access level on the database.
+    pub(crate) level: Level,
+    /// The staleness that reads may have. `None` is linearizable and requires the leader.
+    pub(crate) staleness: Option<Staleness>,
+    /// How long a statement waits for the write lock or for the node, unless the client sets `PRAGMA busy_timeout`.
+    pub(crate) busy_timeout: Duration,
+    pub(crate) interrupts: Arc<Interrupts>,
+}
+
+/// When a database that does not exist is created. A session with stale reads never creates one.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Create {
+    /// When it is opened, as in dqlite. The caller must have checked that the client may create it.
+    OnOpen,
+    /// By its first write. Until then, reads see an empty [placeholder](super::placeholder).
+    OnWrite,
+}
+
+impl ClientDatabase {
+    /// Opens a database and starts a session on it.
+    pub(crate) async fn open(
+        handle: &Handle,
+        options: OpenOptions<'_>,
+        create: Create,
+    ) -> Result<Self, Failure> {
+        let mut database = Self::lazy(handle, options);
+        match (database.staleness, create) {
+            (Some(_), _) => database.open_stale().await?,
+            (None, Create::OnWrite) => database.open_without_creating().await?,
+            (None, Create::OnOpen) => {
+                let session = database.create_session().await?;
+                database = database.with(session);
+            }
+        }
+        Ok(database)
+    }
+
+    /// Like [`open`](Self::open), but the first statement starts the session. That creates the database if the level allows writes.
+    pub(crate) fn lazy(handle: &Handle, options: OpenOptions<'_>) -> Self {
+        Self {
+            state: SessionState::Parked(Box::default()),
+            client: register(handle, options.name, &options.interrupts),
+            name: options.name.to_owned(),
+            handle: handle.clone(),
+            busy_timeout: options.busy_timeout,
+            interrupts: options.interrupts,
+            staleness: options.staleness,
+            level: options.level,
+            user: None,
+            deletes: false,
+            may_commit: false,
+            is_placeholder: false,
+            is_stateless: true,
+            ticket: None,
+            keeps_ticket: false,
+        }
+    }
+
+    /// The database with a session.
+    pub(crate) fn with(mut self, session: ClientSession) -> Self {
+        self.state = SessionState::Open(Box::new(session));
+        self.set_access(self.level);
+        self
+    }
+
+    /// Lists the session's transactions under another client's description from now on.
+    pub(crate) fn list_as(&mut self, description: Option<String>) {
+        self.client = register(&self.handle, &self.name, &self.interrupts);
+        if let Some(description) = description {
+            self.client.is(description);
+        }
+    }
+
+    /// Starts a session on the leader, and creates the database if it does not exist.
+    async fn create_session(&self) -> Result<ClientSession, Failure> {
+        wait_until_serving(&self.handle, self.busy_timeout).await?;
+        let (handle, name) = (self.handle.clone(), self.name.clone());
+        let interrupts = Arc::clone(&self.interrupts);
+        let _permit = self.handle.places.enter(Purpose::Preparing).await;
+        let open = move || ClientSession::new(&handle, &name, move || interrupts.pending());
+        self.handle.workers.run(open).await.map_err(|_| {
+            Failure::new(
+                ErrorCode::INTERNAL,
+                "opening the database failed; see the node's log",
+            )
+        })?
+    }
+}
+
+/// Registers a client in the list of open transactions.
+fn register(handle: &Handle, name: &str, interrupts: &Arc<Interrupts>) -> Arc<Client> {
+    let interrupts = Arc::clone(interrupts);
+    let transactions = &handle.store.counters.transactions;
+    transactions.register(name.to_owned(), move || interrupts.end())
+}
+
+/// Waits until a newly elected leader serves, so that clients need not search for it again. Fails on a node that is not the leader.
+pub(crate) async fn wait_until_serving(handle: &Handle, timeout: Duration) -> Result<(), Failure> {
+    let mut status = handle.status.clone();
+    let decided = status.wait_for(|status| status.serves || !status.leads);
+    match tokio::time::timeout(timeout, decided).await {
+        Ok(Ok(status)) if status.serves => Ok(()),
+        _ => Err(Failure::not_leader()),
+    }
+}
