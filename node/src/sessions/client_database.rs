@@ -23,9 +23,9 @@ mod handover;
 mod metrics;
 mod open;
 mod placeholder;
-mod result_set;
 mod retry;
 mod reuse;
+mod run;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -48,6 +48,7 @@ use super::group_commit::queue::{self, Answer, Asked};
 use super::interrupts::Interrupts;
 use super::messages::Messages;
 use super::params::Params;
+use super::result_set::Head;
 use super::staleness::{self, Setting, Staleness};
 use super::statements::Statements;
 use super::text::{Text, has_statement, has_tail, may_have_tail};
@@ -285,6 +286,13 @@ impl ClientDatabase {
             Ok((session.statements.keep(statement, &sql)?, params, tail))
         })
         .await
+    }
+
+    /// What a statement is, without running it, and where the text goes on after it.
+    pub(crate) async fn describe(&mut self, text: &Text) -> Result<(Head, usize), Failure> {
+        let text = text.clone();
+        self.prepare_by(move |session| session.describe(&text))
+            .await
     }
 
     /// Prepares something, in as many sessions as it takes.

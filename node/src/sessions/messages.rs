@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ferrolite_sql::{Error, Step};
-use ferrolite_wire::RowsEncoder;
+use ferrolite_wire::{RowsEncoder, RowsPreamble, Value};
 use tokio::sync::mpsc;
 
 use super::client_database::BatchSink;
 use super::client_session::ClientSession;
 use super::failure::Failure;
 use super::params::LARGE_BYTES;
+use super::result_set::Done;
 use super::statements::CachedStatement;
 use super::streaming::{Client, RowFormat, Sink};
 
@@ -41,6 +42,8 @@ impl<C: BatchSink> Client<Messages> for C {
 
 impl RowFormat for Messages {
     type Part = Batch;
+    /// dqlite clients send writes with EXEC, so a query always runs in its own session.
+    const GROUP_COMMIT: bool = false;
 
     fn make(
         session: &mut ClientSession,
@@ -65,6 +68,20 @@ impl RowFormat for Messages {
         }
         let last = encoder.finish().map_err(|error| too_big(&error))?;
         Ok(Batch::Whole(last))
+    }
+
+    fn of_setting(value: Option<(&str, Value)>, _: usize) -> Result<Batch, Failure> {
+        let (name, value) = value.unzip();
+        let preamble = RowsPreamble::new(name.as_slice());
+        let mut encoder = RowsEncoder::with_preamble(&preamble);
+        if let Some(value) = &value {
+            encoder.push_values(std::iter::once(value.as_ref()))?;
+        }
+        Ok(Batch::Whole(encoder.finish()?))
+    }
+
+    fn of_write(done: Done) -> Result<Batch, Failure> {
+        Self::of_setting(None, done.end)
     }
 
     fn bytes(batch: &Batch) -> usize {

@@ -7,6 +7,7 @@ use ferrolite_sql::{Columns, Error, Statement, Step, ValueRef};
 use ferrolite_wire::Value;
 
 use super::client_session::{ClientSession, Effect};
+use super::failure::Failure;
 use super::params::LARGE_BYTES;
 use super::statements::CachedStatement;
 use super::streaming::{RowFormat, Sink};
@@ -56,7 +57,7 @@ impl Head {
     }
 
     /// That of a write without rows.
-    pub(super) fn of_write() -> Self {
+    fn of_write() -> Self {
         Self {
             columns: Arc::new(Columns {
                 names: Vec::new(),
@@ -70,7 +71,7 @@ impl Head {
 
 impl Part {
     /// The whole result of a statement that has no rows.
-    pub(super) fn of_effect(head: Head, done: Done) -> Self {
+    fn of_effect(head: Head, done: Done) -> Self {
         Self {
             head: Some(head),
             done: Some(done),
@@ -79,7 +80,7 @@ impl Part {
     }
 
     /// The whole result of a statement that the engine does not know. It may have a column with one value.
-    pub(super) fn of_setting(shown: Option<(&str, Value)>, end: usize) -> Self {
+    fn of_setting(shown: Option<(&str, Value)>, end: usize) -> Self {
         let (name, value) = shown.unzip();
         let head = Head {
             columns: Arc::new(Columns {
@@ -117,6 +118,7 @@ impl Part {
 
 impl RowFormat for ResultSet {
     type Part = Part;
+    const GROUP_COMMIT: bool = true;
 
     fn make(
         session: &mut ClientSession,
@@ -154,6 +156,14 @@ impl RowFormat for ResultSet {
             end: statement.tail(),
         });
         Ok(part)
+    }
+
+    fn of_setting(value: Option<(&str, Value)>, len: usize) -> Result<Part, Failure> {
+        Ok(Part::of_setting(value, len))
+    }
+
+    fn of_write(done: Done) -> Result<Part, Failure> {
+        Ok(Part::of_effect(Head::of_write(), done))
     }
 
     fn bytes(part: &Part) -> usize {

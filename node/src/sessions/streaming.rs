@@ -9,11 +9,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ferrolite_sql::Error;
+use ferrolite_wire::Value;
 use tokio::sync::{mpsc, oneshot};
 
 use super::client_session::ClientSession;
 use super::commit_wait::CommitWait;
 use super::failure::Failure;
+use super::result_set::Done;
 use super::statements::CachedStatement;
 use crate::environment::Workers;
 use crate::scheduling::permits::Working;
@@ -28,6 +30,8 @@ pub(crate) type TakesPieces<'a> = Box<dyn FnMut(Bytes) -> Result<(), Error> + 'a
 pub(crate) trait RowFormat: Sized + 'static {
     /// What is made of some rows.
     type Part: Send + 'static;
+    /// Whether a write that is run for this format may join a [group commit](super::group_commit).
+    const GROUP_COMMIT: bool;
 
     /// Runs a statement to its end, and gives what it makes of the rows to `sink`; the last part is returned.
     fn make(
@@ -35,6 +39,12 @@ pub(crate) trait RowFormat: Sized + 'static {
         cached: &mut CachedStatement,
         sink: &mut impl Sink<Self>,
     ) -> Result<Self::Part, Error>;
+
+    /// The whole result of a statement of `len` bytes that the node has handled without the engine. It may have one named value.
+    fn of_setting(value: Option<(&str, Value)>, len: usize) -> Result<Self::Part, Failure>;
+
+    /// The whole result of a write that returns no rows.
+    fn of_write(done: Done) -> Result<Self::Part, Failure>;
 
     /// How much memory a part takes.
     fn bytes(part: &Self::Part) -> usize;

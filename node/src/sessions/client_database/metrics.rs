@@ -11,13 +11,11 @@ use tokio::time::Instant;
 use super::{ClientDatabase, SessionState};
 use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
-use crate::sessions::result_set::ResultSet;
 use crate::sessions::statements::Cost;
-use crate::sessions::streaming::Client;
 use crate::sessions::text::Text;
 
 /// A statement that has begun.
-struct Begun {
+pub(super) struct Begun {
     at: Instant,
     /// Whether it writes, or ends a transaction that has; not known of one that is new.
     writes: Option<bool>,
@@ -52,21 +50,6 @@ impl ClientDatabase {
         done
     }
 
-    /// Runs a statement, and gives `client` its result.
-    pub(crate) async fn answer(
-        &mut self,
-        text: Text,
-        params: Vec<Value>,
-        client: &mut impl Client<ResultSet>,
-    ) -> Result<(), Failure> {
-        self.admit(&text).await?;
-        let begun = self.begins(&text)?;
-        let answer = self.answer_uncounted(text.clone(), params, client);
-        let done = answer.await;
-        self.ends(&begun, &text, done.as_ref().err());
-        done
-    }
-
     /// Whether a statement writes, if it is known, and whether it is known to be small.
     fn knows(&self, text: &Text) -> (Option<bool>, bool) {
         let statements = match &self.state {
@@ -83,7 +66,7 @@ impl ClientDatabase {
         matches!(&self.state, SessionState::Open(session) if session.sql.has_write_lock())
     }
 
-    fn begins(&mut self, text: &Text) -> Result<Begun, Failure> {
+    pub(super) fn begins(&mut self, text: &Text) -> Result<Begun, Failure> {
         let in_transaction = self.in_transaction();
         if self.interrupts.ends(in_transaction) {
             // With the session goes all that was not committed.
@@ -118,7 +101,7 @@ impl ClientDatabase {
         }
     }
 
-    fn ends(&mut self, begun: &Begun, text: &Text, failure: Option<&Failure>) {
+    pub(super) fn ends(&mut self, begun: &Begun, text: &Text, failure: Option<&Failure>) {
         self.may_commit = false;
         self.return_ticket();
         if begun.is_noted {

@@ -1,0 +1,172 @@
+//! The statement loop: admission, metrics, group commit and retries, for every front end.
+//!
+//! Front ends differ only in how they receive the outcome, which is a [`Delivery`]. The loop is monomorphized for each, so the
+//! abstraction costs no allocation and no dynamic dispatch.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use ferrolite_wire::Value;
+
+use super::ClientDatabase;
+use crate::sessions::client_session::Effect;
+use crate::sessions::failure::Failure;
+use crate::sessions::params::Params;
+use crate::sessions::result_set::Done;
+use crate::sessions::staleness;
+use crate::sessions::streaming::{Client, RowFormat};
+use crate::sessions::text::Text;
+
+/// The way in which a caller receives the outcome of a statement. Each `end` is the offset after the statement in its SQL.
+trait Delivery {
+    type Output;
+    /// Whether a write may join a [group commit](crate::sessions::group_commit).
+    const GROUP_COMMIT: bool;
+
+    /// Completes a statement that the node has handled without the engine. It may have a column name and a value.
+    async fn setting(
+        &mut self,
+        text: &Text,
+        value: Option<(&'static str, Value)>,
+        end: usize,
+    ) -> Result<Self::Output, Failure>;
+
+    /// Completes a write that a group commit has run.
+    async fn group_committed(
+        &mut self,
+        database: &mut ClientDatabase,
+        text: &Text,
+        effect: Effect,
+        end: usize,
+    ) -> Result<Self::Output, Failure>;
+
+    /// Runs the statement in the client's own session.
+    async fn run(
+        &mut self,
+        database: &mut ClientDatabase,
+        text: Text,
+        params: Arc<Params>,
+    ) -> Result<Self::Output, Failure>;
+
+    /// Whether the client has received a part of the result, which rules out a retry.
+    fn has_output(&self) -> bool;
+}
+
+impl ClientDatabase {
+    /// Runs a statement and streams its result to `client` in the format `F`.
+    pub(crate) fn answer<F: RowFormat>(
+        &mut self,
+        text: Text,
+        params: Vec<Value>,
+        client: &mut impl Client<F>,
+    ) -> impl Future<Output = Result<(), Failure>> {
+        let rows = Rows {
+            client,
+            has_output: false,
+            format: PhantomData,
+        };
+        self.execute(text, params, rows)
+    }
+
+    async fn execute<D: Delivery>(
+        &mut self,
+        text: Text,
+        params: Vec<Value>,
+        mut delivery: D,
+    ) -> Result<D::Output, Failure> {
+        self.admit(&text).await?;
+        let begun = self.begins(&text)?;
+        let done = self.run_with_retries(&text, params, &mut delivery).await;
+        self.ends(&begun, &text, done.as_ref().err());
+        done
+    }
+
+    async fn run_with_retries<D: Delivery>(
+        &mut self,
+        text: &Text,
+        params: Vec<Value>,
+        delivery: &mut D,
+    ) -> Result<D::Output, Failure> {
+        if let Some((setting, end)) = self.settle_setting(text)? {
+            let value = staleness::shown(setting, self.staleness);
+            return delivery.setting(text, value, end).await;
+        }
+        if let Some(end) = self.settle_deletion(text).await? {
+            return delivery.setting(text, None, end).await;
+        }
+        let (attempt, mut params) = (self.attempt(), Arc::new(Params::new(params)));
+        loop {
+            self.get_ready(&attempt).await?;
+            if D::GROUP_COMMIT {
+                match self.share(text, params).await? {
+                    Ok((effect, end)) => {
+                        return delivery.group_committed(self, text, effect, end).await;
+                    }
+                    Err(returned) => params = returned,
+                }
+            }
+            match delivery.run(self, text.clone(), Arc::clone(&params)).await {
+                Err(_) if !delivery.has_output() && self.may_repeat(&attempt) => {}
+                done => return done,
+            }
+        }
+    }
+}
+
+/// Delivers the result to a client in the format `F`.
+struct Rows<'a, F, C> {
+    client: &'a mut C,
+    has_output: bool,
+    format: PhantomData<fn() -> F>,
+}
+
+impl<F: RowFormat, C: Client<F>> Client<F> for Rows<'_, F, C> {
+    async fn take(&mut self, part: F::Part) -> Result<(), Failure> {
+        self.has_output = true;
+        self.client.take(part).await
+    }
+}
+
+impl<F: RowFormat, C: Client<F>> Delivery for Rows<'_, F, C> {
+    type Output = ();
+    const GROUP_COMMIT: bool = F::GROUP_COMMIT;
+
+    async fn setting(
+        &mut self,
+        text: &Text,
+        value: Option<(&'static str, Value)>,
+        end: usize,
+    ) -> Result<(), Failure> {
+        let part = F::of_setting(value, end - text.start())?;
+        self.client.take(part).await
+    }
+
+    async fn group_committed(
+        &mut self,
+        database: &mut ClientDatabase,
+        text: &Text,
+        effect: Effect,
+        end: usize,
+    ) -> Result<(), Failure> {
+        let known = database.statements()?.get(text);
+        let part = F::of_write(Done {
+            effect,
+            parameters: known.map_or(0, |known| known.statement.parameter_count()),
+            end: end - text.start(),
+        })?;
+        self.client.take(part).await
+    }
+
+    fn run(
+        &mut self,
+        database: &mut ClientDatabase,
+        text: Text,
+        params: Arc<Params>,
+    ) -> impl Future<Output = Result<(), Failure>> {
+        database.query_once::<F>(text, params, self)
+    }
+
+    fn has_output(&self) -> bool {
+        self.has_output
+    }
+}
