@@ -41,6 +41,7 @@ use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions, wait
 use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
+use crate::sessions::messages::Messages;
 use crate::sessions::staleness::Staleness;
 use crate::sessions::text::{Text, has_tail};
 use crate::users::{Access, Caller};
@@ -337,7 +338,9 @@ impl Connection {
 
     async fn query(&mut self, db: u64, text: Text, params: Vec<Value>) -> Result<(), Failure> {
         let database = find(&mut self.databases, db)?;
-        database.query(text, params, &mut self.out).await
+        database
+            .query::<Messages>(text, params, &mut self.out)
+            .await
     }
 
     async fn query_sql(&mut self, db: u64, sql: String, params: Vec<Value>) -> Result<(), Failure> {

@@ -37,7 +37,6 @@ use ferrolite_users::Level;
 use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Value};
 use tokio::task::coop::consume_budget;
 
-use self::execution::Noting;
 pub(crate) use self::open::{Create, OpenOptions, wait_until_serving};
 pub(super) use self::placeholder::UNUSED_LOG_BYTES;
 pub(super) use self::retry::{Attempt, REOPEN_PAUSE, Source};
@@ -46,10 +45,9 @@ use super::client_session::{ClientSession, Effect};
 use super::failure::Failure;
 use super::group_commit::queue::{self, Answer, Asked};
 use super::interrupts::Interrupts;
-use super::messages::Messages;
 use super::params::Params;
 use super::result_set::Head;
-use super::staleness::{self, Setting, Staleness};
+use super::staleness::{Setting, Staleness};
 use super::statements::Statements;
 use super::text::{Text, has_statement, has_tail, may_have_tail};
 use crate::databases::live::{DeletionWatch, LiveDatabase};
@@ -488,34 +486,5 @@ impl ClientDatabase {
                 .await?;
         }
         Ok(effect)
-    }
-
-    /// Runs a statement for its rows. Batches go to `client` as they come, and the last one last.
-    async fn query_uncounted(
-        &mut self,
-        text: Text,
-        params: Vec<Value>,
-        client: &mut impl BatchSink,
-    ) -> Result<(), Failure> {
-        if let Some((setting, _)) = self.settle_setting(&text)? {
-            return client.send(staleness::rows(setting, self.staleness)?).await;
-        }
-        if self.settle_deletion(&text).await?.is_some() {
-            return client.send(staleness::no_rows()?).await;
-        }
-        let (attempt, params) = (self.attempt(), Arc::new(Params::new(params)));
-        let mut client = Noting {
-            client,
-            has_rows: false,
-        };
-        loop {
-            self.get_ready(&attempt).await?;
-            let params = Arc::clone(&params);
-            let ran = self.query_once::<Messages>(text.clone(), params, &mut client);
-            match ran.await {
-                Err(_) if !client.has_rows && self.may_repeat(&attempt) => {}
-                done => return done,
-            }
-        }
     }
 }

@@ -7,6 +7,7 @@ use ferrolite_wire::{Header, Response, Value, decode_response};
 
 use super::client_database::{BatchSink, ClientDatabase};
 use super::failure::Failure;
+use super::messages::Messages;
 use super::text::Text;
 
 #[derive(Default)]
@@ -30,7 +31,9 @@ pub(crate) async fn query(
         at: 0,
     };
     let mut gathered = Gathered::default();
-    database.query(text, params, &mut gathered).await?;
+    database
+        .query::<Messages>(text, params, &mut gathered)
+        .await?;
     let (mut messages, mut rows) = (gathered.0.freeze(), Vec::new());
     while let Some(word) = messages.first_chunk() {
         let header = Header::decode(*word);

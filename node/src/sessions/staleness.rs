@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use ferrolite_wire::{ErrorCode, RowsEncoder, RowsPreamble, Value};
+use ferrolite_wire::{ErrorCode, Value};
 
 use super::failure::Failure;
 
@@ -125,25 +125,6 @@ pub(super) fn shown(
         }
     };
     Some((PRAGMA, value))
-}
-
-/// The same as rows.
-pub(super) fn rows(
-    setting: Setting,
-    staleness: Option<Staleness>,
-) -> Result<bytes::Bytes, Failure> {
-    let Some((name, value)) = shown(setting, staleness) else {
-        return no_rows();
-    };
-    let preamble = RowsPreamble::new(&[name.to_owned()]);
-    let mut encoder = RowsEncoder::with_preamble(&preamble);
-    encoder.push_values(std::iter::once(value.as_ref()))?;
-    Ok(encoder.finish()?)
-}
-
-/// The answer of a statement that has none.
-pub(super) fn no_rows() -> Result<bytes::Bytes, Failure> {
-    Ok(RowsEncoder::with_preamble(&RowsPreamble::new::<String>(&[])).finish()?)
 }
 
 fn misuse(message: &str) -> Failure {

@@ -16,6 +16,7 @@ use crate::sessions::client_database::{BatchSink, ClientDatabase, OpenOptions};
 use crate::sessions::client_session::ClientSession;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
+use crate::sessions::messages::Messages;
 use crate::sessions::text::Text;
 
 /// Pause between two checks whether a node serves yet.
@@ -134,7 +135,9 @@ impl Session {
         };
         self.database.expect_alone(&text).await?;
         let mut gathered = Gathered::default();
-        self.database.query(text, params, &mut gathered).await?;
+        self.database
+            .query::<Messages>(text, params, &mut gathered)
+            .await?;
         Ok(rows(gathered.0.freeze())?)
     }
 

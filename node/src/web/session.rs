@@ -227,7 +227,9 @@ impl Session for WebSession {
             if !is_alone {
                 database.expect_alone(&text).await?;
             }
-            database.answer(text, parameters, &mut reader).await
+            database
+                .query::<ResultSet>(text, parameters, &mut reader)
+                .await
         };
         let ran = ran.await;
         self.is_busy = false;

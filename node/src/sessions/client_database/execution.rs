@@ -156,16 +156,3 @@ impl ClientDatabase {
         Ok(ended.result?)
     }
 }
-
-/// Notes whether a client has got any rows, and so cannot be given them again.
-pub(super) struct Noting<'a, S> {
-    pub(super) client: &'a mut S,
-    pub(super) has_rows: bool,
-}
-
-impl<F: RowFormat, C: Client<F>> Client<F> for Noting<'_, C> {
-    async fn take(&mut self, part: F::Part) -> Result<(), Failure> {
-        self.has_rows = true;
-        self.client.take(part).await
-    }
-}

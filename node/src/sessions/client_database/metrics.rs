@@ -36,20 +36,6 @@ impl ClientDatabase {
         done
     }
 
-    /// Runs a statement for its rows. Batches go to `client` as they come, and the last one last.
-    pub(crate) async fn query(
-        &mut self,
-        text: Text,
-        params: Vec<Value>,
-        client: &mut impl super::BatchSink,
-    ) -> Result<(), Failure> {
-        self.admit(&text).await?;
-        let begun = self.begins(&text)?;
-        let done = self.query_uncounted(text.clone(), params, client).await;
-        self.ends(&begun, &text, done.as_ref().err());
-        done
-    }
-
     /// Whether a statement writes, if it is known, and whether it is known to be small.
     fn knows(&self, text: &Text) -> (Option<bool>, bool) {
         let statements = match &self.state {

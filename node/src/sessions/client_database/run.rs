@@ -54,7 +54,7 @@ trait Delivery {
 
 impl ClientDatabase {
     /// Runs a statement and streams its result to `client` in the format `F`.
-    pub(crate) fn answer<F: RowFormat>(
+    pub(crate) fn query<F: RowFormat>(
         &mut self,
         text: Text,
         params: Vec<Value>,
