@@ -335,32 +335,6 @@ impl ClientDatabase {
             .await
     }
 
-    /// Runs a statement for its effect, and returns what it did and where the text goes on.
-    async fn exec_uncounted(
-        &mut self,
-        text: Text,
-        params: Vec<Value>,
-    ) -> Result<(Effect, usize), Failure> {
-        if let Some((_, end)) = self.settle_setting(&text)? {
-            return Ok((Effect::default(), end));
-        }
-        if let Some(end) = self.settle_deletion(&text).await? {
-            return Ok((Effect::default(), end));
-        }
-        let (attempt, mut params) = (self.attempt(), Arc::new(Params::new(params)));
-        loop {
-            self.get_ready(&attempt).await?;
-            match self.share(&text, params).await? {
-                Ok(done) => return Ok(done),
-                Err(given_back) => params = given_back,
-            }
-            match self.exec_once(text.clone(), Arc::clone(&params)).await {
-                Err(_) if self.may_repeat(&attempt) => {}
-                done => return done,
-            }
-        }
-    }
-
     /// Has a write run in a transaction that it may share. Gives the parameters back if its own session has to run it.
     async fn share(
         &mut self,

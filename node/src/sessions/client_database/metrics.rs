@@ -5,11 +5,10 @@
 use std::sync::atomic::Ordering;
 
 use ferrolite_users::Level;
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
 use super::{ClientDatabase, SessionState};
-use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
 use crate::sessions::statements::Cost;
 use crate::sessions::text::Text;
@@ -23,19 +22,6 @@ pub(super) struct Begun {
 }
 
 impl ClientDatabase {
-    /// Runs a statement for its effect, and returns what it did and where the text goes on.
-    pub(crate) async fn exec(
-        &mut self,
-        text: Text,
-        params: Vec<Value>,
-    ) -> Result<(Effect, usize), Failure> {
-        self.admit(&text).await?;
-        let begun = self.begins(&text)?;
-        let done = self.exec_uncounted(text.clone(), params).await;
-        self.ends(&begun, &text, done.as_ref().err());
-        done
-    }
-
     /// Whether a statement writes, if it is known, and whether it is known to be small.
     fn knows(&self, text: &Text) -> (Option<bool>, bool) {
         let statements = match &self.state {

@@ -53,6 +53,15 @@ trait Delivery {
 }
 
 impl ClientDatabase {
+    /// Runs a statement and discards its rows. Returns its effect and the offset after it.
+    pub(crate) fn exec(
+        &mut self,
+        text: Text,
+        params: Vec<Value>,
+    ) -> impl Future<Output = Result<(Effect, usize), Failure>> {
+        self.execute(text, params, EffectOnly)
+    }
+
     /// Runs a statement and streams its result to `client` in the format `F`.
     pub(crate) fn query<F: RowFormat>(
         &mut self,
@@ -110,6 +119,46 @@ impl ClientDatabase {
                 done => return done,
             }
         }
+    }
+}
+
+/// Delivers only the row count and the last rowid. Rows are never buffered or streamed.
+struct EffectOnly;
+
+impl Delivery for EffectOnly {
+    type Output = (Effect, usize);
+    const GROUP_COMMIT: bool = true;
+
+    async fn setting(
+        &mut self,
+        _: &Text,
+        _: Option<(&'static str, Value)>,
+        end: usize,
+    ) -> Result<Self::Output, Failure> {
+        Ok((Effect::default(), end))
+    }
+
+    async fn group_committed(
+        &mut self,
+        _: &mut ClientDatabase,
+        _: &Text,
+        effect: Effect,
+        end: usize,
+    ) -> Result<Self::Output, Failure> {
+        Ok((effect, end))
+    }
+
+    fn run(
+        &mut self,
+        database: &mut ClientDatabase,
+        text: Text,
+        params: Arc<Params>,
+    ) -> impl Future<Output = Result<Self::Output, Failure>> {
+        database.exec_once(text, params)
+    }
+
+    fn has_output(&self) -> bool {
+        false
     }
 }
 
