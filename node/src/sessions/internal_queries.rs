@@ -1,26 +1,44 @@
-//! Queries of the node's own: of what the cluster keeps in databases for itself.
+//! Queries that the node runs itself, on the cluster's own databases.
 
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes, BytesMut};
-use ferrolite_wire::{Header, Response, Value, decode_response};
+use ferrolite_wire::Value;
 
-use super::client_database::{BatchSink, ClientDatabase};
+use super::client_database::ClientDatabase;
 use super::failure::Failure;
-use super::messages::Messages;
+use super::result_set::{Part, ResultSet};
+use super::streaming::Client;
 use super::text::Text;
 
 #[derive(Default)]
-struct Gathered(BytesMut);
+struct Collected {
+    columns: usize,
+    rows: Vec<Vec<Value>>,
+}
 
-impl BatchSink for Gathered {
-    async fn send(&mut self, batch: Bytes) -> Result<(), Failure> {
-        self.0.extend_from_slice(&batch);
+impl Client<ResultSet> for Collected {
+    async fn take(&mut self, part: Part) -> Result<(), Failure> {
+        if let Some(head) = &part.head {
+            self.columns = head.columns.names.len();
+        }
+        let mut values = part.values.into_iter().map(as_clients_see_it).peekable();
+        while values.peek().is_some() {
+            self.rows
+                .push(values.by_ref().take(self.columns.max(1)).collect());
+        }
         Ok(())
     }
 }
 
-/// Runs a query for its rows, of which there are not many.
+/// dqlite clients receive a string that contains NUL as a blob. The node does the same, so that such a value is never a valid name.
+fn as_clients_see_it(value: Value) -> Value {
+    match value {
+        Value::Text(text) if text.contains('\0') => Value::Blob(text.into()),
+        value => value,
+    }
+}
+
+/// Runs a query with a small result and returns its rows.
 pub(crate) async fn query(
     database: &mut ClientDatabase,
     sql: &str,
@@ -30,19 +48,9 @@ pub(crate) async fn query(
         sql: Arc::from(sql),
         at: 0,
     };
-    let mut gathered = Gathered::default();
+    let mut collected = Collected::default();
     database
-        .query::<Messages>(text, params, &mut gathered)
+        .query::<ResultSet>(text, params, &mut collected)
         .await?;
-    let (mut messages, mut rows) = (gathered.0.freeze(), Vec::new());
-    while let Some(word) = messages.first_chunk() {
-        let header = Header::decode(*word);
-        messages.advance(Header::LEN_BYTES);
-        let len = usize::try_from(header.words).unwrap_or(usize::MAX);
-        let body = messages.split_to(len.saturating_mul(8).min(messages.len()));
-        if let Response::Rows(batch) = decode_response(header, body)? {
-            rows.extend(batch.rows);
-        }
-    }
-    Ok(rows)
+    Ok(collected.rows)
 }
