@@ -8,7 +8,7 @@ use ferrolite_wire::{ErrorCode, Response};
 
 use super::heartbeats::Heartbeats;
 use super::inbox::KEPT_BYTES;
-use crate::sessions::client_database::BatchSink;
+use super::rows::BatchSink;
 use crate::sessions::failure::Failure;
 
 /// Answers are written out as soon as this much has gathered.

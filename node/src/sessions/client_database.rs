@@ -31,7 +31,6 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use ferrolite_sql::Settings;
 use ferrolite_users::Level;
 use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Value};
@@ -102,11 +101,6 @@ pub(crate) struct Parked {
     pub(super) settings: Settings,
     /// Present after an [`eviction`].
     deletion: Option<DeletionWatch>,
-}
-
-/// Where batches of rows go.
-pub(crate) trait BatchSink {
-    async fn send(&mut self, batch: Bytes) -> Result<(), Failure>;
 }
 
 impl ClientDatabase {

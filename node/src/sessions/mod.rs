@@ -16,7 +16,6 @@ pub(crate) mod group_commit;
 pub(crate) mod import;
 pub(crate) mod internal_queries;
 pub(crate) mod interrupts;
-pub(crate) mod messages;
 pub(crate) mod params;
 pub(crate) mod result_set;
 pub(crate) mod snapshots;

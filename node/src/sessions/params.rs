@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use super::values::value_ref;
 
 /// Parameters with more bytes of texts and blobs are large.
-pub(super) const LARGE_BYTES: usize = 1 << 20;
+pub(crate) const LARGE_BYTES: usize = 1 << 20;
 
 /// See the [module](self).
 #[derive(Debug)]

@@ -33,13 +33,13 @@ pub(crate) enum Cost {
 /// A statement, and what is known about it.
 #[derive(Debug)]
 pub(crate) struct CachedStatement {
-    pub(super) statement: Statement,
+    pub(crate) statement: Statement,
     /// Its text, and nothing after it.
     pub(crate) sql: Arc<str>,
     pub(super) shape: Option<Shape>,
     pub(super) cost: Cost,
     /// Its last run had rows of many bytes.
-    pub(super) had_large_rows: bool,
+    pub(crate) had_large_rows: bool,
 }
 
 impl CachedStatement {
@@ -62,7 +62,7 @@ impl CachedStatement {
     }
 
     /// The columns of its result, as they are since its last run began.
-    pub(super) fn shape(&mut self) -> &Shape {
+    pub(crate) fn shape(&mut self) -> &Shape {
         let columns = self.statement.columns();
         let known = self.shape.take().filter(|shape| shape.is_of(&columns));
         self.shape

@@ -9,8 +9,8 @@ use ferrolite_wire::{RowsPreamble, Value};
 #[derive(Debug, Clone)]
 pub(crate) struct Shape {
     columns: Arc<Columns>,
-    pub(super) preamble: RowsPreamble,
-    pub(super) kinds: Arc<[Declared]>,
+    pub(crate) preamble: RowsPreamble,
+    pub(crate) kinds: Arc<[Declared]>,
 }
 
 impl Shape {
@@ -50,7 +50,7 @@ impl Declared {
     }
 
     /// A value of such a column, as the client gets it.
-    pub(super) fn wire(self, value: ValueRef<'_>) -> ferrolite_wire::ValueRef<'_> {
+    pub(crate) fn wire(self, value: ValueRef<'_>) -> ferrolite_wire::ValueRef<'_> {
         use ferrolite_wire::ValueRef as Wire;
         match (self, value) {
             (Self::Time, ValueRef::Integer(seconds)) => Wire::UnixTime(seconds),

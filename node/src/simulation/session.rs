@@ -11,12 +11,12 @@ use ferrolite_users::Level;
 use ferrolite_wire::{Header, Response, Value, decode_response};
 use tokio::time::Instant;
 
+use crate::gateway::rows::{BatchSink, Messages};
 use crate::replica::handle::Handle;
-use crate::sessions::client_database::{BatchSink, ClientDatabase, OpenOptions};
+use crate::sessions::client_database::{ClientDatabase, OpenOptions};
 use crate::sessions::client_session::ClientSession;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
-use crate::sessions::messages::Messages;
 use crate::sessions::text::Text;
 
 /// Pause between two checks whether a node serves yet.

@@ -7,13 +7,12 @@ use ferrolite_sql::{Error, Step};
 use ferrolite_wire::{RowsEncoder, RowsPreamble, Value};
 use tokio::sync::mpsc;
 
-use super::client_database::BatchSink;
-use super::client_session::ClientSession;
-use super::failure::Failure;
-use super::params::LARGE_BYTES;
-use super::result_set::Done;
-use super::statements::CachedStatement;
-use super::streaming::{Client, RowFormat, Sink};
+use crate::sessions::client_session::ClientSession;
+use crate::sessions::failure::Failure;
+use crate::sessions::params::LARGE_BYTES;
+use crate::sessions::result_set::Done;
+use crate::sessions::statements::CachedStatement;
+use crate::sessions::streaming::{Client, RowFormat, Sink};
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -24,6 +23,11 @@ pub(crate) enum Messages {}
 pub(crate) enum Batch {
     Whole(Bytes),
     Pieces(mpsc::Receiver<Bytes>),
+}
+
+/// Where batches of rows go.
+pub(crate) trait BatchSink {
+    async fn send(&mut self, batch: Bytes) -> Result<(), Failure>;
 }
 
 impl<C: BatchSink> Client<Messages> for C {
