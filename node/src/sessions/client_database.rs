@@ -26,6 +26,7 @@ mod placeholder;
 mod retry;
 mod reuse;
 mod run;
+mod script;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -33,8 +34,7 @@ use std::time::Duration;
 
 use ferrolite_sql::Settings;
 use ferrolite_users::Level;
-use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Value};
-use tokio::task::coop::consume_budget;
+use ferrolite_wire::ErrorCode;
 
 pub(crate) use self::open::{Create, OpenOptions, wait_until_serving};
 pub(super) use self::placeholder::UNUSED_LOG_BYTES;
@@ -48,7 +48,7 @@ use super::params::Params;
 use super::result_set::Head;
 use super::staleness::{Setting, Staleness};
 use super::statements::Statements;
-use super::text::{Text, has_statement, has_tail, may_have_tail};
+use super::text::{Text, has_tail};
 use crate::databases::live::{DeletionWatch, LiveDatabase};
 use crate::metrics::Client;
 use crate::replica::drain::Ticket;
@@ -381,78 +381,5 @@ impl ClientDatabase {
             Setting::Ask => {}
         }
         Ok(Some((setting, end)))
-    }
-
-    /// How many parameters the statement has that a text begins with.
-    async fn parameter_count(&mut self, text: &str) -> Result<usize, Failure> {
-        if Setting::read(text)?.is_some() {
-            return Ok(0);
-        }
-        let sql: Arc<str> = Arc::from(text);
-        self.prepare_by(move |session| {
-            let statement = session.sql.prepare(&sql)?;
-            Ok(statement.map_or(0, |statement| statement.parameter_count()))
-        })
-        .await
-    }
-
-    /// Runs every statement of a text. Each takes as many of the parameters as it has, and leaves the others to the next.
-    pub(crate) async fn exec_text(
-        &mut self,
-        sql: &str,
-        params: Vec<Value>,
-    ) -> Result<Effect, Failure> {
-        let rest = sql.split_once(';').map(|(_, rest)| rest);
-        let is_script =
-            rest.is_some_and(|rest| rest.contains(|c: char| c != ';' && !c.is_whitespace()));
-        if is_script {
-            self.admit_writes().await?;
-        }
-        let (kept, mut done) = (self.keep_ticket(true), 0);
-        let result = self.exec_each(sql, params, &mut done).await;
-        self.keep_ticket(kept);
-        result.map_err(|mut failure| {
-            // Otherwise its client has to assume that a part of the script took effect.
-            if is_script
-                && done == 0
-                && failure.code == ErrorCode::IOERR_NOT_LEADER
-                && self.staleness.is_none()
-            {
-                NO_STATEMENT_RUN.clone_into(&mut failure.message);
-            }
-            failure
-        })
-    }
-
-    /// Runs the statements of a text in order. `done` is the offset up to which they have succeeded.
-    async fn exec_each(
-        &mut self,
-        sql: &str,
-        mut params: Vec<Value>,
-        done: &mut usize,
-    ) -> Result<Effect, Failure> {
-        let sql: Arc<str> = Arc::from(sql);
-        let mut effect = Effect::default();
-        while has_statement(sql.get(*done..).unwrap_or_default()) {
-            let at = *done;
-            let text = Text::Sql {
-                sql: Arc::clone(&sql),
-                at,
-            };
-            if at > 0 {
-                // Small statements never wait, so a long script would otherwise not notice a revocation.
-                consume_budget().await;
-            }
-            let rest = sql.get(at..).unwrap_or_default();
-            let mut later = Vec::new();
-            if !params.is_empty() && may_have_tail(rest) {
-                let count = self.parameter_count(rest).await?;
-                later = params.split_off(count.min(params.len()));
-            }
-            (effect, *done) = self
-                .exec(text, std::mem::replace(&mut params, later))
-                .await?;
-        }
-        Ok(effect)
     }
 }
