@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ferrolite_sql::Statement;
+use ferrolite_sql_text::lexer::Scanner;
 
 /// Which statement to run.
 #[derive(Debug, Clone)]
@@ -31,28 +32,22 @@ impl Text {
     }
 }
 
-/// A text from its first statement on: without the blanks, comments and semicolons before that.
-fn skip_blank(mut sql: &str) -> &str {
-    loop {
-        sql = sql.trim_start_matches(|c: char| c.is_whitespace() || c == ';' || c == '\u{feff}');
-        if let Some(comment) = sql.strip_prefix("--") {
-            sql = comment.split_once('\n').map_or("", |(_, rest)| rest);
-        } else if let Some(comment) = sql.strip_prefix("/*") {
-            sql = comment.split_once("*/").map_or("", |(_, rest)| rest);
-        } else {
-            return sql;
-        }
-    }
+/// The first token of the first statement. Unlike in the lexer, all Unicode whitespace is skipped.
+fn first_token(sql: &str) -> Option<&str> {
+    let is_blank = |c: char| c.is_whitespace() || c == ';' || c == '\u{feff}';
+    Scanner::new(sql)
+        .map(|token| token.text.trim_start_matches(is_blank))
+        .find(|token| !token.is_empty())
 }
 
 /// Whether a text holds anything but blanks, comments and semicolons.
 pub(super) fn has_statement(sql: &str) -> bool {
-    !skip_blank(sql).is_empty()
+    first_token(sql).is_some()
 }
 
 /// Whether a text begins with an EXPLAIN.
 pub(crate) fn explains(sql: &str) -> bool {
-    let (sql, word) = (skip_blank(sql), "explain");
+    let (sql, word) = (first_token(sql).unwrap_or_default(), "explain");
     let is_it = |first: &str| first.eq_ignore_ascii_case(word);
     // None of the statements that exist begins with a longer word.
     sql.get(..word.len()).is_some_and(is_it)
@@ -77,11 +72,18 @@ mod tests {
     /// What counts as "nothing more" after a statement, as for SQLite's own tail.
     #[test]
     fn statements_in_a_text() {
-        for sql in ["", "  ;\n; ", "-- x", "/* x */ ; -- y\n", "/* open"] {
+        for sql in [
+            "",
+            "  ;\n; ",
+            "-- x",
+            "/* x */ ; -- y\n",
+            "/* open",
+            "\u{a0}\u{feff}\x0b-- x",
+        ] {
             assert!(!has_statement(sql), "{sql}");
             assert!(!may_have_tail(sql), "{sql}");
         }
-        for sql in ["SELECT 1", " ; /* x */ -- y\n x"] {
+        for sql in ["SELECT 1", " ; /* x */ -- y\n x", "'open", "\u{a0}x"] {
             assert!(has_statement(sql), "{sql}");
         }
         assert!(may_have_tail("SELECT 1; SELECT 2") && !may_have_tail("SELECT 1; -- x"));

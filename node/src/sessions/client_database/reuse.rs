@@ -7,6 +7,8 @@
 //! the second the session is replaced. That is not possible inside a transaction, so a session that [has
 //! counters](ClientDatabase::has_counters) must only be reused for the same user.
 
+use ferrolite_sql_text::lexer::{TokenKind, tokens};
+
 use super::{ClientDatabase, SessionState};
 use crate::sessions::change_counters::SessionCounters;
 
@@ -67,18 +69,14 @@ impl ClientDatabase {
 }
 
 /// Whether the first statement of a text begins with one of these keywords.
-pub(super) fn begins_with(mut sql: &str, keywords: &[&str]) -> bool {
-    loop {
-        sql = sql.trim_start_matches(|c: char| c.is_ascii_whitespace() || c == ';');
-        let end = match sql.as_bytes() {
-            [b'-', b'-', ..] => "\n",
-            [b'/', b'*', ..] => "*/",
-            _ => break,
-        };
-        let comment = sql.get(2..).and_then(|comment| comment.split_once(end));
-        sql = comment.map_or("", |(_, rest)| rest);
-    }
-    let first = sql.split(|c: char| !c.is_ascii_alphabetic()).next();
+pub(super) fn begins_with(sql: &str, keywords: &[&str]) -> bool {
+    let first = tokens(sql).find(|token| token.kind != TokenKind::Semicolon);
+    let first = first.and_then(|token| {
+        token
+            .text(sql)
+            .split(|c: char| !c.is_ascii_alphabetic())
+            .next()
+    });
     first.is_some_and(|first| keywords.iter().any(|it| it.eq_ignore_ascii_case(first)))
 }
 
