@@ -1,6 +1,6 @@
 //! Users: what strangers show as a token, and the texts that administrators bring.
 
-use ferrolite_users::{Directory, Key, Person, password, rqlite};
+use ferrolite_users::{Directory, Key, Principal, password, rqlite};
 
 use crate::Target;
 
@@ -25,7 +25,7 @@ pub fn users_text(data: &[u8]) {
     let mut directory = Directory::default();
     directory.add_key(Key::read(ISSUER).expect("it is a key"));
     if let Ok(person) = directory.bearer(&text, NOW) {
-        assert!(matches!(person, Person::Bearer(_)), "{text}");
+        assert!(matches!(person, Principal::Bearer(_)), "{text}");
         let signature = text.rsplit('.').next().expect("a token has parts");
         assert!(SIGNATURES.contains(&signature), "{text}");
     }
@@ -34,7 +34,7 @@ pub fn users_text(data: &[u8]) {
     }
     if let Ok(users) = rqlite::read(&text) {
         for (at, user) in users.iter().enumerate() {
-            let has_same_name = |other: &rqlite::Taken| other.name == user.name;
+            let has_same_name = |other: &rqlite::ImportedUser| other.name == user.name;
             assert!(!users[..at].iter().any(has_same_name), "{text}");
         }
     }

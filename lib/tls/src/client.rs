@@ -8,31 +8,31 @@ use rustls::Error::NoCertificatesPresented;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, version};
 
-use crate::files::{configure_client, read, trusted_in};
-use crate::revoked::Revoked;
+use crate::files::{configure_client, parse_trust_store, read};
+use crate::revocation::RevocationList;
 use crate::{Credentials, Error, Files, provider};
 
 /// How often the files are looked at, when there are new connections.
-const LOOK: Duration = Duration::from_secs(60);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What a client needs to connect. The files are read again when they change.
 #[derive(Debug)]
 pub struct ClientCredentials {
     source: Source,
-    looked: Mutex<Instant>,
+    last_reload: Mutex<Instant>,
 }
 
 #[derive(Debug)]
 enum Source {
-    Own(Credentials),
+    WithCertificate(Credentials),
     /// It has no certificate, and says by other means who it is.
-    Nobody {
+    WithoutCertificate {
         trusted: PathBuf,
         /// What the file has said, and what came of it.
         current: Mutex<(Vec<u8>, Arc<ClientConfig>)>,
     },
     /// It was told once whom to believe.
-    Stranger(Arc<ClientConfig>),
+    FixedAuthorities(Arc<ClientConfig>),
 }
 
 impl ClientCredentials {
@@ -50,7 +50,7 @@ impl ClientCredentials {
     /// As [`Credentials::read_with_revocations`].
     pub fn read_with_revocations(files: Files, revoked: Option<PathBuf>) -> Result<Self, Error> {
         let credentials = Credentials::read_with_revocations(files, revoked)?;
-        Ok(Self::new(Source::Own(credentials)))
+        Ok(Self::new(Source::WithCertificate(credentials)))
     }
 
     /// For a client that only knows whom to believe.
@@ -61,7 +61,7 @@ impl ClientCredentials {
         let text = read(&trusted)?;
         let config = anonymous(&trusted, &text)?;
         let current = Mutex::new((text, config));
-        Ok(Self::new(Source::Nobody { trusted, current }))
+        Ok(Self::new(Source::WithoutCertificate { trusted, current }))
     }
 
     /// For a client that calls servers of others, and believes who these authorities have signed: those of the system, say.
@@ -81,13 +81,13 @@ impl ClientCredentials {
             .with_protocol_versions(&[&version::TLS13])?
             .with_root_certificates(store)
             .with_no_client_auth();
-        Ok(Self::new(Source::Stranger(Arc::new(config))))
+        Ok(Self::new(Source::FixedAuthorities(Arc::new(config))))
     }
 
     fn new(source: Source) -> Self {
         Self {
             source,
-            looked: Mutex::new(Instant::now()),
+            last_reload: Mutex::new(Instant::now()),
         }
     }
 
@@ -96,20 +96,20 @@ impl ClientCredentials {
     /// # Errors
     /// If the address has no host that a certificate could name.
     pub fn connection_to(&self, address: &str) -> Result<ClientConnection, Error> {
-        let mut looked = lock(&self.looked);
-        if looked.elapsed() >= LOOK {
-            *looked = Instant::now();
+        let mut last_reload = lock(&self.last_reload);
+        if last_reload.elapsed() >= RELOAD_INTERVAL {
+            *last_reload = Instant::now();
             // New files that are no good, or half there, leave the old ones in use.
             drop(self.refresh());
         }
-        drop(looked);
+        drop(last_reload);
         match &self.source {
-            Source::Own(credentials) => credentials.connection_to(address),
-            Source::Nobody { current, .. } => {
+            Source::WithCertificate(credentials) => credentials.connection_to(address),
+            Source::WithoutCertificate { current, .. } => {
                 let config = Arc::clone(&lock(current).1);
                 Ok(ClientConnection::new(config, server_name(address)?)?)
             }
-            Source::Stranger(config) => {
+            Source::FixedAuthorities(config) => {
                 let config = Arc::clone(config);
                 Ok(ClientConnection::new(config, server_name(address)?)?)
             }
@@ -122,9 +122,9 @@ impl ClientCredentials {
     /// As [`Credentials::refresh`].
     pub fn refresh(&self) -> Result<bool, Error> {
         match &self.source {
-            Source::Own(credentials) => credentials.refresh(),
-            Source::Stranger(_) => Ok(false),
-            Source::Nobody { trusted, current } => {
+            Source::WithCertificate(credentials) => credentials.refresh(),
+            Source::FixedAuthorities(_) => Ok(false),
+            Source::WithoutCertificate { trusted, current } => {
                 let text = read(trusted)?;
                 let has_changed = lock(current).0 != text;
                 if has_changed {
@@ -138,7 +138,10 @@ impl ClientCredentials {
 }
 
 fn anonymous(trusted: &Path, text: &[u8]) -> Result<Arc<ClientConfig>, Error> {
-    configure_client(None, trusted_in(trusted, text, Revoked::default())?)
+    configure_client(
+        None,
+        parse_trust_store(trusted, text, RevocationList::default())?,
+    )
 }
 
 /// Nothing that is locked here is left half changed by a panic.

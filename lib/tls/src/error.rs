@@ -55,7 +55,7 @@ pub enum Error {
 /// What is wrong between the two sides of a connection, if its error is one of TLS: in words that follow the other side's name.
 #[must_use]
 pub fn explain(error: &io::Error) -> Option<String> {
-    let words = match of_tls(error)? {
+    let words = match tls_error(error)? {
         rustls::Error::InvalidCertificate(error) => match error {
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
                 "its certificate has expired"
@@ -89,7 +89,7 @@ pub fn explain(error: &io::Error) -> Option<String> {
 /// Whether the other side of a handshake that has failed speaks TLS at all, as far as can be told.
 #[must_use]
 pub fn speaks_tls(error: &io::Error) -> bool {
-    match of_tls(error) {
+    match tls_error(error) {
         Some(rustls::Error::InvalidMessage(_)) => false,
         Some(rustls::Error::AlertReceived(alert)) => *alert != Alert::HandshakeFailure,
         Some(_) => true,
@@ -104,6 +104,6 @@ pub fn speaks_tls(error: &io::Error) -> bool {
     }
 }
 
-fn of_tls(error: &io::Error) -> Option<&rustls::Error> {
+fn tls_error(error: &io::Error) -> Option<&rustls::Error> {
     error.get_ref()?.downcast_ref()
 }

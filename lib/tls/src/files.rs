@@ -15,8 +15,8 @@ use rustls::{ClientConfig, ClientConnection, InconsistentKeys, ServerConfig, ver
 use sha2::{Digest, Sha256};
 
 use crate::provider::has_aes;
-use crate::revoked::Revoked;
-use crate::trust::{Clients, Servers, Trusted};
+use crate::revocation::RevocationList;
+use crate::trust::{ClientVerifier, ServerVerifier, TrustStore};
 use crate::{Details, Error, provider, server_name};
 
 /// Where a node or a client has its certificates, all as PEM.
@@ -38,17 +38,17 @@ pub struct Files {
 pub struct Credentials {
     files: Files,
     revoked: Option<PathBuf>,
-    current: RwLock<Arc<Current>>,
+    current: RwLock<Arc<Snapshot>>,
 }
 
 #[derive(Debug)]
-struct Current {
+struct Snapshot {
     /// Of all that was read.
     hash: [u8; 32],
     details: Details,
     own: Vec<CertificateDer<'static>>,
-    clients: Arc<Clients>,
-    servers: Arc<Servers>,
+    clients: Arc<ClientVerifier>,
+    servers: Arc<ServerVerifier>,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
 }
@@ -68,8 +68,8 @@ impl Credentials {
     /// # Errors
     /// As [`read`](Self::read), or if that file is unreadable or holds something else.
     pub fn read_with_revocations(files: Files, revoked: Option<PathBuf>) -> Result<Self, Error> {
-        let texts = Texts::read(&files, revoked.as_deref())?;
-        let current = texts.load(&files, SystemTime::now())?;
+        let contents = FileContents::read(&files, revoked.as_deref())?;
+        let current = contents.load(&files, SystemTime::now())?;
         Ok(Self {
             files,
             revoked,
@@ -99,22 +99,22 @@ impl Credentials {
 
     /// Whether a client that has shown these certificates, its own first, would be let in now.
     #[must_use]
-    pub fn trusts_client(&self, shown: &[CertificateDer<'_>]) -> bool {
+    pub fn trusts_client(&self, chain: &[CertificateDer<'_>]) -> bool {
         let (clients, now) = (Arc::clone(&self.current().clients), UnixTime::now());
-        shown
-            .split_first()
-            .is_some_and(|(own, between)| clients.verify_client_cert(own, between, now).is_ok())
+        chain.split_first().is_some_and(|(own, intermediates)| {
+            clients.verify_client_cert(own, intermediates, now).is_ok()
+        })
     }
 
     /// Whether the node at `HOST:PORT` that has shown these certificates, its own first, would be believed now.
     #[must_use]
-    pub fn trusts_server(&self, shown: &[CertificateDer<'_>], address: &str) -> bool {
+    pub fn trusts_server(&self, chain: &[CertificateDer<'_>], address: &str) -> bool {
         let (servers, now) = (Arc::clone(&self.current().servers), UnixTime::now());
         let Ok(name) = server_name(address) else {
             return false;
         };
-        shown.split_first().is_some_and(|(own, between)| {
-            let verified = servers.verify_server_cert(own, between, &name, &[], now);
+        chain.split_first().is_some_and(|(own, intermediates)| {
+            let verified = servers.verify_server_cert(own, intermediates, &name, &[], now);
             verified.is_ok()
         })
     }
@@ -142,9 +142,9 @@ impl Credentials {
     pub fn check_address(&self, address: &str) -> Result<(), Error> {
         let current = self.current();
         let name = server_name(address)?;
-        let (own, between) = current.own.split_first().ok_or(NoCertificatesPresented)?;
+        let (own, intermediates) = current.own.split_first().ok_or(NoCertificatesPresented)?;
         let (servers, now) = (&current.servers, UnixTime::now());
-        servers.verify_server_cert(own, between, &name, &[], now)?;
+        servers.verify_server_cert(own, intermediates, &name, &[], now)?;
         Ok(())
     }
 
@@ -153,29 +153,29 @@ impl Credentials {
     /// # Errors
     /// As [`read`](Self::read). What was good before stays in use, so a pair that is just being replaced does no harm.
     pub fn refresh(&self) -> Result<bool, Error> {
-        let texts = Texts::read(&self.files, self.revoked.as_deref())?;
-        if texts.hash() == self.current().hash {
+        let contents = FileContents::read(&self.files, self.revoked.as_deref())?;
+        if contents.hash() == self.current().hash {
             return Ok(false);
         }
-        let new = Arc::new(texts.load(&self.files, SystemTime::now())?);
+        let new = Arc::new(contents.load(&self.files, SystemTime::now())?);
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = new;
         Ok(true)
     }
 
-    fn current(&self) -> Arc<Current> {
+    fn current(&self) -> Arc<Snapshot> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
 /// What is in the files.
-struct Texts {
+struct FileContents {
     certificate: Vec<u8>,
     key: Vec<u8>,
     trusted: Vec<u8>,
     revoked: Option<(PathBuf, Vec<u8>)>,
 }
 
-impl Texts {
+impl FileContents {
     fn read(files: &Files, revoked: Option<&Path>) -> Result<Self, Error> {
         let revoked = revoked.map(|path| read(path).map(|text| (path.to_owned(), text)));
         Ok(Self {
@@ -187,9 +187,9 @@ impl Texts {
     }
 
     fn hash(&self) -> [u8; 32] {
-        let texts = [&self.certificate, &self.key, &self.trusted];
+        let contents = [&self.certificate, &self.key, &self.trusted];
         let mut all = Sha256::new();
-        for text in texts
+        for text in contents
             .into_iter()
             .chain(self.revoked.iter().map(|(_, text)| text))
         {
@@ -198,7 +198,7 @@ impl Texts {
         all.finalize().into()
     }
 
-    fn load(&self, files: &Files, now: SystemTime) -> Result<Current, Error> {
+    fn load(&self, files: &Files, now: SystemTime) -> Result<Snapshot, Error> {
         let chain = certificates(&files.certificate, &self.certificate)?;
         let content = |why: String| Error::Content {
             path: files.certificate.clone(),
@@ -212,29 +212,29 @@ impl Texts {
         }
         let own = Arc::new(certified(files, chain, &self.key)?);
         let revoked = match &self.revoked {
-            Some((path, text)) => Revoked::parse(text).map_err(|why| Error::Content {
+            Some((path, text)) => RevocationList::parse(text).map_err(|why| Error::Content {
                 path: path.clone(),
                 why,
             })?,
-            None => Revoked::default(),
+            None => RevocationList::default(),
         };
-        let trusted = trusted_in(&files.trusted, &self.trusted, revoked)?;
-        let clients = Arc::new(Clients::new(trusted.clone())?);
-        Ok(Current {
+        let trusted = parse_trust_store(&files.trusted, &self.trusted, revoked)?;
+        let clients = Arc::new(ClientVerifier::new(trusted.clone())?);
+        Ok(Snapshot {
             hash: self.hash(),
             details,
             own: own.cert.clone(),
             server: configure_server(&own, Arc::clone(&clients))?,
             clients,
             client: configure_client(Some(&own), trusted.clone())?,
-            servers: Arc::new(Servers::new(trusted)?),
+            servers: Arc::new(ServerVerifier::new(trusted)?),
         })
     }
 }
 
 fn configure_server(
     own: &Arc<CertifiedKey>,
-    clients: Arc<Clients>,
+    clients: Arc<ClientVerifier>,
 ) -> Result<Arc<ServerConfig>, Error> {
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])?
@@ -247,12 +247,12 @@ fn configure_server(
 
 pub(crate) fn configure_client(
     own: Option<&Arc<CertifiedKey>>,
-    trusted: Trusted,
+    trusted: TrustStore,
 ) -> Result<Arc<ClientConfig>, Error> {
     let config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Servers::new(trusted)?));
+        .with_custom_certificate_verifier(Arc::new(ServerVerifier::new(trusted)?));
     let config = match own {
         Some(own) => {
             let own = SingleCertAndKey::from(Arc::clone(own));
@@ -283,8 +283,12 @@ fn certificates(path: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>
     Ok(found)
 }
 
-pub(crate) fn trusted_in(path: &Path, text: &[u8], revoked: Revoked) -> Result<Trusted, Error> {
-    Trusted::new(certificates(path, text)?, revoked).map_err(|error| Error::Content {
+pub(crate) fn parse_trust_store(
+    path: &Path,
+    text: &[u8],
+    revoked: RevocationList,
+) -> Result<TrustStore, Error> {
+    TrustStore::new(certificates(path, text)?, revoked).map_err(|error| Error::Content {
         path: path.to_owned(),
         why: error.to_string(),
     })
@@ -332,7 +336,7 @@ mod tests {
     fn expired() {
         let day = Duration::from_secs(24 * 60 * 60);
         let issued = shared(&["localhost".to_owned()], day).unwrap();
-        let texts = Texts {
+        let contents = FileContents {
             certificate: issued.certificate.clone().into_bytes(),
             key: issued.key.as_bytes().to_vec(),
             trusted: issued.certificate.into_bytes(),
@@ -343,9 +347,9 @@ mod tests {
             key: PathBuf::from("node-key.pem"),
             trusted: PathBuf::from("node.pem"),
         };
-        texts.load(&files, SystemTime::now()).unwrap();
-        let late = texts.load(&files, SystemTime::now() + 2 * day);
-        let complaint = late.unwrap_err().to_string();
-        assert_eq!(complaint, "node.pem: the certificate has expired");
+        contents.load(&files, SystemTime::now()).unwrap();
+        let late = contents.load(&files, SystemTime::now() + 2 * day);
+        let message = late.unwrap_err().to_string();
+        assert_eq!(message, "node.pem: the certificate has expired");
     }
 }

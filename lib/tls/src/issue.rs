@@ -30,7 +30,7 @@ use x509_cert::time::{Time, Validity};
 use crate::Error;
 
 /// Certificates are valid from this long ago, for machines whose clocks are behind.
-const BEFORE: Duration = Duration::from_secs(24 * 60 * 60);
+const BACKDATE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A certificate and its private key, both as PEM. Keys are of ECDSA on P-256, which every TLS library takes.
 #[derive(Clone)]
@@ -69,8 +69,10 @@ impl Authority {
             ca: true,
             path_len_constraint: Some(0),
         };
-        let draft = Draft::new(&name, &name).with(&constraints)?.with(&usage)?;
-        let issued = draft.sign(&key, &key, lifetime)?;
+        let template = Template::new(&name, &name)
+            .with(&constraints)?
+            .with(&usage)?;
+        let issued = template.sign(&key, &key, lifetime)?;
         Ok((Self { name, key }, issued))
     }
 
@@ -112,7 +114,7 @@ impl Authority {
         purpose: Purpose,
         lifetime: Duration,
     ) -> Result<Issued, Error> {
-        holder(names, &self.name, purpose)?.sign(&new_key()?, &self.key, lifetime)
+        leaf_template(names, &self.name, purpose)?.sign(&new_key()?, &self.key, lifetime)
     }
 }
 
@@ -129,10 +131,10 @@ pub fn shared(names: &[String], lifetime: Duration) -> Result<Issued, Error> {
     }
     let key = new_key()?;
     let name = common_name(names.first().map_or("", String::as_str))?;
-    holder(names, &name, Purpose::Node)?.sign(&key, &key, lifetime)
+    leaf_template(names, &name, Purpose::Node)?.sign(&key, &key, lifetime)
 }
 
-fn holder(names: &[String], issuer: &Name, purpose: Purpose) -> Result<Draft, Error> {
+fn leaf_template(names: &[String], issuer: &Name, purpose: Purpose) -> Result<Template, Error> {
     let first = names.first().map_or("", String::as_str);
     let alternatives: Result<Vec<GeneralName>, Error> =
         names.iter().map(|name| general_name(name)).collect();
@@ -140,7 +142,7 @@ fn holder(names: &[String], issuer: &Name, purpose: Purpose) -> Result<Draft, Er
         Purpose::Node => vec![ID_KP_SERVER_AUTH, ID_KP_CLIENT_AUTH],
         Purpose::Client => vec![ID_KP_CLIENT_AUTH],
     };
-    Draft::new(&common_name(first)?, issuer)
+    Template::new(&common_name(first)?, issuer)
         .with(&BasicConstraints {
             ca: false,
             path_len_constraint: None,
@@ -151,13 +153,13 @@ fn holder(names: &[String], issuer: &Name, purpose: Purpose) -> Result<Draft, Er
 }
 
 /// A certificate that nobody has signed yet.
-struct Draft {
+struct Template {
     subject: Name,
     issuer: Name,
     extensions: Vec<Extension>,
 }
 
-impl Draft {
+impl Template {
     fn new(subject: &Name, issuer: &Name) -> Self {
         Self {
             subject: subject.clone(),
@@ -185,7 +187,7 @@ impl Draft {
         getrandom::fill(&mut serial).map_err(failed)?;
         let now = SystemTime::now();
         let validity = Validity::new(
-            Time::try_from(now - BEFORE)?,
+            Time::try_from(now - BACKDATE)?,
             Time::try_from(now + lifetime)?,
         );
         let public = SubjectPublicKeyInfo::from_key(key.verifying_key()).map_err(failed)?;
@@ -200,7 +202,7 @@ impl Draft {
     }
 }
 
-impl BuilderProfile for Draft {
+impl BuilderProfile for Template {
     fn get_issuer(&self, _subject: &Name) -> Name {
         self.issuer.clone()
     }

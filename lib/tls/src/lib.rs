@@ -2,7 +2,7 @@
 //!
 //! - [`Credentials`] reads certificates from [`Files`], again when they change, and has the configurations for connections.
 //! - [`ClientCredentials`] is the same for who only connects, with a certificate or without.
-//! - [`Opening`] tells by the first byte whether a connection is one of TLS, so that a port can serve all kinds.
+//! - [`DetectedProtocol`] tells by the first byte whether a connection is one of TLS, so that a port can serve all kinds.
 //! - [`explain`] says in words why two sides do not agree.
 //! - [`Authority`] makes certificates.
 //! - [`provider`] is the cryptography below: rustls on RustCrypto's and dalek's crates.
@@ -12,9 +12,9 @@ mod details;
 mod error;
 mod files;
 mod issue;
-mod opening;
 mod provider;
-mod revoked;
+mod revocation;
+mod sniff;
 mod trust;
 
 pub use client::{ClientCredentials, server_name};
@@ -22,6 +22,8 @@ pub use details::{Details, alternative_names};
 pub use error::{Error, explain, speaks_tls};
 pub use files::{Credentials, Files};
 pub use issue::{Authority, Issued, Purpose, shared};
-pub use opening::{NO_TLS, Opening};
 pub use provider::provider;
 pub use rustls;
+#[doc(hidden)]
+pub use sniff::DetectedProtocol as Opening;
+pub use sniff::{DetectedProtocol, NO_TLS};

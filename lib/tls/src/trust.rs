@@ -17,33 +17,33 @@ use rustls::{
     PeerIncompatible, RootCertStore, SignatureScheme,
 };
 
-use crate::revoked::Revoked;
+use crate::revocation::RevocationList;
 use crate::{Details, Error, provider};
 
 /// The certificates of a trusted file.
 #[derive(Debug, Clone)]
-pub(crate) struct Trusted {
-    known: Arc<[(CertificateDer<'static>, Details)]>,
+pub(crate) struct TrustStore {
+    pinned: Arc<[(CertificateDer<'static>, Details)]>,
     authorities: Arc<RootCertStore>,
-    revoked: Arc<Revoked>,
+    revoked: Arc<RevocationList>,
 }
 
-impl Trusted {
+impl TrustStore {
     pub(crate) fn new(
         certificates: Vec<CertificateDer<'static>>,
-        revoked: Revoked,
+        revoked: RevocationList,
     ) -> Result<Self, Error> {
         let mut authorities = RootCertStore::empty();
-        let mut known = Vec::new();
+        let mut pinned = Vec::new();
         for certificate in certificates {
             let details = Details::of(&certificate)?;
             if details.is_authority && !revoked.contains(&certificate) {
                 authorities.add(certificate.clone())?;
             }
-            known.push((certificate, details));
+            pinned.push((certificate, details));
         }
         Ok(Self {
-            known: known.into(),
+            pinned: pinned.into(),
             authorities: Arc::new(authorities),
             revoked: Arc::new(revoked),
         })
@@ -63,9 +63,9 @@ impl Trusted {
     }
 
     /// Whether this very certificate is in the file; an error if it is, and is not valid now.
-    fn knows(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> Result<bool, TlsError> {
-        let mut known = self.known.iter();
-        let Some((_, details)) = known.find(|(known, _)| known == certificate) else {
+    fn is_pinned(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> Result<bool, TlsError> {
+        let mut pinned = self.pinned.iter();
+        let Some((_, details)) = pinned.find(|(pinned, _)| pinned == certificate) else {
             return Ok(false);
         };
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(now.as_secs());
@@ -80,7 +80,7 @@ impl Trusted {
 }
 
 /// What both kinds of checks have to say about signatures in handshakes.
-macro_rules! signatures_of_handshakes {
+macro_rules! handshake_signature_methods {
     () => {
         fn verify_tls12_signature(
             &self,
@@ -111,13 +111,13 @@ macro_rules! signatures_of_handshakes {
 
 /// Checks the certificates of servers.
 #[derive(Debug)]
-pub(crate) struct Servers {
-    trusted: Trusted,
+pub(crate) struct ServerVerifier {
+    trusted: TrustStore,
     signed: Option<Arc<WebPkiServerVerifier>>,
 }
 
-impl Servers {
-    pub(crate) fn new(trusted: Trusted) -> Result<Self, Error> {
+impl ServerVerifier {
+    pub(crate) fn new(trusted: TrustStore) -> Result<Self, Error> {
         let authorities = Arc::clone(&trusted.authorities);
         let signed = (!authorities.is_empty()).then(|| {
             WebPkiServerVerifier::builder_with_provider(authorities, provider())
@@ -131,7 +131,7 @@ impl Servers {
     }
 }
 
-impl ServerCertVerifier for Servers {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -141,7 +141,7 @@ impl ServerCertVerifier for Servers {
         now: UnixTime,
     ) -> Result<ServerCertVerified, TlsError> {
         self.trusted.check_revocation(certificate, intermediates)?;
-        if self.trusted.knows(certificate, now)? {
+        if self.trusted.is_pinned(certificate, now)? {
             return Ok(ServerCertVerified::assertion());
         }
         let signed = self.signed.as_ref();
@@ -149,18 +149,18 @@ impl ServerCertVerifier for Servers {
         signed.verify_server_cert(certificate, intermediates, name, ocsp, now)
     }
 
-    signatures_of_handshakes!();
+    handshake_signature_methods!();
 }
 
 /// Checks the certificates of clients that show one.
 #[derive(Debug)]
-pub(crate) struct Clients {
-    trusted: Trusted,
+pub(crate) struct ClientVerifier {
+    trusted: TrustStore,
     signed: Option<Arc<dyn ClientCertVerifier>>,
 }
 
-impl Clients {
-    pub(crate) fn new(trusted: Trusted) -> Result<Self, Error> {
+impl ClientVerifier {
+    pub(crate) fn new(trusted: TrustStore) -> Result<Self, Error> {
         let authorities = Arc::clone(&trusted.authorities);
         let signed = (!authorities.is_empty()).then(|| {
             WebPkiClientVerifier::builder_with_provider(authorities, provider())
@@ -174,7 +174,7 @@ impl Clients {
     }
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         false
     }
@@ -191,7 +191,7 @@ impl ClientCertVerifier for Clients {
         now: UnixTime,
     ) -> Result<ClientCertVerified, TlsError> {
         self.trusted.check_revocation(certificate, intermediates)?;
-        if self.trusted.knows(certificate, now)? {
+        if self.trusted.is_pinned(certificate, now)? {
             return Ok(ClientCertVerified::assertion());
         }
         let signed = self.signed.as_ref();
@@ -199,7 +199,7 @@ impl ClientCertVerifier for Clients {
         signed.verify_client_cert(certificate, intermediates, now)
     }
 
-    signatures_of_handshakes!();
+    handshake_signature_methods!();
 }
 
 #[cfg(test)]
@@ -213,12 +213,13 @@ mod tests {
 
     /// That a certificate is known does not make it last.
     #[test]
-    fn known_certificates_expire() {
+    fn pinned_certificates_expire() {
         let day = Duration::from_secs(24 * 60 * 60);
         let issued = shared(&["localhost".to_owned()], day).unwrap();
         let certificate = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
-        let trusted = Trusted::new(vec![certificate.clone()], Revoked::default()).unwrap();
-        let clients = Clients::new(trusted).unwrap();
+        let trusted =
+            TrustStore::new(vec![certificate.clone()], RevocationList::default()).unwrap();
+        let clients = ClientVerifier::new(trusted).unwrap();
         let at = |days: u64| {
             let now = UnixTime::now().as_secs() + days * day.as_secs();
             let now = UnixTime::since_unix_epoch(Duration::from_secs(now));

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::jwt::{self, Bearer, Key, TokenError, Unproven};
+use crate::jwt::{self, Bearer, InvalidToken, Key, TokenError};
 use crate::rights::{Grants, Level, Rights};
 use crate::schema::EVERY;
 use crate::token::TokenHash;
@@ -11,7 +11,7 @@ use crate::token::TokenHash;
 ///
 /// What they may do is asked of the [`Directory`] each time: it may have changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Person {
+pub enum Principal {
     /// Nobody that the cluster knows.
     #[default]
     Stranger,
@@ -44,7 +44,7 @@ struct User {
 }
 
 #[derive(Debug)]
-struct Issued {
+struct IssuedToken {
     user: String,
     until: Option<u64>,
 }
@@ -54,14 +54,14 @@ struct Issued {
 pub struct Directory {
     users: HashMap<String, User>,
     /// What everybody may do.
-    everybody: Grants,
-    tokens: HashMap<[u8; 32], Issued>,
+    public: Grants,
+    tokens: HashMap<[u8; 32], IssuedToken>,
     keys: Vec<Key>,
     /// Accepted values of a signed token's `aud` claim.
     audiences: Vec<String>,
     /// The names of removed users.
     removed: HashSet<String>,
-    is_damaged: bool,
+    is_corrupt: bool,
 }
 
 impl Directory {
@@ -75,7 +75,7 @@ impl Directory {
     pub fn allow(&mut self, user: &str, database: String, level: Level) {
         let grants = match self.users.get_mut(user) {
             Some(user) => &mut user.grants,
-            None if user == EVERY => &mut self.everybody,
+            None if user == EVERY => &mut self.public,
             None => {
                 self.removed.insert(user.to_owned());
                 return;
@@ -86,7 +86,7 @@ impl Directory {
 
     /// Adds a user's token, and when it ends, in seconds since 1970.
     pub fn add_token(&mut self, hash: [u8; 32], user: String, until: Option<u64>) {
-        self.tokens.insert(hash, Issued { user, until });
+        self.tokens.insert(hash, IssuedToken { user, until });
     }
 
     /// Adds a key with which tokens are signed.
@@ -111,13 +111,13 @@ impl Directory {
 
     /// A user or a key cannot be read. There is somebody to be told from others all the same.
     pub fn note_damage(&mut self) {
-        self.is_damaged = true;
+        self.is_corrupt = true;
     }
 
     /// Whether there is nobody to be told from others.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.users.is_empty() && self.keys.is_empty() && !self.is_damaged
+        self.users.is_empty() && self.keys.is_empty() && !self.is_corrupt
     }
 
     /// The hash of a user's password, if both exist.
@@ -130,10 +130,10 @@ impl Directory {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn bearer(&self, token: &str, now: u64) -> Result<Person, Unproven> {
+    pub fn bearer(&self, token: &str, now: u64) -> Result<Principal, InvalidToken> {
         self.check_token(token, now).map_err(|error| match error {
-            TokenError::Unproven(why) => why,
-            TokenError::Audience => Unproven::Unknown,
+            TokenError::Invalid(why) => why,
+            TokenError::Audience => InvalidToken::Unknown,
         })
     }
 
@@ -141,41 +141,43 @@ impl Directory {
     ///
     /// # Errors
     /// Why the token is rejected.
-    pub fn check_token(&self, token: &str, now: u64) -> Result<Person, TokenError> {
+    pub fn check_token(&self, token: &str, now: u64) -> Result<Principal, TokenError> {
         let hash = *TokenHash::of(token).as_bytes();
         match self.tokens.get(&hash) {
-            Some(issued) if issued.holds(now) => Ok(Person::Token(hash)),
-            Some(_) => Err(Unproven::Expired.into()),
-            None => jwt::check(token, &self.keys, &self.audiences, now).map(Person::Bearer),
+            Some(issued) if issued.is_valid_at(now) => Ok(Principal::Token(hash)),
+            Some(_) => Err(InvalidToken::Expired.into()),
+            None => jwt::check(token, &self.keys, &self.audiences, now).map(Principal::Bearer),
         }
     }
 
     /// What somebody may do with a database, at a moment in seconds since 1970.
     #[must_use]
-    pub fn rights(&self, person: &Person, database: &str, now: u64) -> Rights {
-        match person {
-            Person::Local => Rights::ALL,
-            Person::Holder {
+    pub fn rights(&self, principal: &Principal, database: &str, now: u64) -> Rights {
+        match principal {
+            Principal::Local => Rights::ALL,
+            Principal::Holder {
                 name,
                 is_node: true,
             } if self.is_node(name.as_deref()) => Rights::ALL,
-            Person::Stranger => self.of_everybody(database),
-            Person::Holder { .. } if self.is_empty() => Rights::ALL,
-            Person::Holder { name, .. } => {
-                self.of_user(name.as_deref().unwrap_or_default(), database)
+            Principal::Stranger => self.public_rights(database),
+            Principal::Holder { .. } if self.is_empty() => Rights::ALL,
+            Principal::Holder { name, .. } => {
+                self.user_rights(name.as_deref().unwrap_or_default(), database)
             }
-            Person::User { name, password } if self.password(name) == Some(password) => {
-                self.of_user(name, database)
+            Principal::User { name, password } if self.password(name) == Some(password) => {
+                self.user_rights(name, database)
             }
-            Person::User { .. } => self.of_everybody(database),
-            Person::Token(hash) => match self.tokens.get(hash) {
-                Some(issued) if issued.holds(now) => self.of_user(&issued.user, database),
-                _ => self.of_everybody(database),
+            Principal::User { .. } => self.public_rights(database),
+            Principal::Token(hash) => match self.tokens.get(hash) {
+                Some(issued) if issued.is_valid_at(now) => self.user_rights(&issued.user, database),
+                _ => self.public_rights(database),
             },
-            Person::Bearer(bearer) if bearer.holds(now) && self.keys.contains(&bearer.key) => {
-                self.with_everybody(bearer.grants.rights(database), database)
+            Principal::Bearer(bearer)
+                if bearer.is_valid_at(now) && self.keys.contains(&bearer.key) =>
+            {
+                self.with_public_rights(bearer.grants.rights(database), database)
             }
-            Person::Bearer(_) => self.of_everybody(database),
+            Principal::Bearer(_) => self.public_rights(database),
         }
     }
 
@@ -183,15 +185,20 @@ impl Directory {
     /// has a signed token, or comes as a node or from its machine, has none, and neither has a user whose password or token is no
     /// longer good.
     #[must_use]
-    pub fn name_of<'a>(&'a self, person: &'a Person, now: u64) -> Option<&'a str> {
-        match person {
-            Person::User { name, password } if self.password(name) == Some(password) => Some(name),
-            Person::Holder {
+    pub fn name_of<'a>(&'a self, principal: &'a Principal, now: u64) -> Option<&'a str> {
+        match principal {
+            Principal::User { name, password } if self.password(name) == Some(password) => {
+                Some(name)
+            }
+            Principal::Holder {
                 name: Some(name),
                 is_node,
             } if !is_node || self.is_user_name(name) => Some(name),
-            Person::Token(hash) => {
-                let issued = self.tokens.get(hash).filter(|issued| issued.holds(now))?;
+            Principal::Token(hash) => {
+                let issued = self
+                    .tokens
+                    .get(hash)
+                    .filter(|issued| issued.is_valid_at(now))?;
                 self.users
                     .contains_key(&issued.user)
                     .then_some(&*issued.user)
@@ -202,31 +209,31 @@ impl Directory {
 
     /// The first second since 1970 at which a person's token has expired, if it ever does.
     #[must_use]
-    pub fn expiry(&self, person: &Person) -> Option<u64> {
-        match person {
-            Person::Token(hash) => self.tokens.get(hash)?.until,
-            Person::Bearer(bearer) => bearer.expiry(),
+    pub fn expiry(&self, principal: &Principal) -> Option<u64> {
+        match principal {
+            Principal::Token(hash) => self.tokens.get(hash)?.until,
+            Principal::Bearer(bearer) => bearer.expiry(),
             _ => None,
         }
     }
 
-    fn of_user(&self, name: &str, database: &str) -> Rights {
+    fn user_rights(&self, name: &str, database: &str) -> Rights {
         match self.users.get(name) {
-            Some(user) => self.with_everybody(user.grants.rights(database), database),
-            None => self.of_everybody(database),
+            Some(user) => self.with_public_rights(user.grants.rights(database), database),
+            None => self.public_rights(database),
         }
     }
 
-    fn of_everybody(&self, database: &str) -> Rights {
+    fn public_rights(&self, database: &str) -> Rights {
         Rights {
             // Who may read all of them knows which there are.
-            status: self.everybody.on(EVERY) > Level::None,
-            ..self.everybody.rights(database)
+            status: self.public.on(EVERY) > Level::None,
+            ..self.public.rights(database)
         }
     }
 
-    fn with_everybody(&self, own: Rights, database: &str) -> Rights {
-        let all = self.everybody.rights(database);
+    fn with_public_rights(&self, own: Rights, database: &str) -> Rights {
+        let all = self.public.rights(database);
         Rights {
             database: own.database.max(all.database),
             status: own.status,
@@ -235,8 +242,8 @@ impl Directory {
     }
 }
 
-impl Issued {
-    fn holds(&self, now: u64) -> bool {
+impl IssuedToken {
+    fn is_valid_at(&self, now: u64) -> bool {
         self.until.is_none_or(|until| now < until)
     }
 }
@@ -260,15 +267,15 @@ mod tests {
         directory
     }
 
-    fn user(name: &str) -> Person {
-        Person::User {
+    fn user(name: &str) -> Principal {
+        Principal::User {
             name: name.into(),
             password: format!("the hash of {name}"),
         }
     }
 
-    fn level(directory: &Directory, person: &Person, database: &str) -> Level {
-        directory.rights(person, database, 0).database
+    fn level(directory: &Directory, principal: &Principal, database: &str) -> Level {
+        directory.rights(principal, database, 0).database
     }
 
     /// Each gets what they were given, what everybody may, and nothing else.
@@ -282,25 +289,28 @@ mod tests {
         assert_eq!(level(&directory, &bob, "other"), Level::None);
         let rights = directory.rights(&bob, DATABASE, 0);
         assert!(rights.status && !rights.cluster && rights.database == Level::None);
-        for nobody in [eve, Person::Stranger] {
+        for nobody in [eve, Principal::Stranger] {
             assert_eq!(level(&directory, &nobody, "shop"), Level::None);
             assert_eq!(level(&directory, &nobody, "news"), Level::Read);
             let rights = directory.rights(&nobody, "news", 0);
             assert!(!rights.status && !rights.cluster);
         }
-        assert_eq!(directory.rights(&Person::Local, DATABASE, 0), Rights::ALL);
+        assert_eq!(
+            directory.rights(&Principal::Local, DATABASE, 0),
+            Rights::ALL
+        );
         assert_eq!(directory.name_of(&bob, 0), Some("bob"));
         // Who has shown a password that was changed since.
         directory.add_user("bob".into(), Some("another".into()));
         assert_eq!(level(&directory, &bob, "shop"), Level::None);
-        for nobody in [&bob, &Person::Stranger, &Person::Local] {
+        for nobody in [&bob, &Principal::Stranger, &Principal::Local] {
             assert_eq!(directory.name_of(nobody, 0), None);
         }
     }
 
     /// Protects: a cluster whose users cannot be read is not open to everybody.
     #[test]
-    fn damage_opens_nothing() {
+    fn corrupt_directory_is_not_empty() {
         let mut directory = Directory::default();
         directory.note_damage();
         assert!(!directory.is_empty());
@@ -309,7 +319,7 @@ mod tests {
     /// A certificate's holder is the user of that name; without any users every trusted one may do all. So may nodes.
     #[test]
     fn holders() {
-        let holder = |name: &str, is_node| Person::Holder {
+        let holder = |name: &str, is_node| Principal::Holder {
             name: Some(name.into()),
             is_node,
         };
@@ -318,7 +328,10 @@ mod tests {
         assert_eq!(none.rights(&holder("x", false), DATABASE, 0), Rights::ALL);
         assert_eq!(none.name_of(&holder("x", false), 0), Some("x"));
         assert_eq!(none.name_of(&holder("x", true), 0), None);
-        assert_eq!(none.rights(&Person::Stranger, "shop", 0), Rights::default());
+        assert_eq!(
+            none.rights(&Principal::Stranger, "shop", 0),
+            Rights::default()
+        );
         let some = directory();
         assert_eq!(level(&some, &holder("bob", false), "shop"), Level::Write);
         assert_eq!(
@@ -349,9 +362,9 @@ mod tests {
         assert_eq!((name(99), name(100)), (Some("bob"), None));
         assert_eq!(
             directory.bearer(token.as_str(), 100),
-            Err(Unproven::Expired)
+            Err(InvalidToken::Expired)
         );
-        assert_eq!(directory.bearer("guessed", 0), Err(Unproven::Unknown));
+        assert_eq!(directory.bearer("guessed", 0), Err(InvalidToken::Unknown));
         directory.tokens.clear();
         assert_eq!(directory.rights(&bearer, "shop", 0).database, Level::None);
     }

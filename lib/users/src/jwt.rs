@@ -30,7 +30,7 @@ use crate::schema::EVERY;
 /// By how many seconds clocks may differ.
 const LEEWAY: u64 = 60;
 /// Longer ones are not looked at.
-const MOST_BYTES: usize = 16 << 10;
+const MAX_BYTES: usize = 16 << 10;
 
 /// A public key whose owner issues tokens.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,13 +102,13 @@ pub struct Bearer {
 }
 
 impl Bearer {
-    /// The first second at which the token no longer [holds](Self::holds).
+    /// The first second at which the token no longer [holds](Self::is_valid_at).
     pub(crate) fn expiry(&self) -> Option<u64> {
         Some(self.until?.saturating_add(LEEWAY + 1))
     }
 
     /// Whether the token still holds.
-    pub(crate) fn holds(&self, now: u64) -> bool {
+    pub(crate) fn is_valid_at(&self, now: u64) -> bool {
         let until = self.until;
         until.is_none_or(|until| now <= until.saturating_add(LEEWAY))
     }
@@ -116,7 +116,7 @@ impl Bearer {
 
 /// Why a token proves nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Unproven {
+pub enum InvalidToken {
     /// It is no JWT that is signed with Ed25519.
     #[error("it is no token that this cluster knows")]
     Unknown,
@@ -137,7 +137,7 @@ pub enum Unproven {
 pub enum TokenError {
     /// It is not valid.
     #[error(transparent)]
-    Unproven(#[from] Unproven),
+    Invalid(#[from] InvalidToken),
     /// It is valid, but meant for another service.
     #[error("its audience (aud) is not one that --jwt-audience accepts")]
     Audience,
@@ -175,8 +175,8 @@ pub(crate) fn check(
     audiences: &[String],
     now: u64,
 ) -> Result<Bearer, TokenError> {
-    if token.len() > MOST_BYTES {
-        return Err(Unproven::Unknown.into());
+    if token.len() > MAX_BYTES {
+        return Err(InvalidToken::Unknown.into());
     }
     let (key, claims) = decode(token, keys, audiences)?;
     let bearer = Bearer {
@@ -184,11 +184,11 @@ pub(crate) fn check(
         until: claims.exp.map(seconds),
         grants: grants(&claims),
     };
-    if !bearer.holds(now) {
-        return Err(Unproven::Expired.into());
+    if !bearer.is_valid_at(now) {
+        return Err(InvalidToken::Expired.into());
     }
     if claims.nbf.map_or(0, seconds) > now.saturating_add(LEEWAY) {
-        return Err(Unproven::Early.into());
+        return Err(InvalidToken::Early.into());
     }
     Ok(bearer)
 }
@@ -209,7 +209,7 @@ fn decode<'k>(
     // The library would read the system's clock. `exp` and `nbf` are checked against the caller's time instead.
     validation.validate_exp = false;
     validation.set_audience(audiences);
-    jsonwebtoken::decode_header(token).map_err(|_| Unproven::Unknown)?;
+    jsonwebtoken::decode_header(token).map_err(|_| InvalidToken::Unknown)?;
     for key in keys {
         let decoding_key = DecodingKey::from_ed_der(key.as_bytes());
         match jsonwebtoken::decode(token, &decoding_key, &validation) {
@@ -217,11 +217,11 @@ fn decode<'k>(
             Err(error) => match error.kind() {
                 ErrorKind::InvalidSignature => {}
                 ErrorKind::InvalidAudience => return Err(TokenError::Audience),
-                _ => return Err(Unproven::Unknown.into()),
+                _ => return Err(InvalidToken::Unknown.into()),
             },
         }
     }
-    Err(Unproven::Unsigned.into())
+    Err(InvalidToken::Unsigned.into())
 }
 
 /// Programs write times with fractions, too.
@@ -237,13 +237,13 @@ fn seconds(time: f64) -> u64 {
 fn grants(claims: &Claims) -> Grants {
     let mut grants = Grants::default();
     if let Some(permissions) = &claims.p {
-        let said = [
+        let granted = [
             (&permissions.ro, Level::Read),
             (&permissions.roa, Level::Read),
             (&permissions.rw, Level::Write),
             (&permissions.rwa, Level::Write),
         ];
-        for (names, level) in said {
+        for (names, level) in granted {
             let names = names.as_ref().and_then(|names| names.ns.as_ref());
             for name in names.into_iter().flatten().filter(|name| *name != EVERY) {
                 grants.allow(name, level);
@@ -319,21 +319,24 @@ mod tests {
     fn refused() {
         let keys = [Key::read(RAW).unwrap()];
         let refused = |token: &str, now| match check(token, &keys, &[], now) {
-            Err(TokenError::Unproven(why)) => why,
+            Err(TokenError::Invalid(why)) => why,
             other => panic!("{other:?}"),
         };
-        assert_eq!(refused(ONE, 2_000_000_061), Unproven::Expired);
+        assert_eq!(refused(ONE, 2_000_000_061), InvalidToken::Expired);
         assert!(check(ONE, &keys, &[], 2_000_000_060).is_ok());
-        assert_eq!(check(ALL, &[], &[], NOW), Err(Unproven::Unsigned.into()));
-        assert_eq!(refused(OTHER_ALGORITHM, NOW), Unproven::Unknown);
+        assert_eq!(
+            check(ALL, &[], &[], NOW),
+            Err(InvalidToken::Unsigned.into())
+        );
+        assert_eq!(refused(OTHER_ALGORITHM, NOW), InvalidToken::Unknown);
         let (header, rest) = SEVERAL.split_once('.').unwrap();
         let signature = rest.split_once('.').unwrap().1;
         assert_eq!(
             refused(&format!("{header}.e30.{signature}"), NOW),
-            Unproven::Unsigned
+            InvalidToken::Unsigned
         );
-        for wrong in ["", "a.b", "..", &ALL[..80], &"x.".repeat(MOST_BYTES)] {
-            assert_eq!(refused(wrong, NOW), Unproven::Unknown, "{wrong}");
+        for wrong in ["", "a.b", "..", &ALL[..80], &"x.".repeat(MAX_BYTES)] {
+            assert_eq!(refused(wrong, NOW), InvalidToken::Unknown, "{wrong}");
         }
     }
 
@@ -364,7 +367,7 @@ mod tests {
             (r#"{"aud":"mail"}"#, &["db"], foreign),
             (r#"{"aud":["mail","DB"]}"#, &["db"], foreign),
             (r#"{"aud":[]}"#, &["db"], foreign),
-            (r#"{"aud":7}"#, &["7"], Err(Unproven::Unknown.into())),
+            (r#"{"aud":7}"#, &["7"], Err(InvalidToken::Unknown.into())),
             (r#"{"aud":"db"}"#, &["other", "db"], Ok(())),
             (r#"{"aud":["mail","db"]}"#, &["db"], Ok(())),
             ("{}", &["db"], Ok(())),
@@ -377,7 +380,7 @@ mod tests {
     fn start_times_and_critical_headers_are_checked() {
         assert_eq!(outcome(HEADER, r#"{"nbf":1800000060.5}"#, &[]), Ok(()));
         let early = outcome(HEADER, r#"{"nbf":1800000061}"#, &[]);
-        assert_eq!(early, Err(Unproven::Early.into()));
+        assert_eq!(early, Err(InvalidToken::Early.into()));
         for header in [
             r#"{"alg":"EdDSA","crit":["x"],"x":1}"#,
             r#"{"alg":"EdDSA","crit":[]}"#,
@@ -385,7 +388,7 @@ mod tests {
             r#"{"alg":"none"}"#,
         ] {
             let refused = outcome(header, "{}", &[]);
-            assert_eq!(refused, Err(Unproven::Unknown.into()), "{header}");
+            assert_eq!(refused, Err(InvalidToken::Unknown.into()), "{header}");
         }
     }
 

@@ -8,13 +8,16 @@ use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 use argon2::{Algorithm, Argon2, Params};
 
+#[doc(hidden)]
+pub use self::MAX_BYTES as MOST_BYTES;
+
 /// Longer ones are wrong without a look at them.
-pub const MOST_BYTES: usize = 4096;
+pub const MAX_BYTES: usize = 4096;
 /// No password is known to have this hash. It takes as long to check as a new one.
-const NOBODY: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 /// A hash that takes more than this to check is not taken: memory in KiB, and how often all of it is gone through.
-const MOST_MEMORY_KIB: u32 = 256 << 10;
-const MOST_PASSES: u32 = 16;
+const MAX_MEMORY_KIB: u32 = 256 << 10;
+const MAX_PASSES: u32 = 16;
 /// The memory of a new hash, in KiB: from the least that OWASP recommends to more than the usual defaults of libraries.
 const NEW_MEMORY_KIB: RangeInclusive<u32> = 7 << 10..=128 << 10;
 /// Memory in KiB times passes of a new hash: from the least that OWASP recommends to about a second of work.
@@ -27,7 +30,7 @@ pub enum Error {
     #[error("a password cannot be empty")]
     Empty,
     /// It is too long.
-    #[error("a password has at most {MOST_BYTES} bytes")]
+    #[error("a password has at most {MAX_BYTES} bytes")]
     TooLong,
     /// The system gave no random numbers, or no memory.
     #[error("the password cannot be hashed: {0}")]
@@ -42,7 +45,7 @@ pub fn hash(password: &str) -> Result<String, Error> {
     if password.is_empty() {
         return Err(Error::Empty);
     }
-    if password.len() > MOST_BYTES {
+    if password.len() > MAX_BYTES {
         return Err(Error::TooLong);
     }
     let mut salt = [0; 16];
@@ -87,7 +90,7 @@ pub fn check_new_hash(text: &str) -> Result<(), HashError> {
     let (_, params) = parse(text).ok_or(HashError::Malformed)?;
     let (memory, passes) = (params.m_cost(), params.t_cost());
     let work = u64::from(memory) * u64::from(passes);
-    if memory > *NEW_MEMORY_KIB.end() || passes > MOST_PASSES || work > *NEW_WORK_KIB.end() {
+    if memory > *NEW_MEMORY_KIB.end() || passes > MAX_PASSES || work > *NEW_WORK_KIB.end() {
         return Err(HashError::Expensive);
     }
     if memory < *NEW_MEMORY_KIB.start() || work < *NEW_WORK_KIB.start() {
@@ -112,19 +115,19 @@ fn parse(text: &str) -> Option<(PasswordHash, Params)> {
 
 fn read(text: &str) -> Option<PasswordHash> {
     let (hash, params) = parse(text)?;
-    let is_cheap = params.m_cost() <= MOST_MEMORY_KIB && params.t_cost() <= MOST_PASSES;
+    let is_cheap = params.m_cost() <= MAX_MEMORY_KIB && params.t_cost() <= MAX_PASSES;
     is_cheap.then_some(hash)
 }
 
 /// Whether the password is the one that was hashed. Without a hash it takes as long, and is not.
 #[must_use]
 pub fn matches(hash: Option<&str>, password: &str) -> bool {
-    if password.len() > MOST_BYTES {
+    if password.len() > MAX_BYTES {
         return false;
     }
     let known = hash.and_then(read);
     let is_known = known.is_some();
-    let Some(hash) = known.or_else(|| read(NOBODY)) else {
+    let Some(hash) = known.or_else(|| read(DUMMY_HASH)) else {
         return false;
     };
     let verified = Argon2::default().verify_password(password.as_bytes(), &hash);
@@ -139,7 +142,7 @@ mod tests {
     /// Protects: passwords that other programs have hashed. The first is of the reference implementation's command:
     /// `echo -n password | argon2 somesalt -id -t 2 -m 16 -p 1`.
     #[test]
-    fn hashes_of_others() {
+    fn reference_hash_is_verified() {
         let reference = "$argon2id$v=19$m=65536,t=2,p=1$c29tZXNhbHQ$CTFhFdXPJO1aFaMaO6Mm5c8y7cJHAph8ArZWb2GRPPc";
         assert!(is_hash(reference));
         assert!(matches(Some(reference), "password"));
@@ -148,7 +151,7 @@ mod tests {
 
     /// A password is known by its hash, which nobody can read it from, and which is another each time.
     #[test]
-    fn known_by_its_hash() {
+    fn hashes_are_salted() {
         let (one, other) = (hash("geheim").unwrap(), hash("geheim").unwrap());
         assert_ne!(one, other);
         assert!(!one.contains("geheim") && one.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"));
@@ -158,11 +161,11 @@ mod tests {
 
     /// Whoever has no password, or one that cannot be read, lets nobody in; nor does a hash that would take the node's memory.
     #[test]
-    fn nobody_without_a_hash() {
+    fn missing_or_invalid_hash_matches_nothing() {
         assert!(!matches(None, "") && !matches(None, "geheim"));
         let new = read(&hash("geheim").unwrap()).unwrap();
-        let nobody = read(NOBODY).unwrap();
-        assert_eq!(nobody.params, new.params, "it would take another time");
+        let dummy = read(DUMMY_HASH).unwrap();
+        assert_eq!(dummy.params, new.params, "it would take another time");
         let greedy = "$argon2id$v=19$m=4294967295,t=2,p=1$c29tZXNhbHQ$CTFhFdXPJO1aFaMaO6Mm5c8y7cJHAph8ArZWb2GRPPc";
         for wrong in [
             "",
@@ -174,7 +177,7 @@ mod tests {
             assert!(!is_hash(wrong), "{wrong}");
             assert!(!matches(Some(wrong), wrong), "{wrong}");
         }
-        assert!(hash("").is_err() && hash(&"x".repeat(MOST_BYTES + 1)).is_err());
+        assert!(hash("").is_err() && hash(&"x".repeat(MAX_BYTES + 1)).is_err());
     }
 
     /// The usual parameters are accepted. Hashes outside the bounds for new ones remain valid where they are stored.
@@ -191,7 +194,7 @@ mod tests {
             ("m=131072,t=9,p=1", Err(HashError::Expensive)),
             ("m=262144,t=1,p=1", Err(HashError::Expensive)),
         ] {
-            let hash = NOBODY.replace("m=19456,t=2,p=1", params);
+            let hash = DUMMY_HASH.replace("m=19456,t=2,p=1", params);
             assert_eq!(check_new_hash(&hash), expected, "{params}");
             assert!(is_hash(&hash), "{params}");
         }

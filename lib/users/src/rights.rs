@@ -61,8 +61,8 @@ impl Grants {
     /// What is allowed on a database: the more of what was said of it, and of every one.
     #[must_use]
     pub fn on(&self, database: &str) -> Level {
-        let said = |of: &str| self.0.get(of).copied().unwrap_or_default();
-        said(database).max(said(EVERY))
+        let granted = |of: &str| self.0.get(of).copied().unwrap_or_default();
+        granted(database).max(granted(EVERY))
     }
 
     /// The databases that something was said of, and what.

@@ -15,12 +15,14 @@ use std::fmt;
 
 use serde::Deserialize;
 
+#[doc(hidden)]
+pub use self::ImportedUser as Taken;
 use crate::rights::Level;
 use crate::schema::EVERY;
 
 /// A user of such a file.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Taken {
+pub struct ImportedUser {
     /// The name; [`EVERY`] for everybody.
     pub name: String,
     /// The password, in clear, or an Argon2 hash of it.
@@ -32,9 +34,9 @@ pub struct Taken {
 }
 
 /// Without the password.
-impl fmt::Debug for Taken {
+impl fmt::Debug for ImportedUser {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Taken")
+        f.debug_struct("ImportedUser")
             .field("name", &self.name)
             .field("level", &self.level)
             .field("notes", &self.notes)
@@ -69,7 +71,7 @@ struct Entry {
 ///
 /// # Errors
 /// If it is none, or its users cannot be told apart.
-pub fn read(file: &str) -> Result<Vec<Taken>, Error> {
+pub fn read(file: &str) -> Result<Vec<ImportedUser>, Error> {
     let entries: Vec<Entry> = serde_json::from_str(file)?;
     let mut names = BTreeSet::new();
     let mut users = Vec::with_capacity(entries.len());
@@ -80,13 +82,13 @@ pub fn read(file: &str) -> Result<Vec<Taken>, Error> {
         if !names.insert(entry.username.clone()) {
             return Err(Error::Twice(entry.username));
         }
-        users.push(entry.take());
+        users.push(entry.into_user());
     }
     Ok(users)
 }
 
 impl Entry {
-    fn take(self) -> Taken {
+    fn into_user(self) -> ImportedUser {
         let has = |permission: &str| self.perms.iter().any(|known| known == permission);
         let is_everybody = self.username == EVERY;
         let mut level = Level::None;
@@ -114,7 +116,7 @@ impl Entry {
             level = level.max(gives);
             notes.extend(note.map(|note| format!("{permission}: {note}")));
         }
-        Taken {
+        ImportedUser {
             password: (!is_everybody && !self.password.is_empty()).then_some(self.password),
             name: self.username,
             level,
@@ -130,7 +132,7 @@ mod tests {
 
     /// Protects: users of rqlite keep what they may do, and are told what they do not.
     #[test]
-    fn taken_over() {
+    fn permissions_are_mapped() {
         let file = r#"[
             {"username": "bob", "password": "secret1", "perms": ["all"]},
             {"username": "mary", "password": "secret2", "perms": ["query", "backup", "join"]},
@@ -161,7 +163,7 @@ mod tests {
 
     /// What is no such file changes nothing.
     #[test]
-    fn refused() {
+    fn invalid_files_are_rejected() {
         assert!(matches!(read("{}"), Err(Error::Format(_))));
         assert!(matches!(
             read(r#"[{"username": ""}]"#),

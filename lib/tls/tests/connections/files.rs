@@ -8,13 +8,13 @@ use ferrolite_tls::{Authority, ClientCredentials, Credentials, Files, Purpose, s
 
 use crate::certificates::{Cluster, YEAR, names};
 
-fn complaint(files: &Files) -> String {
+fn error_message(files: &Files) -> String {
     Credentials::read(files.clone()).unwrap_err().to_string()
 }
 
 /// Each complaint names the file and says in words what is wrong with it.
 #[test]
-fn files_that_are_wrong() {
+fn invalid_files_are_reported() {
     let cluster = Cluster::new();
     let good = cluster.files(&["localhost"], Purpose::Node);
     let other = cluster.files(&["other"], Purpose::Node);
@@ -32,9 +32,9 @@ fn files_that_are_wrong() {
     let with = |change: &dyn Fn(&mut Files, &Path), path: &Path, words: &str| {
         let mut files = good.clone();
         change(&mut files, path);
-        let said = complaint(&files);
-        assert!(said.contains(path.to_str().unwrap()), "{said}");
-        assert!(said.contains(words), "{said}");
+        let message = error_message(&files);
+        assert!(message.contains(path.to_str().unwrap()), "{message}");
+        assert!(message.contains(words), "{message}");
     };
     let certificate = |files: &mut Files, path: &Path| files.certificate = path.to_owned();
     let key = |files: &mut Files, path: &Path| files.key = path.to_owned();
@@ -57,7 +57,7 @@ fn files_that_are_wrong() {
 
 /// A pair that is half replaced, or broken, leaves the old one in use.
 #[test]
-fn files_that_change() {
+fn changed_files_are_reloaded() {
     let cluster = Cluster::new();
     let files = cluster.files(&["first"], Purpose::Node);
     let credentials = Credentials::read(files.clone()).unwrap();
@@ -78,7 +78,7 @@ fn files_that_change() {
 
 /// A client that lives for long follows the cluster to its next authority.
 #[test]
-fn whom_a_client_believes_changes() {
+fn clients_reload_the_trust_store() {
     let (old, new) = (Cluster::new(), Cluster::new());
     let files = old.files(&["app"], Purpose::Client);
     let nobody = ClientCredentials::without_certificate(files.trusted.clone()).unwrap();
@@ -99,7 +99,7 @@ fn whom_a_client_believes_changes() {
 }
 
 #[test]
-fn days_that_are_left() {
+fn days_until_expiry() {
     let details = Cluster::new().node().details();
     let now = SystemTime::now();
     assert!((364..=365).contains(&details.days_left(now)));
@@ -108,7 +108,7 @@ fn days_that_are_left() {
 
 /// Names go into certificates, and out of the command into names of files.
 #[test]
-fn names_that_cannot_be_certified() {
+fn invalid_names_are_rejected() {
     let (authority, _) = Authority::new(YEAR).unwrap();
     for name in ["", "a,O=b", "a/b", "-", "ü", "a\nb"] {
         let issued = authority.issue(&names(&[name]), Purpose::Node, YEAR);

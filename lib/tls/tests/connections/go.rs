@@ -29,7 +29,7 @@ fn peer(directory: &Path) -> Option<PathBuf> {
     Some(program)
 }
 
-fn speaks_both_ways(peer: &Path, files: Files) {
+fn connects_as_client_and_server(peer: &Path, files: Files) {
     let credentials = Credentials::read(files.clone()).unwrap();
     let start = |what: &str, address: &str| {
         let mut command = Command::new(peer);
@@ -58,11 +58,11 @@ fn applications_on_go_dqlite() {
     let Some(peer) = peer(directory.path()) else {
         return;
     };
-    speaks_both_ways(&peer, shared_files(directory.path()));
+    connects_as_client_and_server(&peer, shared_files(directory.path()));
     for key in [RSA, P256, ED25519] {
         let Some(files) = openssl_files(directory.path(), key) else {
             return;
         };
-        speaks_both_ways(&peer, files);
+        connects_as_client_and_server(&peer, files);
     }
 }

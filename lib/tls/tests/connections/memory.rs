@@ -59,7 +59,7 @@ fn clients_and_nodes_of_one_cluster() {
 }
 
 #[test]
-fn strangers_are_refused_on_both_sides() {
+fn untrusted_peers_are_rejected_on_both_sides() {
     let (ours, theirs) = (Cluster::new().node(), Cluster::new().node());
     let ours_to_theirs = connect(ours.connection_to(ADDRESS).unwrap(), theirs.server());
     let words = explain(&io::Error::other(ours_to_theirs.unwrap_err())).unwrap();
@@ -102,7 +102,7 @@ fn authorities_without_a_file() {
 
 /// The one certificate of a whole cluster is good for every address.
 #[test]
-fn one_certificate_for_all() {
+fn shared_certificate() {
     let directory = tempfile::tempdir().unwrap();
     let all = Credentials::read(shared_files(directory.path())).unwrap();
     let anywhere = all.connection_to("10.1.2.3:9001").unwrap();
@@ -112,7 +112,7 @@ fn one_certificate_for_all() {
 
 /// Who was let in once is asked again when the trusted file changes.
 #[test]
-fn trust_can_be_taken_back() {
+fn trust_can_be_withdrawn() {
     let cluster = Cluster::new();
     let files = cluster.files(&["localhost"], Purpose::Node);
     let node = Credentials::read(files.clone()).unwrap();
@@ -147,7 +147,7 @@ fn certificates_and_addresses() {
 
 /// Who answers a handshake in clear text, or hangs up, speaks no TLS. Who does not trust this side does.
 #[test]
-fn who_speaks_tls() {
+fn plaintext_peers_are_detected() {
     let client = Cluster::new().client();
     let answer = |bytes: &[u8]| {
         let mut connection = client.connection_to(ADDRESS).unwrap();

@@ -18,7 +18,7 @@ fn openssl(what: &str, files: &Files) -> Command {
     command
 }
 
-fn speaks_both_ways(files: Files) {
+fn connects_as_client_and_server(files: Files) {
     let credentials = Credentials::read(files.clone()).unwrap();
 
     let address = serve_once(&credentials).to_string();
@@ -44,23 +44,23 @@ fn certificates_of_dqlite_clusters() {
         let Some(files) = openssl_files(directory.path(), key) else {
             return;
         };
-        speaks_both_ways(files);
+        connects_as_client_and_server(files);
     }
 }
 
 #[test]
-fn certificates_made_here() {
+fn issued_certificates() {
     if !is_there() {
         return;
     }
     let cluster = Cluster::new();
-    speaks_both_ways(cluster.files(&["localhost", "127.0.0.1"], Purpose::Node));
-    speaks_both_ways(shared_files(cluster.directory.path()));
+    connects_as_client_and_server(cluster.files(&["localhost", "127.0.0.1"], Purpose::Node));
+    connects_as_client_and_server(shared_files(cluster.directory.path()));
 }
 
 /// Keys in the forms that older tools write.
 #[test]
-fn keys_of_older_forms() {
+fn legacy_key_formats() {
     for (key, convert) in [(RSA, "rsa"), (P256, "ec"), (P384, "ec")] {
         let directory = tempfile::tempdir().unwrap();
         let Some(files) = openssl_files(directory.path(), key) else {
@@ -81,7 +81,7 @@ fn keys_of_older_forms() {
 
 /// A certificate in the trusted file that is no authority's vouches for its holder, and not for what its holder signs.
 #[test]
-fn holders_cannot_sign_for_others() {
+fn leaf_certificates_cannot_sign() {
     let directory = tempfile::tempdir().unwrap();
     let Some(stranger) = openssl_files(directory.path(), P256) else {
         return;

@@ -1,4 +1,4 @@
-//! Revoked certificates, read from a file of certificates and certificate revocation lists (CRLs).
+//! RevocationList certificates, read from a file of certificates and certificate revocation lists (CRLs).
 //!
 //! The file is local configuration, like the file of trusted certificates. So a CRL applies without a check of its signature or its
 //! dates: an outdated list must neither restore trust nor disconnect every node. rustls' own CRL support is not used, because it rejects
@@ -13,14 +13,14 @@ use x509_cert::der::{Decode, Reader, SliceReader, Tag, Tagged};
 
 /// The contents of a revocation file.
 #[derive(Debug, Default)]
-pub(crate) struct Revoked {
+pub(crate) struct RevocationList {
     /// The signed part of each listed certificate. The signature is left out: a holder can turn an ECDSA signature into another valid one.
     certificates: HashSet<Vec<u8>>,
     /// The serial numbers in the CRLs, by issuer.
     serials: HashMap<Vec<u8>, HashSet<Vec<u8>>>,
 }
 
-impl Revoked {
+impl RevocationList {
     /// Parses PEM certificates and CRLs in any order, or one of either as DER. A file of blank lines and `#` comments revokes nothing.
     pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
         let sections: Result<Vec<_>, _> = <(SectionKind, Vec<u8>)>::pem_slice_iter(text).collect();

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// Who somebody claims to be. Nothing of it is checked.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub enum Claim {
+pub enum Credentials {
     /// They do not say.
     #[default]
     Nobody,
@@ -20,7 +20,7 @@ pub enum Claim {
 }
 
 /// Without what is secret.
-impl fmt::Debug for Claim {
+impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Nobody => f.write_str("Nobody"),

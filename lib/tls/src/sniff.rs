@@ -5,7 +5,7 @@ pub const NO_TLS: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
 
 /// How the other side begins to speak.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Opening {
+pub enum DetectedProtocol {
     /// A handshake of TLS.
     Tls,
     /// A method of HTTP, in clear text.
@@ -14,7 +14,7 @@ pub enum Opening {
     Clear,
 }
 
-impl Opening {
+impl DetectedProtocol {
     /// Tells by the first byte, which a socket can be asked for without taking it.
     #[must_use]
     pub fn of(first: u8) -> Self {
@@ -32,15 +32,15 @@ mod tests {
 
     /// A port that mixes them up would answer nobody.
     #[test]
-    fn clients_are_told_apart() {
-        assert_eq!(Opening::of(0x16), Opening::Tls);
+    fn protocols_are_detected() {
+        assert_eq!(DetectedProtocol::of(0x16), DetectedProtocol::Tls);
         for first in *b"GPHDO" {
-            assert_eq!(Opening::of(first), Opening::Http);
+            assert_eq!(DetectedProtocol::of(first), DetectedProtocol::Http);
         }
         // dqlite's versions: the one of today, and the one before it was numbered.
         for version in [1_u64, 0x8610_4dd7_6043_3fe5] {
             let [first, ..] = version.to_le_bytes();
-            assert_eq!(Opening::of(first), Opening::Clear);
+            assert_eq!(DetectedProtocol::of(first), DetectedProtocol::Clear);
         }
     }
 }
