@@ -1,9 +1,10 @@
 //! The client's side of connections to nodes: what it shows, whom it believes, and by which name it knows them.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rustls::Error::NoCertificatesPresented;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, version};
@@ -96,7 +97,7 @@ impl ClientCredentials {
     /// # Errors
     /// If the address has no host that a certificate could name.
     pub fn connection_to(&self, address: &str) -> Result<ClientConnection, Error> {
-        let mut last_reload = lock(&self.last_reload);
+        let mut last_reload = self.last_reload.lock();
         if last_reload.elapsed() >= RELOAD_INTERVAL {
             *last_reload = Instant::now();
             // New files that are no good, or half there, leave the old ones in use.
@@ -106,7 +107,7 @@ impl ClientCredentials {
         match &self.source {
             Source::WithCertificate(credentials) => credentials.connection_to(address),
             Source::WithoutCertificate { current, .. } => {
-                let config = Arc::clone(&lock(current).1);
+                let config = Arc::clone(&current.lock().1);
                 Ok(ClientConnection::new(config, server_name(address)?)?)
             }
             Source::FixedAuthorities(config) => {
@@ -126,10 +127,10 @@ impl ClientCredentials {
             Source::FixedAuthorities(_) => Ok(false),
             Source::WithoutCertificate { trusted, current } => {
                 let text = read(trusted)?;
-                let has_changed = lock(current).0 != text;
+                let has_changed = current.lock().0 != text;
                 if has_changed {
                     let config = anonymous(trusted, &text)?;
-                    *lock(current) = (text, config);
+                    *current.lock() = (text, config);
                 }
                 Ok(has_changed)
             }
@@ -142,11 +143,6 @@ fn anonymous(trusted: &Path, text: &[u8]) -> Result<Arc<ClientConfig>, Error> {
         None,
         parse_trust_store(trusted, text, RevocationList::default())?,
     )
-}
-
-/// Nothing that is locked here is left half changed by a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What the certificate of the node at `HOST:PORT` has to name.
