@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use ferrolite_tls::{Authority, Credentials, Files, Issued, Purpose, shared};
@@ -63,37 +62,3 @@ pub fn shared_files(directory: &Path) -> Files {
     let issued = shared(&names(&["localhost", "127.0.0.1"]), YEAR).unwrap();
     write(directory, "shared", &issued, &issued.certificate)
 }
-
-/// One certificate for all, made as dqlite's documentation says. `None`, with a word about it, where there is no OpenSSL.
-pub fn openssl_files(directory: &Path, key: &[&str]) -> Option<Files> {
-    let files = Files {
-        certificate: directory.join("cluster.crt"),
-        key: directory.join("cluster.key"),
-        trusted: directory.join("cluster.crt"),
-    };
-    let made = Command::new("openssl")
-        .args(["req", "-x509", "-sha256", "-days", "3650", "-nodes"])
-        .args(["-subj", "/CN=dqlite"])
-        .args(["-addext", "subjectAltName=DNS:dqlite,IP:127.0.0.1"])
-        .args(key)
-        .arg("-keyout")
-        .arg(&files.key)
-        .arg("-out")
-        .arg(&files.certificate)
-        .output();
-    let Ok(made) = made else {
-        eprintln!("skipped: there is no openssl on this machine");
-        return None;
-    };
-    assert!(
-        made.status.success(),
-        "{}",
-        String::from_utf8_lossy(&made.stderr)
-    );
-    Some(files)
-}
-
-pub const RSA: &[&str] = &["-newkey", "rsa:4096"];
-pub const P256: &[&str] = &["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"];
-pub const P384: &[&str] = &["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-384"];
-pub const ED25519: &[&str] = &["-newkey", "ed25519"];

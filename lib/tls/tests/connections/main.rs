@@ -1,10 +1,7 @@
-//! Connections by TLS: in memory, and with OpenSSL and Go on the other side.
+//! Integration tests of handshakes and certificate files. Tests that require Go or OpenSSL are in the `interop` target.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 mod certificates;
 mod files;
-mod go;
 mod memory;
-mod openssl;
 mod revocation;
-mod sockets;

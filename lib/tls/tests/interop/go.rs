@@ -5,28 +5,26 @@ use std::process::Command;
 
 use ferrolite_tls::{Credentials, Files};
 
-use crate::certificates::{ED25519, P256, RSA, openssl_files, shared_files};
+use crate::certificates::shared_files;
+use crate::openssl::{ED25519, P256, RSA, openssl_files};
 use crate::sockets::{Server, ask, path, run_client, serve_once};
 
-/// Builds the Go side. `None`, with a word about it, where there is no Go.
-fn peer(directory: &Path) -> Option<PathBuf> {
+/// Builds the Go side.
+fn peer(directory: &Path) -> PathBuf {
     let program = directory.join("peer");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/connections/peer.go");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/peer.go");
     let built = Command::new("go")
         .args(["build", "-o", path(&program), source])
         .env("GOCACHE", concat!(env!("CARGO_TARGET_TMPDIR"), "/go"))
         .env("GOTOOLCHAIN", "local")
-        .output();
-    let Ok(built) = built else {
-        eprintln!("skipped: there is no go on this machine");
-        return None;
-    };
+        .output()
+        .expect("go must be installed");
     assert!(
         built.status.success(),
         "{}",
         String::from_utf8_lossy(&built.stderr)
     );
-    Some(program)
+    program
 }
 
 fn connects_as_client_and_server(peer: &Path, files: Files) {
@@ -55,14 +53,10 @@ fn connects_as_client_and_server(peer: &Path, files: Files) {
 #[test]
 fn applications_on_go_dqlite() {
     let directory = tempfile::tempdir().unwrap();
-    let Some(peer) = peer(directory.path()) else {
-        return;
-    };
+    let peer = peer(directory.path());
     connects_as_client_and_server(&peer, shared_files(directory.path()));
     for key in [RSA, P256, ED25519] {
-        let Some(files) = openssl_files(directory.path(), key) else {
-            return;
-        };
+        let files = openssl_files(directory.path(), key);
         connects_as_client_and_server(&peer, files);
     }
 }

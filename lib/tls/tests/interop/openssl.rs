@@ -5,8 +5,39 @@ use std::process::Command;
 
 use ferrolite_tls::{Credentials, Details, Files, Purpose};
 
-use crate::certificates::{Cluster, ED25519, P256, P384, RSA, openssl_files, shared_files};
+use crate::certificates::{Cluster, shared_files};
 use crate::sockets::{Server, ask, path, run_client, serve_once};
+
+/// One certificate for all, made as dqlite's documentation says.
+pub fn openssl_files(directory: &Path, key: &[&str]) -> Files {
+    let files = Files {
+        certificate: directory.join("cluster.crt"),
+        key: directory.join("cluster.key"),
+        trusted: directory.join("cluster.crt"),
+    };
+    let made = Command::new("openssl")
+        .args(["req", "-x509", "-sha256", "-days", "3650", "-nodes"])
+        .args(["-subj", "/CN=dqlite"])
+        .args(["-addext", "subjectAltName=DNS:dqlite,IP:127.0.0.1"])
+        .args(key)
+        .arg("-keyout")
+        .arg(&files.key)
+        .arg("-out")
+        .arg(&files.certificate)
+        .output()
+        .expect("openssl must be installed");
+    assert!(
+        made.status.success(),
+        "{}",
+        String::from_utf8_lossy(&made.stderr)
+    );
+    files
+}
+
+pub const RSA: &[&str] = &["-newkey", "rsa:4096"];
+pub const P256: &[&str] = &["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"];
+pub const P384: &[&str] = &["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-384"];
+pub const ED25519: &[&str] = &["-newkey", "ed25519"];
 
 fn openssl(what: &str, files: &Files) -> Command {
     let mut command = Command::new("openssl");
@@ -41,18 +72,13 @@ fn connects_as_client_and_server(files: Files) {
 fn certificates_of_dqlite_clusters() {
     for key in [RSA, P256, P384, ED25519] {
         let directory = tempfile::tempdir().unwrap();
-        let Some(files) = openssl_files(directory.path(), key) else {
-            return;
-        };
+        let files = openssl_files(directory.path(), key);
         connects_as_client_and_server(files);
     }
 }
 
 #[test]
 fn issued_certificates() {
-    if !is_there() {
-        return;
-    }
     let cluster = Cluster::new();
     connects_as_client_and_server(cluster.files(&["localhost", "127.0.0.1"], Purpose::Node));
     connects_as_client_and_server(shared_files(cluster.directory.path()));
@@ -63,9 +89,7 @@ fn issued_certificates() {
 fn legacy_key_formats() {
     for (key, convert) in [(RSA, "rsa"), (P256, "ec"), (P384, "ec")] {
         let directory = tempfile::tempdir().unwrap();
-        let Some(files) = openssl_files(directory.path(), key) else {
-            return;
-        };
+        let files = openssl_files(directory.path(), key);
         let old = directory.path().join("old.key");
         let mut command = Command::new("openssl");
         command.args([convert, "-in", path(&files.key), "-out", path(&old)]);
@@ -83,9 +107,7 @@ fn legacy_key_formats() {
 #[test]
 fn leaf_certificates_cannot_sign() {
     let directory = tempfile::tempdir().unwrap();
-    let Some(stranger) = openssl_files(directory.path(), P256) else {
-        return;
-    };
+    let stranger = openssl_files(directory.path(), P256);
     let holder = shared_files(directory.path());
     let signed = signed_by(&holder, &stranger, directory.path());
     let text = std::fs::read_to_string(&signed).unwrap();
@@ -129,12 +151,4 @@ fn signed_by(holder: &Files, stranger: &Files, directory: &Path) -> std::path::P
         String::from_utf8_lossy(&made.stderr)
     );
     signed
-}
-
-fn is_there() -> bool {
-    let there = Command::new("openssl").arg("version").output().is_ok();
-    if !there {
-        eprintln!("skipped: there is no openssl on this machine");
-    }
-    there
 }
