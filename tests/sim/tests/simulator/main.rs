@@ -1,6 +1,8 @@
 //! Simulations that run with every test.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod disks;
+
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -196,7 +198,7 @@ fn seeds_with_tiny_thresholds() {
 /// Protects: what was found once.
 #[test]
 fn what_has_failed_before() {
-    let list = include_str!("../regressions");
+    let list = include_str!("../../regressions");
     let plans = list
         .lines()
         .filter(|line| !line.starts_with('#'))

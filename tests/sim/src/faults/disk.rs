@@ -1,0 +1,181 @@
+//! Disk faults: slow and full disks, descriptor exhaustion, corruption and stalled checkpoints.
+
+use std::rc::Rc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use fastrand::Rng;
+use ferrolite_node::simulation::{database_place, log_place};
+use ferrolite_wal::backend::{Backend, FaultKind, Operation};
+
+use super::membership::hand_over;
+use super::network::{cut_off, isolate};
+use super::{PATIENCE, a_while, happens, pause, victim};
+use crate::machine::PLENTY;
+use crate::plan::Fault;
+use crate::trace::Whose;
+use crate::world::{DATABASE, PAGE_BYTES, ROTTEN, World};
+
+pub(super) async fn slow_disk(world: &World, rng: &mut Rng) {
+    let Some(id) = victim(world, rng) else {
+        return;
+    };
+    let ms = rng.i64(50..1_000);
+    happens(
+        world,
+        Fault::SlowDisk,
+        Whose::Node(id),
+        format!("its disk takes up to {ms} ms"),
+    );
+    world.with(id, |machine| machine.sync_ms.store(ms, Ordering::Relaxed));
+    let leads = world.leader().is_some_and(|leader| leader.id() == id);
+    if leads && world.plan.has(Fault::Partition) {
+        cut_off(world, id).await;
+    }
+    pause(world, rng).await;
+    let usual = i64::try_from(world.plan.sync_ms).unwrap_or(0);
+    world.with(id, |machine| {
+        machine.sync_ms.store(usual, Ordering::Relaxed)
+    });
+}
+
+pub(super) async fn full_disk(world: &World, rng: &mut Rng) {
+    let Some(id) = victim(world, rng) else {
+        return;
+    };
+    let room = rng.u64(..256 << 10);
+    happens(
+        world,
+        Fault::FullDisk,
+        Whose::Node(id),
+        format!("its disk has {room} bytes left"),
+    );
+    world.with(id, |machine| {
+        let capacity = machine.disk.used() + room;
+        machine.disk.set_capacity(Some(capacity));
+        machine.capacity.store(capacity, Ordering::Relaxed);
+    });
+    pause(world, rng).await;
+    world.with(id, |machine| {
+        machine.disk.set_capacity(None);
+        machine.capacity.store(PLENTY, Ordering::Relaxed);
+    });
+    world.say(Whose::Node(id), "its disk has room again");
+}
+
+/// Some of the next files that a node opens cannot be opened, at the first try.
+pub(super) fn run_out_of_descriptors(world: &World, rng: &mut Rng) {
+    let Some(id) = victim(world, rng) else {
+        return;
+    };
+    let files = rng.u64(1..=6);
+    happens(
+        world,
+        Fault::Descriptors,
+        Whose::Node(id),
+        format!("it has no file descriptor left, {files} times"),
+    );
+    world.with(id, |machine| {
+        for _ in 0..files {
+            let after = rng.u64(..4);
+            machine
+                .disk
+                .inject(Operation::Open, after, FaultKind::NoDescriptor);
+        }
+    });
+}
+
+/// The database file of the machine that rots: where it is, and how many bytes it has.
+fn rotting(world: &World) -> Option<(ferrolite_wal::backend::FaultBackend, String, u64)> {
+    if world.plan.nodes == 1 || !world.machines().contains(&ROTTEN) {
+        return None;
+    }
+    let disk = world.with(ROTTEN, |machine| machine.disk.clone())?;
+    let (directory, name) = database_place(&disk, DATABASE)?;
+    let len = directory.open(&name, false).ok()?.len().ok()?;
+    (len >= 2 * PAGE_BYTES).then_some((directory, name, len))
+}
+
+pub(super) fn rot(world: &World, rng: &mut Rng) {
+    let Some((directory, name, len)) = rotting(world) else {
+        return;
+    };
+    let bit = rng.u64(..len * 8);
+    let page = bit / 8 / PAGE_BYTES + 1;
+    happens(
+        world,
+        Fault::Rot,
+        Whose::Node(ROTTEN),
+        format!("a bit of page {page} rots"),
+    );
+    directory.flip_bit(&name, bit);
+}
+
+/// A bit of the log rots. Not in the newest segment: of that nobody can tell what a crash has cut short from what was lost.
+pub(super) fn rot_log(world: &World, rng: &mut Rng) {
+    if world.plan.nodes == 1 || !world.machines().contains(&ROTTEN) {
+        return;
+    }
+    let Some(directory) = world.with(ROTTEN, |machine| log_place(&machine.disk)) else {
+        return;
+    };
+    let mut segments = directory.list().unwrap_or_default();
+    segments.retain(|name| name.ends_with(".log"));
+    segments.sort();
+    segments.pop();
+    let Some(name) = rng.choice(&segments) else {
+        return;
+    };
+    let Ok(len) = directory.open(name, false).and_then(|file| file.len()) else {
+        return;
+    };
+    let bit = rng.u64(..len.max(1) * 8);
+    let what = format!("byte {} of {name} rots", bit / 8);
+    happens(world, Fault::LogRot, Whose::Node(ROTTEN), what);
+    directory.flip_bit(name, bit);
+}
+
+pub(super) fn misdirect(world: &World, rng: &mut Rng) {
+    let Some((directory, name, len)) = rotting(world) else {
+        return;
+    };
+    let pages = len / PAGE_BYTES;
+    let (from, to) = (rng.u64(..pages), rng.u64(..pages));
+    if from == to {
+        return;
+    }
+    let copied = (|| {
+        let file = directory.open(&name, false)?;
+        let mut page = [0; 4096];
+        file.read_at(from * PAGE_BYTES, &mut page)?;
+        file.write_at(to * PAGE_BYTES, &page)
+    })();
+    if copied.is_ok() {
+        let what = format!("page {} is written over page {}", from + 1, to + 1);
+        happens(world, Fault::Misdirected, Whose::Node(ROTTEN), what);
+    }
+}
+
+/// The next checkpoint of a leader takes long, and the leader is alone from its beginning on: what it was to copy then, it copies
+/// beside what no quorum has, and never will have. Afterwards it may be asked to lead again at once.
+pub(super) async fn stall(world: &World, rng: &mut Rng) {
+    let Some(leader) = world.leader().map(|leader| leader.id()) else {
+        return;
+    };
+    let Some(stall) = world.with(leader, |machine| Rc::clone(&machine.stall)) else {
+        return;
+    };
+    let longer = Duration::from_millis(rng.u64(50..600));
+    let (alone, leads_again) = (longer + a_while(world, rng), rng.bool());
+    let begun = tokio::time::timeout(PATIENCE, stall.next(longer)).await;
+    stall.give_up();
+    if begun.is_err() || world.is_healed() {
+        return;
+    }
+    let told = "its checkpoint takes long";
+    happens(world, Fault::Stall, Whose::Node(leader), told);
+    isolate(world, leader, alone).await;
+    if leads_again && let Some(now) = world.leader() {
+        hand_over(world, &now, Some(leader)).await;
+    }
+}

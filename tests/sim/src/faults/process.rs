@@ -1,0 +1,163 @@
+//! Process faults: crashes, restarts, suspension and SQL engine failures.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use super::{happens, pause, victim};
+use crate::plan::Fault;
+use crate::trace::Whose;
+use crate::world::{DATABASE, World};
+
+pub(super) async fn come_back(world: &Rc<World>, rng: &mut Rng, id: u64) {
+    pause(world, rng).await;
+    let is_down = world.node(id).is_none() && world.machines().contains(&id);
+    if is_down && !world.is_healed() {
+        world.start_node(id, false);
+    }
+}
+
+pub(super) async fn crash(world: &Rc<World>, rng: &mut Rng) {
+    let Some(id) = victim(world, rng) else {
+        return;
+    };
+    happens(world, Fault::Crash, Whose::Node(id), "loses its power");
+    world.cut(id);
+    come_back(world, rng, id).await;
+}
+
+pub(super) async fn torn_crash(world: &Rc<World>, rng: &mut Rng) {
+    let Some(id) = victim(world, rng) else {
+        return;
+    };
+    // Now and then again while it recovers.
+    for _ in 0..3 {
+        if world.is_healed() {
+            return;
+        }
+        let changes = rng.u64(0..60);
+        world.with(id, |machine| machine.disk.stop_after(changes));
+        for _ in 0..200 {
+            if world.is_healed()
+                || world.with(id, |machine| machine.disk.has_stopped()) == Some(true)
+            {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        if world.is_healed() || world.with(id, |machine| machine.disk.has_stopped()) != Some(true) {
+            return;
+        }
+        happens(
+            world,
+            Fault::TornCrash,
+            Whose::Node(id),
+            "loses its power in the middle of a write",
+        );
+        world.cut(id);
+        come_back(world, rng, id).await;
+        if rng.u8(..3) != 0 {
+            return;
+        }
+    }
+}
+
+pub(super) async fn blackout(world: &Rc<World>, rng: &mut Rng) {
+    happens(
+        world,
+        Fault::Blackout,
+        Whose::World,
+        "all machines lose their power",
+    );
+    let ids = world.machines();
+    for &id in &ids {
+        world.cut(id);
+    }
+    for id in ids {
+        if rng.bool() {
+            tokio::time::sleep(Duration::from_millis(rng.u64(..500))).await;
+        }
+        if world.node(id).is_none() && !world.is_healed() && world.machines().contains(&id) {
+            world.start_node(id, false);
+        }
+    }
+}
+
+/// The engine of the main database fails on each node that has it open.
+pub(super) fn fail_engine(world: &World) {
+    for id in world.machines() {
+        if world
+            .node(id)
+            .is_some_and(|node| node.fail_engine(DATABASE))
+        {
+            happens(
+                world,
+                Fault::Engine,
+                Whose::Node(id),
+                "its SQL engine fails",
+            );
+        }
+    }
+}
+
+pub(super) async fn suspend(world: &World, rng: &mut Rng) {
+    // The leader as often as all others together.
+    let leader = world.leader().map(|leader| leader.id());
+    let chosen = if rng.bool() {
+        leader.or_else(|| victim(world, rng))
+    } else {
+        victim(world, rng)
+    };
+    let Some(id) = chosen else {
+        return;
+    };
+    let suspension = world.suspension(id);
+    happens(world, Fault::Suspension, Whose::Node(id), "is suspended");
+    suspension.begin();
+    pause(world, rng).await;
+    suspension.end();
+    world.say(Whose::Node(id), "goes on");
+}
+
+/// Stops a node as a program is stopped. Says whether it did so in order.
+pub(crate) fn stop(world: &World, id: u64) -> bool {
+    let Some(node) = world.node(id) else {
+        return false;
+    };
+    let stopped = node.stop();
+    let in_order = stopped.is_ok();
+    if let Err(error) = stopped {
+        world.say(Whose::Node(id), format!("did not stop in order: {error}"));
+    }
+    world.with(id, |machine| {
+        if let Some(node) = machine.node.take() {
+            node.cut();
+        }
+        for task in machine.tasks.drain(..) {
+            task.abort();
+        }
+    });
+    in_order
+}
+
+pub(super) async fn restart(world: &Rc<World>, rng: &mut Rng) {
+    for id in world.machines() {
+        if world.is_healed() {
+            return;
+        }
+        // Who is suspended does not notice that it is to stop.
+        let suspension = world.suspension(id);
+        suspension.holds_up(async {}).await;
+        if world.is_healed() || world.node(id).is_none() {
+            continue;
+        }
+        happens(world, Fault::Restart, Whose::Node(id), "is stopped");
+        stop(world, id);
+        tokio::time::sleep(Duration::from_millis(rng.u64(..300))).await;
+        if world.node(id).is_none() && !world.is_healed() {
+            world.start_node(id, false);
+        }
+        tokio::time::sleep(Duration::from_millis(rng.u64(..2_000))).await;
+    }
+}
