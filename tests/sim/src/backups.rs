@@ -8,27 +8,30 @@ use ferrolite_node::Error;
 use ferrolite_node::simulation::{BEGINNING, Restored, SimBackup};
 
 use crate::plan::Fault;
-use crate::trace::Whose;
-use crate::world::{DATABASE, Past, World};
+use crate::trace::Source;
+use crate::world::{DATABASE, PastState, World};
 
 /// How long a healed cluster may take until everything is in the bucket, after the longest pause between two attempts.
 const CATCH_UP: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The longest pause between two notes of what the database is, in milliseconds.
-const MOST_PAUSE_MS: u64 = 400;
+const MAX_PAUSE_MS: u64 = 400;
 /// The least time between two that clocks tell apart.
 const TICK: Duration = Duration::from_millis(1);
 
 /// Notes now and then what clients find in the database, and when.
-pub(crate) async fn note_past(world: Rc<World>) {
-    let mut rng = world.plan.dice("past", 0);
+pub(crate) async fn record_past_states(world: Rc<World>) {
+    let mut rng = world.plan.rng_for("past", 0);
     // So that there are enough to choose from.
     let moments = u128::try_from(world.plan.moments).unwrap_or(u128::MAX);
     let enough = world.plan.time.as_millis() / (moments.saturating_mul(2)).max(1);
-    let pause = u64::try_from(enough).map_or(MOST_PAUSE_MS, |ms| ms.clamp(1, MOST_PAUSE_MS));
-    while world.goes_on() {
+    let pause = u64::try_from(enough).map_or(MAX_PAUSE_MS, |ms| ms.clamp(1, MAX_PAUSE_MS));
+    while world.is_running() {
         tokio::time::sleep(Duration::from_millis(rng.u64(1..=pause))).await;
-        let Some(leader) = world.leader().filter(|leader| !world.rots(leader.id())) else {
+        let Some(leader) = world
+            .leader()
+            .filter(|leader| !world.is_corruptible(leader.id()))
+        else {
             continue;
         };
         let index = match leader.copy(DATABASE) {
@@ -39,7 +42,7 @@ pub(crate) async fn note_past(world: Rc<World>) {
             Ok(None) => continue,
             Err(refused) => {
                 let told = format!("gives no copy: {}", refused.message);
-                world.say(Whose::Node(leader.id()), told);
+                world.record(Source::Node(leader.id()), told);
                 continue;
             }
         };
@@ -51,7 +54,10 @@ pub(crate) async fn note_past(world: Rc<World>) {
         let status = leader.status();
         if status.serves && status.committed == index {
             let term = status.term;
-            world.past.borrow_mut().push(Past { time, index, term });
+            world
+                .past
+                .borrow_mut()
+                .push(PastState { time, index, term });
         }
     }
 }
@@ -67,10 +73,10 @@ pub(crate) async fn restored(world: &World) {
             world.fail("the backup does not catch up");
             return;
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let went = async {
-        let backup = SimBackup::open(world.way_to_bucket(0)).await?;
+    let result = async {
+        let backup = SimBackup::open(world.bucket_handle(0)).await?;
         compare_entries(world, &backup).await?;
         compare_times(world, &backup).await?;
         let last = backup.restore(DATABASE, Target::Last).await?;
@@ -80,7 +86,7 @@ pub(crate) async fn restored(world: &World) {
         *world.restored.borrow_mut() = last.file;
         Ok::<_, Error>(())
     };
-    if let Err(error) = went.await {
+    if let Err(error) = result.await {
         world.fail(format!("the backup cannot be restored: {error}"));
     }
 }
@@ -92,7 +98,7 @@ fn has(backup: &SimBackup, index: u64) -> bool {
 }
 
 /// Says whether the database came back as it was after the entry `index`, if that is known.
-fn judge(world: &World, index: u64, restored: &Restored) {
+fn check_restored(world: &World, index: u64, restored: &Restored) {
     let Some(known) = world.known_file(index) else {
         return;
     };
@@ -109,10 +115,10 @@ fn judge(world: &World, index: u64, restored: &Restored) {
 async fn compare_entries(world: &World, backup: &SimBackup) -> Result<(), Error> {
     let mut known = world.known_entries();
     known.retain(|index| has(backup, *index));
-    world.plan.dice("moments", 0).shuffle(&mut known);
+    world.plan.rng_for("moments", 0).shuffle(&mut known);
     for index in known.into_iter().take(world.plan.moments) {
         let restored = backup.restore(DATABASE, Target::Index(index)).await?;
-        judge(world, index, &restored);
+        check_restored(world, index, &restored);
     }
     Ok(())
 }
@@ -124,7 +130,7 @@ async fn compare_times(world: &World, backup: &SimBackup) -> Result<(), Error> {
     let term = world.leader().map(|leader| leader.status().term);
     let mut past = world.past.take();
     past.retain(|past| has(backup, past.index));
-    world.plan.dice("moments", 1).shuffle(&mut past);
+    world.plan.rng_for("moments", 1).shuffle(&mut past);
     for past in past.into_iter().take(world.plan.moments) {
         // Only the leader knows at once what is committed, unless another one was elected meanwhile. And if it could not tell the
         // bucket, the next has a later time for that.
@@ -141,9 +147,9 @@ async fn compare_times(world: &World, backup: &SimBackup) -> Result<(), Error> {
                 ));
                 return Ok(());
             }
-            Some(found) => judge(world, found, &restored),
+            Some(found) => check_restored(world, found, &restored),
             // Nothing came after the snapshot.
-            None if is_exact => judge(world, past.index, &restored),
+            None if is_exact => check_restored(world, past.index, &restored),
             None => {}
         }
     }

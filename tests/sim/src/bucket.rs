@@ -8,13 +8,13 @@ use ferrolite_backup::{Answer, Bucket, Error, Memory, Page};
 use tokio::sync::Notify;
 
 /// Who waits for an answer that does not come gives up after so long, unless its own power is gone before.
-const SILENCE: Duration = Duration::from_secs(5);
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An outage that begins with one of the next pieces.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Outage {
     /// So many pieces are put away before.
-    pub(crate) pieces: u32,
+    pub(crate) uploads: u32,
     /// Whether the piece is there after it with which it begins.
     pub(crate) is_kept: bool,
 }
@@ -28,13 +28,13 @@ struct State {
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(crate) struct Storeroom {
+pub(crate) struct SharedBucket {
     pub(crate) objects: Memory,
     state: Mutex<State>,
     begins: Notify,
 }
 
-impl Storeroom {
+impl SharedBucket {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -49,7 +49,7 @@ impl Storeroom {
     }
 
     /// No outage is waited for any more.
-    pub(crate) fn give_up(&self) {
+    pub(crate) fn cancel(&self) {
         self.state().next = None;
     }
 
@@ -57,8 +57,8 @@ impl Storeroom {
     fn count(&self, node: u64) -> Option<Outage> {
         let mut state = self.state();
         let next = state.next.as_mut()?;
-        if next.pieces > 0 {
-            next.pieces -= 1;
+        if next.uploads > 0 {
+            next.uploads -= 1;
             return None;
         }
         state.node = Some(node);
@@ -68,12 +68,12 @@ impl Storeroom {
 
 /// The way of a node to the bucket.
 #[derive(Debug)]
-pub(crate) struct Way {
+pub(crate) struct BucketHandle {
     pub(crate) node: u64,
-    pub(crate) to: Arc<Storeroom>,
+    pub(crate) to: Arc<SharedBucket>,
 }
 
-impl Bucket for Way {
+impl Bucket for BucketHandle {
     fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> Answer<'a, ()> {
         Box::pin(async move {
             let Some(outage) = self.to.count(self.node) else {
@@ -83,7 +83,7 @@ impl Bucket for Way {
                 self.to.objects.put(name, bytes).await?;
             }
             self.to.begins.notify_one();
-            tokio::time::sleep(SILENCE).await;
+            tokio::time::sleep(UPLOAD_TIMEOUT).await;
             Err(Error::Unreachable {
                 place: "the bucket".to_owned(),
                 why: "there was no answer".to_owned(),

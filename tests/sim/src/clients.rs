@@ -12,7 +12,7 @@ use ferrolite_workloads::{self as workloads, Failure, FailureKind, Value};
 use crate::machine::Suspension;
 use crate::plan::Fault;
 use crate::run::engine_panics;
-use crate::trace::Whose;
+use crate::trace::Source;
 use crate::world::{DATABASE, World};
 
 /// How long a client waits for an answer.
@@ -21,22 +21,22 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 /// old one goes on.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
 /// One statement in so many is lost on its way, or its answer is, where the connections of clients break.
-const BREAKS: u64 = 40;
+const BREAK_ONE_IN: u64 = 40;
 
 /// One pause in so many is a long one, of up to so many milliseconds.
-const LONG_THOUGHTS: u64 = 20;
-const LONG_MS: u64 = 1_500;
+const LONG_PAUSE_ONE_IN: u64 = 20;
+const LONG_PAUSE_MS: u64 = 1_500;
 
 /// What a workload sees of the world.
 #[derive(Debug, Clone)]
-pub(crate) struct Side {
+pub(crate) struct ClientWorld {
     pub(crate) world: Rc<World>,
     database: &'static str,
     rng: Rc<RefCell<Rng>>,
-    thought: Rc<RefCell<Rng>>,
+    pause_rng: Rc<RefCell<Rng>>,
 }
 
-impl Side {
+impl ClientWorld {
     pub(crate) fn new(world: &Rc<World>, number: u64) -> Self {
         Self::of(world, number, DATABASE)
     }
@@ -46,14 +46,14 @@ impl Side {
         Self {
             world: Rc::clone(world),
             database,
-            rng: Rc::new(RefCell::new(world.plan.dice("side", number))),
-            thought: Rc::new(RefCell::new(world.plan.dice("thought", number))),
+            rng: Rc::new(RefCell::new(world.plan.rng_for("side", number))),
+            pause_rng: Rc::new(RefCell::new(world.plan.rng_for("thought", number))),
         }
     }
 }
 
-impl Side {
-    fn patience(&self, client: u64) -> Duration {
+impl ClientWorld {
+    fn timeout(&self, client: u64) -> Duration {
         let is_short = self.world.plan.has(Fault::Suspension)
             && !self.world.is_healed()
             && client.is_multiple_of(2);
@@ -64,7 +64,7 @@ impl Side {
 /// A connection of a client to a node.
 #[derive(Debug)]
 pub(crate) struct Connected {
-    side: Side,
+    client_world: ClientWorld,
     client: u64,
     node: u64,
     life: u64,
@@ -78,7 +78,7 @@ impl Drop for Connected {
     }
 }
 
-impl workloads::World for Side {
+impl workloads::World for ClientWorld {
     type Connection = Connected;
 
     fn now(&self) -> Duration {
@@ -91,9 +91,9 @@ impl workloads::World for Side {
             // Who asks without a pause is asking already when a process is suspended. A stale answer shows only to one who asks
             // when others have been answered meanwhile.
             let long = {
-                let mut thought = self.thought.borrow_mut();
-                (thought.u64(..LONG_THOUGHTS) == 0)
-                    .then(|| Duration::from_millis(thought.u64(..LONG_MS)))
+                let mut pause_rng = self.pause_rng.borrow_mut();
+                (pause_rng.u64(..LONG_PAUSE_ONE_IN) == 0)
+                    .then(|| Duration::from_millis(pause_rng.u64(..LONG_PAUSE_MS)))
             };
             if let Some(long) = long {
                 tokio::time::sleep(long).await;
@@ -103,7 +103,7 @@ impl workloads::World for Side {
 
     async fn connect(&self, client: u64) -> Result<Connected, Failure> {
         let refused = |why: &str| Failure::new(FailureKind::Refused, why);
-        tokio::time::sleep(self.world.weather.latency()).await;
+        tokio::time::sleep(self.world.network.latency()).await;
         let asked = {
             let nodes = self.world.nodes();
             self.rng
@@ -122,9 +122,9 @@ impl workloads::World for Side {
         let suspension = self.world.suspension(id);
         let database = self.database;
         let mut opening = Box::pin(async move { node.open(database).await });
-        let patience = self.patience(client);
-        let opened = suspension.holds_up_session(&mut opening);
-        let opened = tokio::time::timeout(patience, opened).await;
+        let timeout = self.timeout(client);
+        let opened = suspension.gate_session(&mut opening);
+        let opened = tokio::time::timeout(timeout, opened).await;
         let session = match opened {
             Ok(opened) => opened.map_err(|why| refused(&why.message))?,
             Err(_) => {
@@ -133,7 +133,7 @@ impl workloads::World for Side {
             }
         };
         Ok(Connected {
-            side: self.clone(),
+            client_world: self.clone(),
             client,
             node: id,
             life,
@@ -179,7 +179,7 @@ impl Connected {
         sql: &str,
         run: impl AsyncFnOnce(&mut SimSession) -> Result<T, Refused> + 'static,
     ) -> Result<T, Failure> {
-        let world = Rc::clone(&self.side.world);
+        let world = Rc::clone(&self.client_world.world);
         let broken = |why: &str| Failure::new(FailureKind::Unknown, why);
         if !world.is_sent(self.client) {
             self.close();
@@ -187,9 +187,9 @@ impl Connected {
         }
         let breaks = !world.is_healed()
             && world.plan.has(Fault::Clients)
-            && self.side.rng.borrow_mut().u64(..BREAKS) == 0;
-        let breaks_before = breaks && self.side.rng.borrow_mut().bool();
-        tokio::time::sleep(world.weather.latency()).await;
+            && self.client_world.rng.borrow_mut().u64(..BREAK_ONE_IN) == 0;
+        let breaks_before = breaks && self.client_world.rng.borrow_mut().bool();
+        tokio::time::sleep(world.network.latency()).await;
         if breaks {
             world.count(Fault::Clients);
         }
@@ -204,9 +204,9 @@ impl Connected {
             let answer = run(&mut session).await;
             (answer, session)
         });
-        let patience = self.side.patience(self.client);
-        let ran = self.suspension.holds_up_session(&mut running);
-        let ran = match tokio::time::timeout(patience, ran).await {
+        let timeout = self.client_world.timeout(self.client);
+        let ran = self.suspension.gate_session(&mut running);
+        let ran = match tokio::time::timeout(timeout, ran).await {
             Ok((answer, session)) => {
                 self.session = Some(session);
                 Ok(answer)
@@ -234,7 +234,7 @@ impl Connected {
             }
             Err(_) => Err(broken("no answer came in time")),
         };
-        tokio::time::sleep(world.weather.latency()).await;
+        tokio::time::sleep(world.network.latency()).await;
         if breaks {
             self.close();
             return Err(broken("the connection broke before the answer came"));
@@ -244,7 +244,7 @@ impl Connected {
             Err(failure) if failure.kind != FailureKind::Statement => {
                 // Who is told this connects anew.
                 self.close();
-                world.say(Whose::Client(self.client), format!("{sql}: {failure}"));
+                world.record(Source::Client(self.client), format!("{sql}: {failure}"));
             }
             Err(_) => {}
         }
@@ -258,11 +258,11 @@ impl workloads::Connection for Connected {
         let run = async move |session: &mut SimSession| session.execute(&text, given).await;
         let changed = self.ask(sql, run);
         let changed = changed.await;
-        self.side
+        self.client_world
             .world
             .answered(self.client, || format!("{sql} {params:?}: {changed:?}"));
         let changed = changed?;
-        self.side.world.trace.count(&changed.to_le_bytes());
+        self.client_world.world.trace.count(&changed.to_le_bytes());
         Ok(u64::try_from(changed).unwrap_or(0))
     }
 
@@ -271,7 +271,7 @@ impl workloads::Connection for Connected {
         let run = async move |session: &mut SimSession| session.query(&text, given).await;
         let rows = self.ask(sql, run);
         let rows = rows.await;
-        self.side
+        self.client_world
             .world
             .answered(self.client, || format!("{sql} {params:?}: {rows:?}"));
         let rows = rows?;
@@ -279,7 +279,10 @@ impl workloads::Connection for Connected {
             .into_iter()
             .map(|row| row.into_iter().map(own).collect())
             .collect();
-        self.side.world.trace.count(format!("{rows:?}").as_bytes());
+        self.client_world
+            .world
+            .trace
+            .count(format!("{rows:?}").as_bytes());
         Ok(rows)
     }
 }

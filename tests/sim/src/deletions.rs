@@ -11,9 +11,9 @@ use std::time::Duration;
 use fastrand::Rng;
 use ferrolite_workloads::{Connection, Failure, FailureKind, Value, World as _};
 
-use crate::clients::{Connected, Side};
+use crate::clients::{ClientWorld, Connected};
 use crate::plan::Fault;
-use crate::trace::Whose;
+use crate::trace::Source;
 use crate::world::{SCRATCH, World};
 
 const CREATE: &str =
@@ -30,27 +30,27 @@ fn secret(id: i64) -> [u8; 8] {
 }
 
 /// How long a healed cluster may take to answer the last question.
-const PATIENCE: Duration = Duration::from_secs(60);
+const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the owner knows.
 #[derive(Debug, Default)]
-struct Known {
+struct Expected {
     next: i64,
     /// Rows up to this number were deleted with their database.
     gone: i64,
     /// These are there, unless a deletion whose outcome is unknown has taken them, at whatever time.
-    there: BTreeSet<i64>,
+    present: BTreeSet<i64>,
     is_unsure: bool,
 }
 
-impl Known {
-    fn judge(&self, found: &BTreeSet<i64>) -> Result<(), String> {
+impl Expected {
+    fn check(&self, found: &BTreeSet<i64>) -> Result<(), String> {
         if let Some(back) = found.iter().find(|id| **id <= self.gone) {
             return Err(format!(
                 "row {back} is back, which was deleted with its database"
             ));
         }
-        match self.there.difference(found).next() {
+        match self.present.difference(found).next() {
             Some(lost) if !self.is_unsure => Err(format!(
                 "row {lost} is gone, and nobody has deleted the database since it was written"
             )),
@@ -60,38 +60,40 @@ impl Known {
 }
 
 /// Deletes the database now and then, writes to it and reads it, until the simulation is to heal; and then looks at it once more.
-pub(crate) async fn own(world: Rc<World>) {
-    let side = Side::of(&world, OWNER, SCRATCH);
-    let mut rng = world.plan.dice("deletions", OWNER);
-    let (mut known, mut open) = (Known::default(), None);
-    while world.goes_on() {
-        side.pause(Duration::from_millis(rng.u64(..100))).await;
-        step(&world, &side, &mut open, &mut known, &mut rng).await;
+pub(crate) async fn owner(world: Rc<World>) {
+    let client_world = ClientWorld::of(&world, OWNER, SCRATCH);
+    let mut rng = world.plan.rng_for("deletions", OWNER);
+    let (mut expected, mut open) = (Expected::default(), None);
+    while world.is_running() {
+        client_world
+            .pause(Duration::from_millis(rng.u64(..100)))
+            .await;
+        step(&world, &client_world, &mut open, &mut expected, &mut rng).await;
     }
-    let deadline = world.now() + PATIENCE;
+    let deadline = world.now() + FINAL_READ_TIMEOUT;
     while world.failure().is_none() {
-        if let Ok(connection) = side.connect(OWNER).await {
+        if let Ok(connection) = client_world.connect(OWNER).await {
             open = Some(connection);
-            if look(&world, &mut open, &known).await {
+            if read_and_check(&world, &mut open, &expected).await {
                 return;
             }
         }
         if world.now() > deadline {
             world.fail("the database that is deleted now and then cannot be read at the end");
         }
-        side.pause(Duration::from_millis(100)).await;
+        client_world.pause(Duration::from_millis(100)).await;
     }
 }
 
 async fn step(
     world: &World,
-    side: &Side,
+    client_world: &ClientWorld,
     open: &mut Option<Connected>,
-    known: &mut Known,
+    expected: &mut Expected,
     rng: &mut Rng,
 ) {
     if open.is_none() {
-        *open = side.connect(OWNER).await.ok();
+        *open = client_world.connect(OWNER).await.ok();
     }
     let Some(connection) = open else {
         return;
@@ -102,51 +104,51 @@ async fn step(
             match &answer {
                 Ok(_) => {
                     world.count(Fault::Deletion);
-                    world.say(Whose::Client(OWNER), "the other database is deleted");
-                    if let Some(id) = known.there.last() {
+                    world.record(Source::Client(OWNER), "the other database is deleted");
+                    if let Some(id) = expected.present.last() {
                         world.secret.set(Some(secret(*id)));
                     }
-                    *known = Known {
-                        next: known.next,
-                        gone: known.next,
-                        ..Known::default()
+                    *expected = Expected {
+                        next: expected.next,
+                        gone: expected.next,
+                        ..Expected::default()
                     };
                 }
-                Err(failure) => known.is_unsure |= failure.kind == FailureKind::Unknown,
+                Err(failure) => expected.is_unsure |= failure.kind == FailureKind::Unknown,
             }
             answer
         }
         1..=3 => {
-            look(world, open, known).await;
+            read_and_check(world, open, expected).await;
             return;
         }
         _ => {
-            known.next += 1;
+            expected.next += 1;
             let insert = format!(
                 "{CREATE}; INSERT INTO lives VALUES ({}, zeroblob({}), x'{:016x}')",
-                known.next,
+                expected.next,
                 rng.u32(..9_000),
-                u64::from_be_bytes(secret(known.next))
+                u64::from_be_bytes(secret(expected.next))
             );
             let answer = connection.execute(&insert, &[]).await;
             if answer.is_ok() {
-                known.there.insert(known.next);
+                expected.present.insert(expected.next);
             }
             answer
         }
     };
-    keep(open, answer.err());
+    drop_if_broken(open, answer.err());
 }
 
 /// Gives up a connection that is of no more use after this failure.
-fn keep(open: &mut Option<Connected>, failure: Option<Failure>) {
+fn drop_if_broken(open: &mut Option<Connected>, failure: Option<Failure>) {
     if failure.is_some_and(|failure| failure.kind != FailureKind::Statement) {
         *open = None;
     }
 }
 
 /// Reads what there is. Says whether it could.
-async fn look(world: &World, open: &mut Option<Connected>, known: &Known) -> bool {
+async fn read_and_check(world: &World, open: &mut Option<Connected>, expected: &Expected) -> bool {
     let Some(connection) = open else {
         return false;
     };
@@ -160,27 +162,29 @@ async fn look(world: &World, open: &mut Option<Connected>, known: &Known) -> boo
                 Some(Value::Integer(id)) => Some(*id),
                 _ => None,
             });
-            if let Err(why) = known.judge(&ids.collect()) {
+            if let Err(why) = expected.check(&ids.collect()) {
                 world.fail(why);
             }
             true
         }
         Err(failure) => {
-            keep(open, Some(failure));
+            drop_if_broken(open, Some(failure));
             false
         }
     }
 }
 
 /// Has the database open as well, and in the middle of transactions.
-pub(crate) async fn visit(world: Rc<World>) {
-    let side = Side::of(&world, GUEST, SCRATCH);
-    let mut rng = world.plan.dice("deletions", GUEST);
+pub(crate) async fn guest(world: Rc<World>) {
+    let client_world = ClientWorld::of(&world, GUEST, SCRATCH);
+    let mut rng = world.plan.rng_for("deletions", GUEST);
     let mut open = None;
-    while world.goes_on() {
-        side.pause(Duration::from_millis(rng.u64(..60))).await;
+    while world.is_running() {
+        client_world
+            .pause(Duration::from_millis(rng.u64(..60)))
+            .await;
         if open.is_none() {
-            open = side.connect(GUEST).await.ok();
+            open = client_world.connect(GUEST).await.ok();
         }
         let Some(connection) = &mut open else {
             continue;
@@ -193,6 +197,6 @@ pub(crate) async fn visit(world: Rc<World>) {
             _ => "INSERT INTO guests VALUES (randomblob(500))",
         };
         let failure = connection.execute(sql, &[]).await.err();
-        keep(&mut open, failure);
+        drop_if_broken(&mut open, failure);
     }
 }

@@ -17,11 +17,11 @@ use ferrolite_workloads::Connection as _;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::task::JoinHandle;
 
-use crate::bucket::Storeroom;
-use crate::network::postman;
+use crate::bucket::SharedBucket;
+use crate::checks;
+use crate::network::deliver_frames;
 use crate::plan::{Fault, Plan};
-use crate::trace::Whose;
-use crate::verdict;
+use crate::trace::Source;
 use crate::world::World;
 
 /// The reason why a cluster has failed a check.
@@ -29,7 +29,7 @@ type Outcome<T = ()> = Result<T, String>;
 type Disks = BTreeMap<u64, FaultBackend>;
 
 /// Lets the plan's disasters happen. `voters` are those of the stopped cluster.
-pub(crate) async fn strike(world: &World, voters: &[u64]) {
+pub(crate) async fn run_disasters(world: &World, voters: &[u64]) {
     for &fault in &world.plan.faults {
         let has_backup = match fault {
             // The other voters have to be a quorum.
@@ -41,19 +41,19 @@ pub(crate) async fn strike(world: &World, voters: &[u64]) {
             return;
         }
         world.count(fault);
-        world.say(Whose::World, format!("on copies of the disks: {fault}"));
+        world.record(Source::World, format!("on copies of the disks: {fault}"));
         let bucket = has_backup.then(Arc::default);
         let site = Site::new(&world.plan, images(world, voters), bucket, 1);
-        let rng = &mut world.plan.dice("disaster", fault as u64);
+        let rng = &mut world.plan.rng_for("disaster", fault as u64);
         let outcome = match fault {
-            Fault::OldDisks => disks::put_back(&site, rng).await,
+            Fault::OldDisks => disks::restore_old_images(&site, rng).await,
             Fault::LostVolume => disks::lose(&site, rng).await,
             Fault::Clone => backups::clone(&site, rng).await,
             Fault::DropDuringBackup => backups::drop_database(&site, rng).await,
             _ => backups::step_clocks(&site, rng).await,
         };
         for line in site.trace.lines() {
-            world.say(Whose::World, format!("  {line}"));
+            world.record(Source::World, format!("  {line}"));
         }
         if let Some(why) = site.failure().or(outcome.err()) {
             world.fail(format!("{fault}: {why}"));
@@ -74,7 +74,7 @@ fn images(world: &World, ids: &[u64]) -> Disks {
 /// A cluster without faults or clients of its own. Its nodes may stop with an error.
 struct Site {
     world: Rc<World>,
-    carrier: JoinHandle<()>,
+    delivery: JoinHandle<()>,
 }
 
 impl Deref for Site {
@@ -87,20 +87,22 @@ impl Deref for Site {
 
 impl Drop for Site {
     fn drop(&mut self) {
-        self.machines().into_iter().for_each(|id| self.cut(id));
-        self.carrier.abort();
+        self.machines()
+            .into_iter()
+            .for_each(|id| self.power_off(id));
+        self.delivery.abort();
     }
 }
 
 impl Site {
     /// Machines with these disks, all switched off. Sites with another `number` draw other random numbers.
-    fn new(plan: &Plan, disks: Disks, bucket: Option<Arc<Storeroom>>, number: u64) -> Self {
+    fn new(plan: &Plan, disks: Disks, bucket: Option<Arc<SharedBucket>>, number: u64) -> Self {
         let plan = Plan {
-            seed: plan.dice("site", number).u64(..),
+            seed: plan.rng_for("site", number).u64(..),
             faults: BTreeSet::from_iter(bucket.is_some().then_some(Fault::Bucket)),
             keep: None,
             log_bytes: 8 << 20,
-            left_out: BTreeSet::new(),
+            omitted: BTreeSet::new(),
             ..plan.clone()
         };
         let (queue, frames) = unbounded_channel();
@@ -109,8 +111,8 @@ impl Site {
             world.add_used_machine(id, disk, number * 1000);
         }
         let world = Rc::new(world);
-        let carrier = tokio::task::spawn_local(postman(Rc::clone(&world), frames));
-        Self { world, carrier }
+        let delivery = tokio::task::spawn_local(deliver_frames(Rc::clone(&world), frames));
+        Self { world, delivery }
     }
 
     fn start(&self, ids: &[u64]) {
@@ -124,7 +126,7 @@ impl Site {
         // It may be sent twice.
         let key = rng.i64(2..);
         let sql = format!("INSERT OR REPLACE INTO alive(rowid, at) VALUES ({key}, 0)");
-        let write = verdict::insist(self, "a write", async |_, connection| {
+        let write = checks::retry(self, "a write", async |_, connection| {
             connection.execute(&sql, &[]).await
         });
         let written = write.await;

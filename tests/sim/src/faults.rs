@@ -16,31 +16,33 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use self::bucket::spoil_bucket;
+use self::bucket::fail_bucket;
 use self::clock::{jump, set_wall_clock};
-use self::disk::{full_disk, misdirect, rot, rot_log, run_out_of_descriptors, slow_disk, stall};
+use self::disk::{
+    corrupt_log, corrupt_page, full_disk, misdirect, run_out_of_descriptors, slow_disk, stall,
+};
 use self::membership::{members, transfer};
 use self::network::{partition, silence};
 pub(crate) use self::process::stop;
 use self::process::{blackout, crash, fail_engine, restart, suspend, torn_crash};
 use crate::deletions;
 use crate::plan::Fault;
-use crate::trace::Whose;
+use crate::trace::Source;
 use crate::world::World;
 
 /// How long a change of the members, or a handing over, is waited for.
-const PATIENCE: Duration = Duration::from_secs(5);
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Lets `fault` happen now and then.
-pub(crate) async fn reign(world: Rc<World>, fault: Fault) {
+pub(crate) async fn inject(world: Rc<World>, fault: Fault) {
     if fault == Fault::Deletion {
-        tokio::join!(deletions::own(Rc::clone(&world)), deletions::visit(world));
+        tokio::join!(deletions::owner(Rc::clone(&world)), deletions::guest(world));
         return;
     }
-    let mut rng = world.plan.dice("fault", fault as u64);
+    let mut rng = world.plan.rng_for("fault", fault as u64);
     loop {
         pause(&world, &mut rng).await;
-        if !world.goes_on() {
+        if !world.is_running() {
             return;
         }
         match fault {
@@ -62,16 +64,16 @@ pub(crate) async fn reign(world: Rc<World>, fault: Fault) {
             Fault::Blackout => blackout(&world, &mut rng).await,
             Fault::SlowDisk => slow_disk(&world, &mut rng).await,
             Fault::FullDisk => full_disk(&world, &mut rng).await,
-            Fault::Rot => rot(&world, &mut rng),
+            Fault::Corruption => corrupt_page(&world, &mut rng),
             Fault::Misdirected => misdirect(&world, &mut rng),
             Fault::Jump => jump(&world, &mut rng).await,
             Fault::Transfer => transfer(&world, &mut rng).await,
             Fault::Members => members(&world, &mut rng).await,
             Fault::Restart => restart(&world, &mut rng).await,
             Fault::Suspension => suspend(&world, &mut rng).await,
-            Fault::LogRot => rot_log(&world, &mut rng),
+            Fault::LogCorruption => corrupt_log(&world, &mut rng),
             Fault::Stall => stall(&world, &mut rng).await,
-            Fault::Bucket => spoil_bucket(&world, &mut rng).await,
+            Fault::Bucket => fail_bucket(&world, &mut rng).await,
             Fault::Engine => fail_engine(&world),
             Fault::Descriptors => run_out_of_descriptors(&world, &mut rng),
         }
@@ -79,24 +81,24 @@ pub(crate) async fn reign(world: Rc<World>, fault: Fault) {
 }
 
 /// A while, around the plan's pause.
-fn a_while(world: &World, rng: &mut Rng) -> Duration {
+fn random_duration(world: &World, rng: &mut Rng) -> Duration {
     let most = u64::try_from(world.plan.pause.as_millis()).unwrap_or(0) * 2;
     Duration::from_millis(rng.u64(0..=most))
 }
 
 async fn pause(world: &World, rng: &mut Rng) {
-    tokio::time::sleep(a_while(world, rng)).await;
+    tokio::time::sleep(random_duration(world, rng)).await;
 }
 
 /// Random numbers for what comes together with a mishap of this kind, another row of them each time.
-fn ambush(world: &World, part: &str, fault: Fault) -> Rng {
+fn secondary_rng(world: &World, part: &str, fault: Fault) -> Rng {
     let happened = world.counts.borrow().faults.get(&fault).copied();
-    world.plan.dice(part, happened.unwrap_or(0))
+    world.plan.rng_for(part, happened.unwrap_or(0))
 }
 
-fn happens(world: &World, fault: Fault, whose: Whose, what: impl Into<String>) {
+fn record_fault(world: &World, fault: Fault, source: Source, what: impl Into<String>) {
     world.count(fault);
-    world.say(whose, what);
+    world.record(source, what);
 }
 
 fn victim(world: &World, rng: &mut Rng) -> Option<u64> {

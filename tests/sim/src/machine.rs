@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 /// More than any simulation writes.
-pub(crate) const PLENTY: u64 = 1 << 30;
+pub(crate) const DEFAULT_CAPACITY: u64 = 1 << 30;
 
 /// A clock that runs at a rate of its own, and may jump ahead.
 #[derive(Debug)]
@@ -118,16 +118,16 @@ impl Suspension {
     }
 
     /// Does `work`, which the process does, and not while it is suspended.
-    pub(crate) async fn holds_up<T>(&self, work: impl Future<Output = T>) -> T {
-        self.holds_up_thread(false, work).await
+    pub(crate) async fn gate<T>(&self, work: impl Future<Output = T>) -> T {
+        self.gate_thread(false, work).await
     }
 
-    /// [`holds_up`](Self::holds_up), for what a session of a client does.
-    pub(crate) async fn holds_up_session<T>(&self, work: impl Future<Output = T>) -> T {
-        self.holds_up_thread(true, work).await
+    /// [`gate`](Self::gate), for what a session of a client does.
+    pub(crate) async fn gate_session<T>(&self, work: impl Future<Output = T>) -> T {
+        self.gate_thread(true, work).await
     }
 
-    async fn holds_up_thread<T>(&self, is_session: bool, work: impl Future<Output = T>) -> T {
+    async fn gate_thread<T>(&self, is_session: bool, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         poll_fn(|context| {
             if self.is_suspended.get() {
@@ -156,7 +156,7 @@ impl Stall {
     }
 
     /// No checkpoint is held up any more.
-    pub(crate) fn give_up(&self) {
+    pub(crate) fn cancel(&self) {
         self.wanted.set(None);
     }
 
@@ -194,7 +194,7 @@ impl Machine {
         Self {
             id,
             disk: FaultBackend::new(),
-            capacity: Arc::new(AtomicU64::new(PLENTY)),
+            capacity: Arc::new(AtomicU64::new(DEFAULT_CAPACITY)),
             clock: Arc::new(MachineClock::new(drift_ppm)),
             life: 0,
             node: None,
@@ -207,7 +207,7 @@ impl Machine {
     }
 
     /// The power goes: the node is gone as it is. What of the unsynced parts of its disk is lost, `keep` says.
-    pub(crate) fn cut(&mut self, keep: impl FnMut(usize) -> bool) {
+    pub(crate) fn power_off(&mut self, keep: impl FnMut(usize) -> bool) {
         if let Some(node) = self.node.take() {
             node.cut();
         }

@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use ferrolite_sim::plan::Fault;
-use ferrolite_sim::{Counts, Extent, Load, Plan, Report, minimise, note_panics, print_log, run};
+use ferrolite_sim::{
+    Counts, Load, Plan, Report, RunOptions, capture_panics, minimise, print_log, run,
+};
 use indicatif::{ProgressBar, ProgressStyle};
 
 /// Runs whole clusters in one thread, each from a seed, and judges what they have done.
@@ -77,7 +79,7 @@ fn range(text: &str) -> Result<Range<u64>, String> {
 
 /// What came of many simulations.
 #[derive(Debug, Default)]
-struct Sum {
+struct Totals {
     simulations: u64,
     simulated: Duration,
     counts: Counts,
@@ -85,7 +87,7 @@ struct Sum {
     failed: Vec<Report>,
 }
 
-impl Sum {
+impl Totals {
     fn add(&mut self, report: Report) {
         self.simulations += 1;
         self.simulated += report.time;
@@ -156,7 +158,7 @@ impl Sum {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    note_panics();
+    capture_panics();
     if let Some(Err(error)) = arguments.log.map(print_log) {
         eprintln!("--log: {error}");
         return ExitCode::FAILURE;
@@ -207,14 +209,14 @@ fn one(arguments: &Arguments, seed: u64) -> Report {
     plan.faults.extend(&arguments.with);
     plan.faults
         .retain(|fault| !arguments.without.contains(fault));
-    let extent = Extent {
+    let options = RunOptions {
         with_sqlite: arguments.sqlite > 0 && seed.is_multiple_of(arguments.sqlite),
         statements: arguments.statements,
     };
-    run(&plan, extent)
+    run(&plan, options)
 }
 
-fn simulate(arguments: &Arguments, seeds: Range<u64>) -> Sum {
+fn simulate(arguments: &Arguments, seeds: Range<u64>) -> Totals {
     let bar = ProgressBar::new(seeds.end - seeds.start);
     if let Ok(style) = ProgressStyle::with_template("{bar:30} {pos}/{len} seeds, {eta} left, {msg}")
     {
@@ -222,7 +224,7 @@ fn simulate(arguments: &Arguments, seeds: Range<u64>) -> Sum {
     }
     bar.set_message("none has failed");
     let (next, ends) = (AtomicU64::new(seeds.start), AtomicBool::new(false));
-    let sum = Mutex::new(Sum::default());
+    let sum = Mutex::new(Totals::default());
     std::thread::scope(|scope| {
         for _ in 0..arguments.jobs.max(1) {
             scope.spawn(|| {

@@ -7,20 +7,20 @@
 //! simulation may fail for another reason. That is as good: whoever reads it wants a failure with little around it.
 
 use crate::plan::Plan;
-use crate::run::{Extent, Report, run};
+use crate::run::{Report, RunOptions, run};
 
 /// No more simulations than this to make the plan smaller, and as many again for the statements.
 const ATTEMPTS: usize = 120;
 
-/// The smallest simulation found that fails, from one that does. `tell` is told of every attempt: how many there were, and
+/// The smallest simulation found that fails, from one that does. `on_attempt` is told of every attempt: how many there were, and
 /// whether it still fails.
-pub fn minimise(report: Report, mut tell: impl FnMut(usize, bool)) -> Report {
+pub fn minimise(report: Report, mut on_attempt: impl FnMut(usize, bool)) -> Report {
     let mut attempts = 0;
     let mut attempt = |plan: &Plan| {
         attempts += 1;
-        let tried = run(plan, Extent::default());
+        let tried = run(plan, RunOptions::default());
         let fails = tried.failure.is_some();
-        tell(attempts, fails);
+        on_attempt(attempts, fails);
         fails.then_some(tried)
     };
     let least = fewer_faults(report, &mut attempt);
@@ -54,11 +54,11 @@ fn fewer_statements(report: Report, attempt: &mut impl FnMut(&Plan) -> Option<Re
     let mut left = ATTEMPTS;
     let mut size = sent(&least).len() / 2;
     while size > 0 {
-        let mut place = 0;
+        let mut offset = 0;
         loop {
             // What is sent changes with what is left out, as clients go on with something else.
             let statements = sent(&least);
-            let piece = statements.get(place..).unwrap_or_default();
+            let piece = statements.get(offset..).unwrap_or_default();
             let piece = piece.get(..size).unwrap_or(piece);
             if piece.is_empty() {
                 break;
@@ -68,10 +68,10 @@ fn fewer_statements(report: Report, attempt: &mut impl FnMut(&Plan) -> Option<Re
             }
             left -= 1;
             let mut plan = least.plan.clone();
-            plan.left_out.extend(piece);
+            plan.omitted.extend(piece);
             match attempt(&plan) {
                 Some(tried) => least = tried,
-                None => place += size,
+                None => offset += size,
             }
         }
         size /= 2;
@@ -84,7 +84,7 @@ fn sent(report: &Report) -> Vec<(u64, u64)> {
     let asked = report.counts.asked.iter();
     asked
         .flat_map(|(client, count)| (1..=*count).map(|number| (*client, number)))
-        .filter(|statement| !report.plan.left_out.contains(statement))
+        .filter(|statement| !report.plan.omitted.contains(statement))
         .collect()
 }
 
@@ -103,7 +103,7 @@ fn reductions(plan: &Plan) -> Vec<Plan> {
         for half in 0..2 {
             with(&|plan| {
                 let kept = plan.faults.iter().copied().enumerate();
-                let kept = kept.filter(|(place, _)| place % 2 == half);
+                let kept = kept.filter(|(offset, _)| offset % 2 == half);
                 plan.faults = kept.map(|(_, fault)| fault).collect();
             });
         }

@@ -14,8 +14,8 @@ use ferrolite_node::simulation::{Network, Redial, SimNode};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
 use crate::connections::{Connection, Connections};
+use crate::logging::LogContext;
 use crate::plan::{Fault, Plan};
-use crate::says::Speaker;
 use crate::world::World;
 
 /// A frame on its way.
@@ -32,14 +32,14 @@ pub(crate) struct Frame {
 }
 
 /// Where a node puts its frames.
-pub(crate) struct Letterbox {
+pub(crate) struct Outbox {
     pub(crate) from: u64,
     pub(crate) life: u64,
     pub(crate) queue: UnboundedSender<Frame>,
     pub(crate) connections: Connections,
 }
 
-impl Network for Letterbox {
+impl Network for Outbox {
     fn send(&mut self, to: u64, bytes: Bytes) {
         let frame = Frame {
             from: self.from,
@@ -61,20 +61,20 @@ impl Network for Letterbox {
 
 /// The state of the network.
 #[derive(Debug)]
-pub(crate) struct Weather {
+pub(crate) struct NetworkState {
     rng: RefCell<Rng>,
     /// Who is not heard by whom.
-    deaf: RefCell<BTreeSet<(u64, u64)>>,
+    blocked: RefCell<BTreeSet<(u64, u64)>>,
     /// Who, in which life, has introduced itself to whom, in which life, on which connection.
-    known: RefCell<BTreeSet<[u64; 5]>>,
+    introduced: RefCell<BTreeSet<[u64; 5]>>,
     pub(crate) connections: Connections,
     /// When who was last told that whom cannot be reached.
-    told: RefCell<BTreeMap<(u64, u64), Duration>>,
+    last_reported: RefCell<BTreeMap<(u64, u64), Duration>>,
     loss_percent: u8,
     double_percent: u8,
     late_percent: u8,
     latency_ms: (u64, u64),
-    calm: std::cell::Cell<bool>,
+    is_healed: std::cell::Cell<bool>,
 }
 
 /// A connection that cannot be made is tried again after so long.
@@ -83,9 +83,9 @@ const RECONNECT: Duration = Duration::from_millis(20);
 /// A message that comes late comes up to so much later.
 const LATE_MS: u64 = 400;
 
-impl Weather {
+impl NetworkState {
     pub(crate) fn new(plan: &Plan) -> Self {
-        let mut rng = plan.dice("weather", 0);
+        let mut rng = plan.rng_for("weather", 0);
         let percent = |rng: &mut Rng, fault, most| {
             let drawn = rng.u8(1..=most);
             if plan.has(fault) { drawn } else { 0 }
@@ -95,42 +95,42 @@ impl Weather {
             double_percent: percent(&mut rng, Fault::Duplication, 20),
             late_percent: percent(&mut rng, Fault::Delay, 20),
             rng: RefCell::new(rng),
-            deaf: RefCell::default(),
-            known: RefCell::default(),
+            blocked: RefCell::default(),
+            introduced: RefCell::default(),
             connections: Connections::default(),
-            told: RefCell::default(),
+            last_reported: RefCell::default(),
             latency_ms: plan.latency_ms,
-            calm: std::cell::Cell::new(false),
+            is_healed: std::cell::Cell::new(false),
         }
     }
 
     /// From now on nothing goes wrong any more.
     pub(crate) fn clear(&self) {
-        self.calm.set(true);
-        self.deaf.borrow_mut().clear();
+        self.is_healed.set(true);
+        self.blocked.borrow_mut().clear();
     }
 
-    pub(crate) fn set_deaf(&self, pairs: BTreeSet<(u64, u64)>) {
-        *self.deaf.borrow_mut() = pairs;
+    pub(crate) fn set_blocked(&self, pairs: BTreeSet<(u64, u64)>) {
+        *self.blocked.borrow_mut() = pairs;
     }
 
-    fn is_deaf(&self, from: u64, to: u64) -> bool {
-        self.deaf.borrow().contains(&(from, to))
+    fn is_blocked(&self, from: u64, to: u64) -> bool {
+        self.blocked.borrow().contains(&(from, to))
     }
 
     /// Whether a sender notices now that a receiver cannot be reached.
     fn notices(&self, from: u64, to: u64, now: Duration) -> bool {
-        let mut told = self.told.borrow_mut();
-        let last = told.get(&(from, to));
+        let mut last_reported = self.last_reported.borrow_mut();
+        let last = last_reported.get(&(from, to));
         let notices = last.is_none_or(|last| *last + RECONNECT <= now);
         if notices {
-            told.insert((from, to), now);
+            last_reported.insert((from, to), now);
         }
         notices
     }
 
     fn roll(&self, percent: u8) -> bool {
-        !self.calm.get() && percent > 0 && self.rng.borrow_mut().u8(..100) < percent
+        !self.is_healed.get() && percent > 0 && self.rng.borrow_mut().u8(..100) < percent
     }
 
     /// How long a message takes.
@@ -145,7 +145,7 @@ impl Weather {
 }
 
 /// Carries frames until the simulation ends.
-pub(crate) async fn postman(world: Rc<World>, mut queue: UnboundedReceiver<Frame>) {
+pub(crate) async fn deliver_frames(world: Rc<World>, mut queue: UnboundedReceiver<Frame>) {
     while let Some(frame) = queue.recv().await {
         world.trace.count(&frame.from.to_le_bytes());
         world.trace.count(&frame.to.to_le_bytes());
@@ -154,18 +154,18 @@ pub(crate) async fn postman(world: Rc<World>, mut queue: UnboundedReceiver<Frame
         if !world.is_alive(frame.from, frame.life) {
             continue;
         }
-        let weather = &world.weather;
-        if weather.roll(weather.loss_percent) {
+        let network = &world.network;
+        if network.roll(network.loss_percent) {
             world.counts.borrow_mut().lost += 1;
             continue;
         }
-        let copies = if weather.roll(weather.double_percent) {
+        let copies = if network.roll(network.double_percent) {
             2
         } else {
             1
         };
         for _ in 0..copies {
-            let (world, latency) = (Rc::clone(&world), weather.latency());
+            let (world, latency) = (Rc::clone(&world), network.latency());
             let frame = Frame {
                 bytes: frame.bytes.clone(),
                 ..frame
@@ -177,7 +177,7 @@ pub(crate) async fn postman(world: Rc<World>, mut queue: UnboundedReceiver<Frame
                 // Who is suspended finds it later.
                 let suspension = world.suspension(frame.to);
                 suspension
-                    .holds_up(async { deliver(&world, frame).await })
+                    .gate(async { deliver(&world, frame).await })
                     .await;
             });
         }
@@ -192,21 +192,23 @@ async fn deliver(world: &World, frame: Frame) {
         connection: number,
         bytes,
     } = frame;
-    let connection = world.weather.connections.current(from, life, to);
+    let connection = world.network.connections.current(from, life, to);
     if connection.is_silent || connection.number != number {
         world.counts.borrow_mut().lost += 1;
         return;
     }
     let sender = world.node(from).filter(|_| world.life(from) == life);
-    let receiver = world.node(to).filter(|_| !world.weather.is_deaf(from, to));
+    let receiver = world
+        .node(to)
+        .filter(|_| !world.network.is_blocked(from, to));
     let Some(receiver) = receiver else {
         world.counts.borrow_mut().lost += 1;
-        if let Some(sender) = sender.filter(|_| world.weather.notices(from, to, world.now())) {
+        if let Some(sender) = sender.filter(|_| world.network.notices(from, to, world.now())) {
             if world.plan.has(Fault::Silence) {
-                world.weather.connections.replace(from, life, to, None);
+                world.network.connections.replace(from, life, to, None);
             }
             let suspension = world.suspension(from);
-            suspension.holds_up(async { sender.unreachable(to) }).await;
+            suspension.gate(async { sender.unreachable(to) }).await;
         }
         return;
     };
@@ -214,11 +216,11 @@ async fn deliver(world: &World, frame: Frame) {
     if !is_known || bytes.is_empty() {
         return;
     }
-    let _in_its_name = Speaker {
+    let _guard = LogContext {
         id: to,
         life: world.life(to),
     }
-    .speaks();
+    .enter();
     if !receiver.deliver(from, bytes) {
         world.fail(format!(
             "node {to} cannot make sense of what node {from} sent"
@@ -236,7 +238,7 @@ fn introduce(
 ) -> bool {
     let to = receiver.id();
     let pair = [from, life, to, world.life(to), connection.number];
-    if world.weather.known.borrow().contains(&pair) {
+    if world.network.introduced.borrow().contains(&pair) {
         return true;
     }
     // Who has died since cannot introduce itself any more.
@@ -245,16 +247,16 @@ fn introduce(
     };
     let welcome = receiver.greet(&sender.greeting());
     if welcome {
-        world.weather.known.borrow_mut().insert(pair);
+        world.network.introduced.borrow_mut().insert(pair);
     }
     // Nodes watch only the connections that are reported to them.
     if welcome && world.plan.has(Fault::Silence) {
-        world.weather.connections.establish(from, life, to);
+        world.network.connections.establish(from, life, to);
         if connection.cause != Some(Redial::Greeted) {
             receiver.reconnected_by(from);
         }
         let suspension = world.suspension(from);
-        let report = async move { suspension.holds_up(async { sender.connected(to) }).await };
+        let report = async move { suspension.gate(async { sender.connected(to) }).await };
         tokio::task::spawn_local(report);
     }
     welcome

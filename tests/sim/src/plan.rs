@@ -32,7 +32,7 @@ pub enum Fault {
     /// A disk is full for a while.
     FullDisk,
     /// Bits of a database file rot, on one machine.
-    Rot,
+    Corruption,
     /// A page is written over another one, on one machine.
     Misdirected,
     /// Clocks run at different rates.
@@ -50,7 +50,7 @@ pub enum Fault {
     /// A process is suspended, and goes on later.
     Suspension,
     /// Bits of the log rot, on one machine.
-    LogRot,
+    LogCorruption,
     /// A leader's checkpoint takes long, and the leader is alone meanwhile.
     Stall,
     /// A database is deleted, and made anew.
@@ -87,7 +87,7 @@ impl Fault {
     /// Those that came later. They are drawn after everything else, so that a seed still says what it said before them.
     const LATER: &[Self] = &[
         Self::Suspension,
-        Self::LogRot,
+        Self::LogCorruption,
         Self::Stall,
         Self::Deletion,
         Self::Descriptors,
@@ -116,7 +116,7 @@ impl Fault {
         Self::Blackout,
         Self::SlowDisk,
         Self::FullDisk,
-        Self::Rot,
+        Self::Corruption,
         Self::Misdirected,
         Self::Drift,
         Self::Jump,
@@ -139,7 +139,7 @@ impl fmt::Display for Fault {
             Self::Blackout => "blackout",
             Self::SlowDisk => "slow disk",
             Self::FullDisk => "full disk",
-            Self::Rot => "rot",
+            Self::Corruption => "rot",
             Self::Misdirected => "misdirected write",
             Self::Drift => "clock drift",
             Self::Jump => "clock jump",
@@ -148,7 +148,7 @@ impl fmt::Display for Fault {
             Self::Restart => "restart",
             Self::Clients => "clients",
             Self::Suspension => "suspension",
-            Self::LogRot => "log rot",
+            Self::LogCorruption => "log rot",
             Self::Stall => "stall",
             Self::Deletion => "deletion",
             Self::Descriptors => "descriptors",
@@ -259,12 +259,12 @@ pub struct Plan {
     /// Whether the nodes' internal size thresholds are set very low.
     pub tiny_thresholds: bool,
     /// Statements that are not sent: the client, and the how manieth of its statements.
-    pub left_out: BTreeSet<(u64, u64)>,
+    pub omitted: BTreeSet<(u64, u64)>,
 }
 
 /// Random numbers for a part of the simulation with this seed.
 #[must_use]
-pub fn dice(seed: u64, part: &str, number: u64) -> Rng {
+pub fn rng_for(seed: u64, part: &str, number: u64) -> Rng {
     let mut mixed = Rng::with_seed(seed ^ u64::from(crc32fast::hash(part.as_bytes())) << 20);
     let salt = mixed.u64(..);
     Rng::with_seed(salt ^ number.wrapping_mul(0x9e37_79b9_7f4a_7c15))
@@ -274,7 +274,7 @@ impl Plan {
     /// The simulation of a seed, with all loads to choose from, or this one.
     #[must_use]
     pub fn draw(seed: u64, load: Option<Load>) -> Self {
-        let mut rng = dice(seed, "plan", 0);
+        let mut rng = rng_for(seed, "plan", 0);
         let faults = Fault::FIRST
             .iter()
             .copied()
@@ -305,7 +305,7 @@ impl Plan {
             snapshot_log_bytes: u64::MAX,
             moments: 2,
             tiny_thresholds: false,
-            left_out: BTreeSet::new(),
+            omitted: BTreeSet::new(),
         };
         let drawn = match rng.u8(..10) {
             0..=2 => Load::Grammar,
@@ -319,12 +319,12 @@ impl Plan {
                 plan.loads.push(Load::Workload(other));
             }
         }
-        let mut later = dice(seed, "plan", 1);
+        let mut later = rng_for(seed, "plan", 1);
         let drawn = Fault::LATER.iter().filter(|_| later.u8(..100) < 35);
         plan.faults.extend(drawn);
         let drawn = Fault::DISASTERS.iter().filter(|_| later.u8(..100) < 10);
         plan.faults.extend(drawn);
-        let mut backup = dice(seed, "backup", 0);
+        let mut backup = rng_for(seed, "backup", 0);
         plan.keep = (backup.u8(..3) == 0).then(|| Duration::from_millis(backup.u64(1_000..8_000)));
         plan.snapshot_log_bytes = *backup
             .choice(&[1, 64 << 10, 512 << 10, u64::MAX])
@@ -340,8 +340,8 @@ impl Plan {
 
     /// Random numbers for a part of it.
     #[must_use]
-    pub fn dice(&self, part: &str, number: u64) -> Rng {
-        dice(self.seed, part, number)
+    pub fn rng_for(&self, part: &str, number: u64) -> Rng {
+        rng_for(self.seed, part, number)
     }
 }
 
@@ -369,7 +369,7 @@ impl fmt::Display for Plan {
             } else {
                 faults.join(", ")
             },
-            match self.left_out.len() {
+            match self.omitted.len() {
                 0 => String::new(),
                 statements => format!("; {statements} statements are not sent"),
             },

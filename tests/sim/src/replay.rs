@@ -12,7 +12,7 @@ use ferrolite_workloads::grammar::{Kind, Production, Statement};
 use ferrolite_workloads::{Connection, Failure, FailureKind, Value};
 
 use crate::clients::Connected;
-use crate::free::{self, Answer};
+use crate::random_sql::{self, Answer};
 use crate::reference::Reference;
 use crate::world::World;
 
@@ -25,11 +25,11 @@ const NOTHING_DONE: [&str; 2] = ["invalid data", "Database schema changed"];
 
 /// What is known about whether a transaction committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum Outcome {
     Committed,
     /// Nobody knows.
     Unknown,
-    Not,
+    NotCommitted,
 }
 
 /// A transaction, and what was answered as far as anything was.
@@ -37,7 +37,7 @@ enum Fate {
 struct Recorded {
     client: u64,
     statements: Vec<(Statement, Option<Result<Answer, String>>)>,
-    fate: Fate,
+    outcome: Outcome,
 }
 
 /// The transactions of all clients, by their numbers.
@@ -54,7 +54,7 @@ impl Replay {
 
     /// Sends transactions until the simulation is to heal.
     pub(crate) async fn client(&self, world: Rc<World>, number: u64) {
-        free::steps(
+        random_sql::steps(
             &world,
             "replay",
             number,
@@ -85,11 +85,11 @@ impl Replay {
         self.recorded.borrow_mut().push(Recorded {
             client,
             statements: kept.collect(),
-            fate: Fate::Not,
+            outcome: Outcome::NotCommitted,
         });
         for (place, statement) in statements.iter().enumerate() {
-            let answer = free::send(connection, statement).await;
-            let told = match &answer {
+            let answer = random_sql::send(connection, statement).await;
+            let actual = match &answer {
                 Ok(answer) => Ok(answer.clone()),
                 Err(failure) if failure.kind == FailureKind::Statement => {
                     Err(failure.message.clone())
@@ -98,7 +98,7 @@ impl Replay {
             };
             self.note(number, |recorded| {
                 if let Some((_, answer)) = recorded.statements.get_mut(place) {
-                    *answer = Some(told);
+                    *answer = Some(actual);
                 }
             });
             if !connection.in_transaction() {
@@ -119,15 +119,15 @@ impl Replay {
             return Ok(());
         }
         // From here on it may have been done.
-        self.note(number, |recorded| recorded.fate = Fate::Unknown);
+        self.note(number, |recorded| recorded.outcome = Outcome::Unknown);
         match connection.execute("COMMIT", &[]).await {
             Ok(_) => {
-                self.note(number, |recorded| recorded.fate = Fate::Committed);
+                self.note(number, |recorded| recorded.outcome = Outcome::Committed);
                 Ok(())
             }
             Err(failure) if failure.kind == FailureKind::Unknown => Err(failure),
             Err(failure) => {
-                self.note(number, |recorded| recorded.fate = Fate::Not);
+                self.note(number, |recorded| recorded.outcome = Outcome::NotCommitted);
                 if failure.kind == FailureKind::Statement && connection.in_transaction() {
                     connection.execute("ROLLBACK", &[]).await?;
                 }
@@ -158,7 +158,7 @@ impl Replay {
             let Some(transaction) = recorded.get(*number) else {
                 return Err(format!("there is a transaction {number} that nobody sent"));
             };
-            if transaction.fate == Fate::Not {
+            if transaction.outcome == Outcome::NotCommitted {
                 return Err(format!(
                     "transaction {number} is there and certainly did not commit"
                 ));
@@ -168,94 +168,98 @@ impl Replay {
             }
         }
         for (number, transaction) in recorded.iter().enumerate() {
-            if transaction.fate == Fate::Committed && !seen.contains(&number) {
+            if transaction.outcome == Outcome::Committed && !seen.contains(&number) {
                 return Err(format!(
                     "transaction {number} of client {} was acknowledged and is lost",
                     transaction.client
                 ));
             }
         }
-        let mut alone = Reference::new().map_err(|error| error.to_string())?;
-        alone.run(CREATE, &[]).map_err(|error| error.to_string())?;
+        let mut reference = Reference::new().map_err(|error| error.to_string())?;
+        reference
+            .run(CREATE, &[])
+            .map_err(|error| error.to_string())?;
         for number in order {
             if let Some(transaction) = recorded.get(*number) {
-                replay(&mut alone, *number, transaction)?;
+                replay(&mut reference, *number, transaction)?;
             }
         }
         Ok(order.len() as u64)
     }
 }
 
-fn replay(alone: &mut Reference, number: usize, transaction: &Recorded) -> Result<(), String> {
+fn replay(reference: &mut Reference, number: usize, transaction: &Recorded) -> Result<(), String> {
     // Which of several reasons not to run a statement the engine meets first depends on how it came to know the schema, and some
     // end the transaction. It is run again without those then.
-    let mut left_out = BTreeSet::new();
-    while let Some(statement) = replay_without(alone, number, transaction, &left_out)? {
-        left_out.insert(statement);
+    let mut omitted = BTreeSet::new();
+    while let Some(statement) = replay_without(reference, number, transaction, &omitted)? {
+        omitted.insert(statement);
     }
     Ok(())
 }
 
 /// Replays a transaction but for some of its statements. Says which one ended it, if it failed in the cluster as well.
 fn replay_without(
-    alone: &mut Reference,
+    reference: &mut Reference,
     number: usize,
     transaction: &Recorded,
-    left_out: &BTreeSet<usize>,
+    omitted: &BTreeSet<usize>,
 ) -> Result<Option<usize>, String> {
     let unable = |error: ferrolite_sql::Error| format!("transaction {number}: {error}");
-    alone.run("BEGIN IMMEDIATE", &[]).map_err(unable)?;
-    for (at, (statement, told)) in transaction.statements.iter().enumerate() {
-        if left_out.contains(&at) {
+    reference.run("BEGIN IMMEDIATE", &[]).map_err(unable)?;
+    for (at, (statement, actual)) in transaction.statements.iter().enumerate() {
+        if omitted.contains(&at) {
             continue;
         }
         let nothing_done = |why: &String| NOTHING_DONE.iter().any(|words| why.contains(words));
-        if matches!(told, Some(Err(why)) if nothing_done(why)) {
+        if matches!(actual, Some(Err(why)) if nothing_done(why)) {
             continue;
         }
-        let said = alone.run(&statement.sql, &statement.params);
-        let Some(told) = told else {
+        let expected = reference.run(&statement.sql, &statement.params);
+        let Some(actual) = actual else {
             continue;
         };
-        if said.is_err() && told.is_err() && !alone.in_transaction() {
+        if expected.is_err() && actual.is_err() && !reference.in_transaction() {
             return Ok(Some(at));
         }
-        let same = match (&said, told) {
-            (Ok((rows, _)), Ok(Answer::Rows(told))) => {
+        let same = match (&expected, actual) {
+            (Ok((rows, _)), Ok(Answer::Rows(actual))) => {
                 if statement.ordered {
-                    rows == told
+                    rows == actual
                 } else {
-                    sorted(rows) == sorted(told)
+                    sorted(rows) == sorted(actual)
                 }
             }
-            (Ok((_, changed)), Ok(Answer::Changed(told))) => {
+            (Ok((_, changed)), Ok(Answer::Changed(actual))) => {
                 // Whatever else says how many rows it changed says it of an earlier statement.
-                !counts(&statement.sql) || changed == told
+                !counts(&statement.sql) || changed == actual
             }
             (Err(_), Err(_)) => true,
             _ => false,
         };
         // A transaction that was committed went on after each of its statements.
-        if !same || !alone.in_transaction() {
-            let said = match said {
+        if !same || !reference.in_transaction() {
+            let expected = match expected {
                 Ok((rows, changed)) if statement.has_rows() => format!("{rows:?} ({changed})"),
                 Ok((_, changed)) => format!("{changed} changed"),
                 Err(error) => error.to_string(),
             };
-            let ended = if alone.in_transaction() {
+            let ended = if reference.in_transaction() {
                 ""
             } else {
                 ", which ends the transaction"
             };
             return Err(format!(
-                "transaction {number} of client {}: {}\n  with {:?}\n  was answered {told:?}\n  and one engine says {said}{ended}",
+                "transaction {number} of client {}: {}\n  with {:?}\n  was answered {actual:?}\n  and one engine says {expected}{ended}",
                 transaction.client, statement.sql, statement.params
             ));
         }
     }
     let mark = i64::try_from(number).unwrap_or(i64::MAX);
-    alone.run(MARK, &[Value::Integer(mark)]).map_err(unable)?;
-    alone.run("COMMIT", &[]).map_err(unable)?;
+    reference
+        .run(MARK, &[Value::Integer(mark)])
+        .map_err(unable)?;
+    reference.run("COMMIT", &[]).map_err(unable)?;
     Ok(None)
 }
 
@@ -274,7 +278,7 @@ fn counts(sql: &str) -> bool {
 fn replayable(step: Vec<Statement>) -> Option<Vec<Statement>> {
     let is_unfit = |statement: &Statement| {
         // A column that cannot be dropped leaves the engine confused, which a node takes care of and the engine alone does not.
-        let left_out = [
+        let omitted = [
             Production::Random,
             Production::Vacuum,
             Production::DropColumn,
@@ -283,7 +287,7 @@ fn replayable(step: Vec<Statement>) -> Option<Vec<Statement>> {
         let sql = &statement.sql;
         let tells = sql.contains("sqlite_schema")
             || sql.starts_with("PRAGMA") && !sql.contains("user_version");
-        let mut productions = left_out.iter();
+        let mut productions = omitted.iter();
         // With the largest key taken, the next one is drawn by chance.
         let is_largest = |value: &Value| *value == Value::Integer(i64::MAX);
         let fills = sql.contains("9223372036854775807") || statement.params.iter().any(is_largest);

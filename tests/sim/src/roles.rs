@@ -7,7 +7,7 @@ use std::time::Duration;
 use ferrolite_node::simulation::SimStatus;
 use tokio::sync::mpsc::unbounded_channel;
 
-use crate::network::postman;
+use crate::network::deliver_frames;
 use crate::plan::{Fault, Plan};
 use crate::run::in_virtual_time;
 use crate::world::World;
@@ -16,7 +16,7 @@ const NODES: u64 = 5;
 /// So long a voter may be away and stays one.
 const RESTART: Duration = Duration::from_secs(3);
 /// What takes no longer than it has to.
-const SOON: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// By then every change is made that will be.
 const LATER: Duration = Duration::from_secs(60);
 
@@ -34,11 +34,11 @@ pub fn a_dead_voter_is_replaced(seed: u64, racks: u64, standbys: usize) -> Resul
     in_virtual_time(async {
         let (queue, frames) = unbounded_channel();
         let world = Rc::new(World::new(plan, queue, false));
-        let carrier = tokio::task::spawn_local(postman(Rc::clone(&world), frames));
-        let went = story(&world).await;
-        carrier.abort();
-        let went = went.and_then(|()| world.failure().map_or(Ok(()), Err));
-        went.map_err(|why| {
+        let delivery = tokio::task::spawn_local(deliver_frames(Rc::clone(&world), frames));
+        let result = scenario(&world).await;
+        delivery.abort();
+        let result = result.and_then(|()| world.failure().map_or(Ok(()), Err));
+        result.map_err(|why| {
             let lines = world.trace.lines();
             let lines: Vec<_> = lines.iter().map(ToString::to_string).collect();
             format!("{why}\n{}", lines.join("\n"))
@@ -46,11 +46,11 @@ pub fn a_dead_voter_is_replaced(seed: u64, racks: u64, standbys: usize) -> Resul
     })
 }
 
-async fn story(world: &Rc<World>) -> Result<(), String> {
+async fn scenario(world: &Rc<World>) -> Result<(), String> {
     for nth in 0..NODES {
         let id = world.add_machine();
         world.start_node(id, nth == 0);
-        until(world, SOON, "a node leads", |_| true).await?;
+        until(world, TIMEOUT, "a node leads", |_| true).await?;
         let leader = world.leader().ok_or("the cluster does not form")?;
         if nth > 0 {
             let joined = world.join(&leader, id).await;
@@ -59,20 +59,20 @@ async fn story(world: &Rc<World>) -> Result<(), String> {
     }
     // Before that is committed, both of the two that voted before are needed.
     let is_full = |status: &SimStatus| status.voters.len() == 3 && status.committed == status.last;
-    let before = until(world, SOON, "there are three voters", is_full).await?;
+    let before = until(world, TIMEOUT, "there are three voters", is_full).await?;
     let dead = follower(world, &before)?;
-    world.cut(dead);
+    world.power_off(dead);
     tokio::time::sleep(RESTART).await;
     world.start_node(dead, false);
-    tokio::time::sleep(SOON).await;
+    tokio::time::sleep(TIMEOUT).await;
     let still = |status: &SimStatus| status.voters == before;
     until(world, Duration::ZERO, "who is soon back stays", still).await?;
 
-    world.cut(dead);
+    world.power_off(dead);
     let replaced = |status: &SimStatus| status.voters.len() == 3 && !status.voters.contains(&dead);
-    let after = until(world, SOON, "a standby has its place", replaced).await?;
+    let after = until(world, TIMEOUT, "a standby has its place", replaced).await?;
     world.start_node(dead, false);
-    tokio::time::sleep(SOON).await;
+    tokio::time::sleep(TIMEOUT).await;
     let same = |status: &SimStatus| status.voters == after;
     until(world, Duration::ZERO, "it comes back without a vote", same).await?;
     keeps_data(world, dead)?;
@@ -95,13 +95,13 @@ async fn story(world: &Rc<World>) -> Result<(), String> {
     // Three are left then, and the one that has lost its vote is among them.
     for _ in 0..2 {
         let gone = follower(world, &voters)?;
-        world.cut(gone);
+        world.power_off(gone);
         let replaced = |status: &SimStatus| {
             status.voters.len() == 3
                 && !status.voters.contains(&gone)
                 && status.committed == status.last
         };
-        voters = until(world, SOON, "whoever is left votes", replaced).await?;
+        voters = until(world, TIMEOUT, "whoever is left votes", replaced).await?;
     }
     Ok(())
 }
@@ -129,14 +129,14 @@ fn keeps_data(world: &World, id: u64) -> Result<(), String> {
 /// Waits until it is so, as the leader knows it, and returns the voters.
 pub(crate) async fn until(
     world: &World,
-    patience: Duration,
+    timeout: Duration,
     what: &str,
-    is_so: impl Fn(&SimStatus) -> bool,
+    condition: impl Fn(&SimStatus) -> bool,
 ) -> Result<Vec<u64>, String> {
-    let deadline = world.now() + patience;
+    let deadline = world.now() + timeout;
     loop {
         let status = world.leader().map(|leader| leader.status());
-        if let Some(status) = status.as_ref().filter(|status| is_so(status)) {
+        if let Some(status) = status.as_ref().filter(|status| condition(status)) {
             return Ok(status.voters.clone());
         }
         if world.now() >= deadline {

@@ -8,15 +8,15 @@ use ferrolite_workloads::{Length, Scenario};
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::backups;
-use crate::clients::Side;
+use crate::checks;
+use crate::clients::ClientWorld;
 use crate::disasters;
 use crate::faults;
-use crate::free;
-use crate::network::postman;
+use crate::network::deliver_frames;
 use crate::plan::{Fault, Load, Plan};
+use crate::random_sql;
 use crate::replay::Replay;
 use crate::trace::Line;
-use crate::verdict;
 use crate::world::{Counts, World};
 
 /// What became of a simulation.
@@ -47,7 +47,7 @@ thread_local! {
 const ENGINE: &str = "turso_core";
 
 /// Has panics noted instead of printed. A panic of the database is a failure like any other.
-pub fn note_panics() {
+pub fn capture_panics() {
     std::panic::set_hook(Box::new(|info| {
         let told = info.to_string();
         log::error!("{told}");
@@ -72,7 +72,7 @@ fn take_panic() -> Option<String> {
 
 /// How much is looked at.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Extent {
+pub struct RunOptions {
     /// Stock SQLite looks at the database at the end.
     pub with_sqlite: bool,
     /// The trace has every statement, and its answer.
@@ -84,14 +84,14 @@ pub struct Extent {
 /// # Panics
 /// When the system has no memory left for an executor.
 #[must_use]
-pub fn run(plan: &Plan, extent: Extent) -> Report {
+pub fn run(plan: &Plan, options: RunOptions) -> Report {
     take_panic();
     ENGINE_PANICS.set(0);
-    in_virtual_time(simulate(plan.clone(), extent))
+    in_virtual_time(simulate(plan.clone(), options))
 }
 
 /// Runs this where time passes when there is nothing to do.
-pub(crate) fn in_virtual_time<T>(story: impl Future<Output = T>) -> T {
+pub(crate) fn in_virtual_time<T>(scenario: impl Future<Output = T>) -> T {
     let executor = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -99,7 +99,7 @@ pub(crate) fn in_virtual_time<T>(story: impl Future<Output = T>) -> T {
     let Ok(executor) = executor else {
         panic!("no executor can be made");
     };
-    let told = tokio::task::LocalSet::new().block_on(&executor, story);
+    let told = tokio::task::LocalSet::new().block_on(&executor, scenario);
     // What is left of nodes and clients goes with it.
     drop(executor);
     told
@@ -107,42 +107,42 @@ pub(crate) fn in_virtual_time<T>(story: impl Future<Output = T>) -> T {
 
 enum Running {
     Workload(Scenario),
-    Free,
+    RandomSql,
     Replay(Replay),
 }
 
-async fn simulate(plan: Plan, extent: Extent) -> Report {
+async fn simulate(plan: Plan, options: RunOptions) -> Report {
     let (queue, frames) = unbounded_channel();
-    let world = Rc::new(World::new(plan.clone(), queue, extent.statements));
-    let carrier = tokio::task::spawn_local(postman(Rc::clone(&world), frames));
-    found(&world).await;
+    let world = Rc::new(World::new(plan.clone(), queue, options.statements));
+    let delivery = tokio::task::spawn_local(deliver_frames(Rc::clone(&world), frames));
+    bootstrap(&world).await;
     let loads: Rc<Vec<Running>> = Rc::new(
         plan.loads
             .iter()
             .map(|load| match load {
                 Load::Workload(name) => Running::Workload(Scenario::new(*name)),
-                Load::Grammar => Running::Free,
+                Load::Grammar => Running::RandomSql,
                 Load::Replay => Running::Replay(Replay::default()),
             })
             .collect(),
     );
     for load in loads.iter() {
-        verdict::insist(&world, "setting up", async |_, connection| match load {
+        checks::retry(&world, "setting up", async |_, connection| match load {
             Running::Workload(scenario) => scenario.setup(connection).await,
             Running::Replay(replay) => replay.setup(connection).await,
-            Running::Free => Ok(()),
+            Running::RandomSql => Ok(()),
         })
         .await;
     }
     let mut tasks = Vec::new();
     for fault in &plan.faults {
-        tasks.push(tokio::task::spawn_local(faults::reign(
+        tasks.push(tokio::task::spawn_local(faults::inject(
             Rc::clone(&world),
             *fault,
         )));
     }
     if plan.has(Fault::Bucket) {
-        let past = backups::note_past(Rc::clone(&world));
+        let past = backups::record_past_states(Rc::clone(&world));
         tasks.push(tokio::task::spawn_local(past));
     }
     for place in 0..loads.len() {
@@ -152,19 +152,21 @@ async fn simulate(plan: Plan, extent: Extent) -> Report {
             tasks.push(tokio::task::spawn_local(async move {
                 match loads.get(place) {
                     Some(Running::Workload(scenario)) => {
-                        let side = Side::new(&world, number);
-                        let mut rng = world.plan.dice("workload", number);
+                        let client_world = ClientWorld::new(&world, number);
+                        let mut rng = world.plan.rng_for("workload", number);
                         let until = Length::Until(world.plan.time);
-                        scenario.client(&side, number, &mut rng, until).await;
+                        scenario
+                            .client(&client_world, number, &mut rng, until)
+                            .await;
                     }
                     Some(Running::Replay(replay)) => replay.client(world, number).await,
-                    Some(Running::Free) => free::client(world, number).await,
+                    Some(Running::RandomSql) => random_sql::client(world, number).await,
                     None => {}
                 }
             }));
         }
     }
-    while world.goes_on() {
+    while world.is_running() {
         tokio::time::sleep(Duration::from_millis(100)).await;
         if let Some(panic) = take_panic() {
             world.fail(panic);
@@ -180,12 +182,12 @@ async fn simulate(plan: Plan, extent: Extent) -> Report {
         }
     }
     if world.failure().is_none() {
-        judge(&world, &loads, extent.with_sqlite).await;
+        check_results(&world, &loads, options.with_sqlite).await;
     }
     if let Some(panic) = take_panic() {
         world.fail(panic);
     }
-    carrier.abort();
+    delivery.abort();
     Report {
         plan,
         failure: world.failure(),
@@ -200,7 +202,7 @@ async fn simulate(plan: Plan, extent: Extent) -> Report {
 }
 
 /// Founds the cluster, and has all nodes join it.
-pub(crate) async fn found(world: &Rc<World>) {
+pub(crate) async fn bootstrap(world: &Rc<World>) {
     let first = world.add_machine();
     world.start_node(first, true);
     for _ in 1..world.plan.nodes {
@@ -229,14 +231,18 @@ pub(crate) async fn found(world: &Rc<World>) {
     }
 }
 
-async fn judge(world: &Rc<World>, loads: &[Running], with_sqlite: bool) {
-    verdict::progress(world).await;
+async fn check_results(world: &Rc<World>, loads: &[Running], with_sqlite: bool) {
+    checks::progress(world).await;
     for load in loads {
         match load {
             Running::Workload(scenario) => {
-                verdict::insist(world, "reading at the end", async |side, connection| {
-                    scenario.finish(side, connection).await
-                })
+                checks::retry(
+                    world,
+                    "reading at the end",
+                    async |client_world, connection| {
+                        scenario.finish(client_world, connection).await
+                    },
+                )
                 .await;
                 if world.failure().is_some() {
                     return;
@@ -247,7 +253,7 @@ async fn judge(world: &Rc<World>, loads: &[Running], with_sqlite: bool) {
                 }
             }
             Running::Replay(replay) => {
-                let order = verdict::insist(world, "reading at the end", async |_, connection| {
+                let order = checks::retry(world, "reading at the end", async |_, connection| {
                     replay.order(connection).await
                 });
                 let Some(order) = order.await else {
@@ -258,17 +264,17 @@ async fn judge(world: &Rc<World>, loads: &[Running], with_sqlite: bool) {
                     Err(why) => world.fail(why),
                 }
             }
-            Running::Free => {}
+            Running::RandomSql => {}
         }
     }
-    verdict::settle(world).await;
-    verdict::refetched(world).await;
-    verdict::scrubbed(world).await;
-    verdict::erased(world).await;
+    checks::settle(world).await;
+    checks::refetched(world).await;
+    checks::scrubbed(world).await;
+    checks::erased(world).await;
     backups::restored(world).await;
     if world.failure().is_none() {
         let voters = world.leader().map(|leader| leader.status().voters);
-        verdict::compare(world, with_sqlite);
-        disasters::strike(world, &voters.unwrap_or_default()).await;
+        checks::compare(world, with_sqlite);
+        disasters::run_disasters(world, &voters.unwrap_or_default()).await;
     }
 }

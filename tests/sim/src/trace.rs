@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// Who an event is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Whose {
+pub enum Source {
     /// The simulation as a whole.
     World,
     /// A node.
@@ -23,21 +23,21 @@ pub struct Line {
     /// When.
     pub at: Duration,
     /// Whose.
-    pub whose: Whose,
+    pub source: Source,
     /// What.
     pub what: String,
 }
 
 impl std::fmt::Display for Line {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let whose = match self.whose {
-            Whose::World => String::new(),
-            Whose::Node(id) => format!("node {id}"),
-            Whose::Client(number) => format!("client {number}"),
+        let source = match self.source {
+            Source::World => String::new(),
+            Source::Node(id) => format!("node {id}"),
+            Source::Client(number) => format!("client {number}"),
         };
         write!(
             f,
-            "{:>7} ms  {whose:<10} {}",
+            "{:>7} ms  {source:<10} {}",
             self.at.as_millis(),
             self.what
         )
@@ -59,10 +59,10 @@ struct State {
 
 impl Trace {
     /// An event for people.
-    pub fn say(&self, at: Duration, whose: Whose, what: impl Into<String>) {
+    pub fn record(&self, at: Duration, source: Source, what: impl Into<String>) {
         let line = Line {
             at,
-            whose,
+            source,
             what: what.into(),
         };
         self.count(line.to_string().as_bytes());

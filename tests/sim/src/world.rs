@@ -14,18 +14,18 @@ use ferrolite_wal::backend::FaultBackend;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
-use crate::bucket::{Storeroom, Way};
+use crate::bucket::{BucketHandle, SharedBucket};
+use crate::logging::LogContext;
 use crate::machine::{Machine, Suspension, up_to};
-use crate::network::{Frame, Letterbox, Weather};
+use crate::network::{Frame, NetworkState, Outbox};
 use crate::plan::{Fault, Plan};
-use crate::says::Speaker;
-use crate::trace::{Trace, Whose};
+use crate::trace::{Source, Trace};
 
 /// The machine whose disk rots.
-pub(crate) const ROTTEN: u64 = 1;
+pub(crate) const CORRUPT_NODE: u64 = 1;
 /// How a node says that its log is damaged: a record, something in one that it has already ("malformed page in the log: …"), or a
 /// page that the engine asked for.
-const DAMAGED: [&str; 3] = [
+const CORRUPTION_MESSAGES: [&str; 3] = [
     ".log is damaged at offset",
     " in the log: ",
     "read of a page from the log",
@@ -72,7 +72,7 @@ pub struct Counts {
 
 /// After which entry the database was as it was at a time, by the leader's clock.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Past {
+pub(crate) struct PastState {
     pub(crate) time: Time,
     pub(crate) index: u64,
     /// The leader's.
@@ -85,7 +85,7 @@ pub(crate) struct World {
     pub(crate) plan: Plan,
     pub(crate) trace: Trace,
     pub(crate) counts: RefCell<Counts>,
-    pub(crate) weather: Weather,
+    pub(crate) network: NetworkState,
     machines: RefCell<BTreeMap<u64, Machine>>,
     queue: UnboundedSender<Frame>,
     failure: RefCell<Option<String>>,
@@ -97,9 +97,9 @@ pub(crate) struct World {
     /// Who had the database file first as it is at an entry, and its checksum.
     files: RefCell<BTreeMap<u64, (u64, u32)>>,
     /// What the database was at some times.
-    pub(crate) past: RefCell<Vec<Past>>,
+    pub(crate) past: RefCell<Vec<PastState>>,
     /// Where the backup goes, if there is one.
-    pub(crate) bucket: Arc<Storeroom>,
+    pub(crate) bucket: Arc<SharedBucket>,
     /// The database as the backup had it at the end.
     pub(crate) restored: RefCell<Option<Vec<u8>>>,
     /// What was in a database that was deleted, and is to be nowhere at the end.
@@ -111,7 +111,7 @@ pub(crate) struct World {
 impl World {
     pub(crate) fn new(plan: Plan, queue: UnboundedSender<Frame>, statements: bool) -> Self {
         Self {
-            weather: Weather::new(&plan),
+            network: NetworkState::new(&plan),
             plan,
             trace: Trace::default(),
             counts: RefCell::default(),
@@ -133,7 +133,7 @@ impl World {
     pub(crate) fn after_disaster(
         plan: Plan,
         queue: UnboundedSender<Frame>,
-        bucket: Arc<Storeroom>,
+        bucket: Arc<SharedBucket>,
     ) -> Self {
         Self {
             bucket,
@@ -149,7 +149,7 @@ impl World {
     /// A statement was answered.
     pub(crate) fn answered(&self, client: u64, what: impl FnOnce() -> String) {
         if self.statements {
-            self.say(Whose::Client(client), what());
+            self.record(Source::Client(client), what());
         }
     }
 
@@ -160,18 +160,18 @@ impl World {
         let asked = counts.asked.entry(client).or_default();
         *asked += 1;
         // The plan leaves out none of those that read what is judged.
-        !self.plan.left_out.contains(&(client, *asked)) || self.is_healed()
+        !self.plan.omitted.contains(&(client, *asked)) || self.is_healed()
     }
 
-    pub(crate) fn say(&self, whose: Whose, what: impl Into<String>) {
-        self.trace.say(self.now(), whose, what);
+    pub(crate) fn record(&self, source: Source, what: impl Into<String>) {
+        self.trace.record(self.now(), source, what);
     }
 
     /// Something is wrong with the database. Only the first thing counts.
     pub(crate) fn fail(&self, what: impl Into<String>) {
         let what = what.into();
         if self.failure.borrow().is_none() {
-            self.say(Whose::World, format!("WRONG: {what}"));
+            self.record(Source::World, format!("WRONG: {what}"));
             *self.failure.borrow_mut() = Some(what);
         }
     }
@@ -185,7 +185,7 @@ impl World {
     }
 
     /// Whether clients and faults are to go on.
-    pub(crate) fn goes_on(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.now() < self.plan.time && self.failure.borrow().is_none()
     }
 
@@ -198,7 +198,7 @@ impl World {
     /// A new machine, with a number that none had before.
     pub(crate) fn add_machine(&self) -> u64 {
         let id = self.machines.borrow().keys().max().map_or(1, |id| id + 1);
-        let mut rng = self.plan.dice("clock", id);
+        let mut rng = self.plan.rng_for("clock", id);
         // Of two clocks one in a hundred at most, which is what leases trust in.
         let most = if self.plan.lease { 4_000 } else { 200_000 };
         let drift = rng.i64(-most..=most);
@@ -211,7 +211,7 @@ impl World {
             id,
             drift,
             self.plan.sync_ms,
-            self.plan.dice("suspension", id),
+            self.plan.rng_for("suspension", id),
         );
         self.machines.borrow_mut().insert(id, machine);
         id
@@ -219,7 +219,12 @@ impl World {
 
     /// A machine whose disk has been through `life` starts of a node.
     pub(crate) fn add_used_machine(&self, id: u64, disk: FaultBackend, life: u64) {
-        let machine = Machine::new(id, 0, self.plan.sync_ms, self.plan.dice("suspension", id));
+        let machine = Machine::new(
+            id,
+            0,
+            self.plan.sync_ms,
+            self.plan.rng_for("suspension", id),
+        );
         let machine = Machine {
             disk,
             life,
@@ -331,14 +336,14 @@ impl World {
                 capacity: Arc::clone(&machine.capacity),
                 life: machine.life,
                 clock: Arc::clone(&machine.clock) as Arc<dyn SimClock>,
-                seed: self.plan.dice("node", id << 32 | machine.life).u64(..),
-                network: Box::new(Letterbox {
+                seed: self.plan.rng_for("node", id << 32 | machine.life).u64(..),
+                network: Box::new(Outbox {
                     from: id,
                     life: machine.life,
                     queue: self.queue.clone(),
-                    connections: self.weather.connections.clone(),
+                    connections: self.network.connections.clone(),
                 }),
-                bucket: Some(self.way_to_bucket(id)),
+                bucket: Some(self.bucket_handle(id)),
                 bootstrap,
                 leaves_role: self.plan.has(Fault::Roles),
             }
@@ -348,7 +353,7 @@ impl World {
         let life = setup.life;
         match SimNode::start(setup) {
             Ok(node) => {
-                self.say(Whose::Node(id), format!("starts, for the {life}. time"));
+                self.record(Source::Node(id), format!("starts, for the {life}. time"));
                 let node = Rc::new(node);
                 let tasks = self.spawn_tasks(&node, life);
                 self.with(id, |machine| {
@@ -360,10 +365,11 @@ impl World {
             Err(error) => {
                 let stopped = self.with(id, |machine| {
                     machine.disk.has_stopped()
-                        || machine.capacity.load(Ordering::Relaxed) < crate::machine::PLENTY
+                        || machine.capacity.load(Ordering::Relaxed)
+                            < crate::machine::DEFAULT_CAPACITY
                 });
                 if stopped == Some(true) {
-                    self.say(Whose::Node(id), format!("cannot start: {error}"));
+                    self.record(Source::Node(id), format!("cannot start: {error}"));
                 } else {
                     self.fail(format!("node {id} cannot start: {error}"));
                 }
@@ -379,7 +385,7 @@ impl World {
     ) -> Vec<tokio::task::JoinHandle<()>> {
         let id = node.id();
         let takes = |part: &str| {
-            let mut rng = self.plan.dice(part, id << 32 | life);
+            let mut rng = self.plan.rng_for(part, id << 32 | life);
             let sync_ms = self.with(id, |machine| Arc::clone(&machine.sync_ms));
             move || {
                 let most = sync_ms
@@ -400,27 +406,26 @@ impl World {
         let (world, watched) = (Rc::clone(self), Rc::clone(node));
         let world_of_files = Rc::clone(self);
         let compare = move |node: &SimNode| world_of_files.compare_files(node);
-        let speaker = Speaker { id, life };
+        let log_context = LogContext { id, life };
         let pauses = || self.suspension(id);
         let (one, two, three, four) = (pauses(), pauses(), pauses(), pauses());
-        let replica = async move { one.holds_up(replica.run_replica()).await };
-        let writer = async move { two.holds_up(writer.run_log(log)).await };
-        let checkpointer =
-            async move { three.holds_up(checkpointer.run_pages(pages, compare)).await };
-        let shipper = async move { four.holds_up(shipper.run_backup()).await };
+        let replica = async move { one.gate(replica.run_replica()).await };
+        let writer = async move { two.gate(writer.run_log(log)).await };
+        let checkpointer = async move { three.gate(checkpointer.run_pages(pages, compare)).await };
+        let shipper = async move { four.gate(shipper.run_backup()).await };
         vec![
-            tokio::task::spawn_local(speaker.runs(shipper)),
-            tokio::task::spawn_local(speaker.runs(replica)),
-            tokio::task::spawn_local(speaker.runs(writer)),
-            tokio::task::spawn_local(speaker.runs(checkpointer)),
+            tokio::task::spawn_local(log_context.scope(shipper)),
+            tokio::task::spawn_local(log_context.scope(replica)),
+            tokio::task::spawn_local(log_context.scope(writer)),
+            tokio::task::spawn_local(log_context.scope(checkpointer)),
             tokio::task::spawn_local(async move { world.watch(&watched).await }),
         ]
     }
 
     /// The way of a node to the bucket.
-    pub(crate) fn way_to_bucket(&self, node: u64) -> Arc<dyn Bucket> {
+    pub(crate) fn bucket_handle(&self, node: u64) -> Arc<dyn Bucket> {
         let to = Arc::clone(&self.bucket);
-        Arc::new(Way { node, to })
+        Arc::new(BucketHandle { node, to })
     }
 
     /// The entries after which it is known what the database was.
@@ -438,7 +443,7 @@ impl World {
         let id = node.id();
         let Some(at) = node
             .files_at()
-            .filter(|_| !self.rots(id) && !self.has_disaster)
+            .filter(|_| !self.is_corruptible(id) && !self.has_disaster)
         else {
             return;
         };
@@ -449,8 +454,9 @@ impl World {
     }
 
     /// Whether database files of this machine rot.
-    pub(crate) fn rots(&self, id: u64) -> bool {
-        id == ROTTEN && (self.plan.has(Fault::Rot) || self.plan.has(Fault::Misdirected))
+    pub(crate) fn is_corruptible(&self, id: u64) -> bool {
+        id == CORRUPT_NODE
+            && (self.plan.has(Fault::Corruption) || self.plan.has(Fault::Misdirected))
     }
 
     /// Holds the database as a node has it after an entry against what others had.
@@ -477,26 +483,28 @@ impl World {
         loop {
             tokio::time::sleep(Duration::from_millis(20)).await;
             let status = node.status();
-            let id = Whose::Node(node.id());
+            let id = Source::Node(node.id());
             if status.serves && !before.serves {
                 self.counts.borrow_mut().elections += 1;
-                self.say(id, format!("leads in term {}", status.term));
+                self.record(id, format!("leads in term {}", status.term));
             }
             if !status.serves && before.serves {
-                self.say(id, format!("leads no more, in term {}", status.term));
+                self.record(id, format!("leads no more, in term {}", status.term));
             }
             let stopped = self.with(node.id(), |machine| machine.disk.has_stopped());
             if let Some(reason) = &status.halted
                 && stopped == Some(false)
             {
                 if self.has_disaster {
-                    self.say(id, format!("stops: {reason}"));
+                    self.record(id, format!("stops: {reason}"));
                     return;
                 }
-                let is_damage = DAMAGED.iter().any(|words| reason.contains(words));
-                if self.plan.has(Fault::LogRot) && node.id() == ROTTEN && is_damage {
+                let is_damage = CORRUPTION_MESSAGES
+                    .iter()
+                    .any(|words| reason.contains(words));
+                if self.plan.has(Fault::LogCorruption) && node.id() == CORRUPT_NODE && is_damage {
                     // That is what it is to do. Once it is started again it knows what is lost, and fetches it.
-                    self.say(id, format!("gives up: {reason}"));
+                    self.record(id, format!("gives up: {reason}"));
                     self.start_again(node.id());
                     return;
                 }
@@ -516,18 +524,18 @@ impl World {
         tokio::task::spawn_local(async move {
             tokio::time::sleep(Duration::from_millis(100)).await;
             if world.life(id) == life && world.machines().contains(&id) {
-                world.cut(id);
+                world.power_off(id);
                 world.start_node(id, false);
             }
         });
     }
 
     /// The power of a machine goes.
-    pub(crate) fn cut(&self, id: u64) {
+    pub(crate) fn power_off(&self, id: u64) {
         let lost_in = self.plan.lost_in;
-        let mut rng = self.plan.dice("power", id << 32 | self.life(id));
+        let mut rng = self.plan.rng_for("power", id << 32 | self.life(id));
         self.with(id, |machine| {
-            machine.cut(|_| match lost_in {
+            machine.power_off(|_| match lost_in {
                 0 => true,
                 1 => false,
                 one_in => rng.u64(..one_in) != 0,
@@ -538,9 +546,9 @@ impl World {
     /// Nothing goes wrong any more.
     pub(crate) fn heal(self: &Rc<Self>) {
         self.healed.set(true);
-        self.bucket.give_up();
+        self.bucket.cancel();
         self.bucket.objects.fail(Faults::default());
-        self.weather.clear();
+        self.network.clear();
         for id in self.machines() {
             self.suspension(id).end();
             let sync_ms = i64::try_from(self.plan.sync_ms).unwrap_or(0);
@@ -549,17 +557,17 @@ impl World {
                 machine.disk.set_capacity(None);
                 machine
                     .capacity
-                    .store(crate::machine::PLENTY, Ordering::Relaxed);
+                    .store(crate::machine::DEFAULT_CAPACITY, Ordering::Relaxed);
                 machine.sync_ms.store(sync_ms, Ordering::Relaxed);
             });
             if self.with(id, |machine| machine.disk.has_stopped()) == Some(true) {
-                self.cut(id);
+                self.power_off(id);
             }
             self.with(id, |machine| machine.disk.stop_after(u64::MAX));
             if self.node(id).is_none() {
                 self.start_node(id, false);
             }
         }
-        self.say(Whose::World, "nothing goes wrong any more");
+        self.record(Source::World, "nothing goes wrong any more");
     }
 }

@@ -11,26 +11,26 @@ use ferrolite_workloads::{Connection as _, World as _};
 use tokio::time::sleep;
 
 use super::{Outcome, Site, images};
-use crate::clients::Side;
+use crate::clients::ClientWorld;
 use crate::deletions::DELETE;
 use crate::faults::stop;
 use crate::roles::until;
 use crate::world::{DATABASE, SCRATCH};
 
 /// Far more than the backup's delay, and far less than a step of a clock.
-const SOON: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The log index and the content of a database on the leader.
 async fn state(site: &Site, database: &str) -> Outcome<(u64, Vec<u8>)> {
     let copy = || site.leader()?.copy(database).ok()?;
-    until(site, SOON, "a copy", |_| copy().is_some()).await?;
+    until(site, TIMEOUT, "a copy", |_| copy().is_some()).await?;
     copy().ok_or_else(|| "the leader gives no copy".to_owned())
 }
 
 async fn backed_up(site: &Site) -> Outcome<SimBackup> {
     let is_done = |_: &_| site.leader().is_some_and(|leader| leader.is_backed_up());
-    until(site, SOON, "the backup catches up", is_done).await?;
-    let backup = SimBackup::open(site.way_to_bucket(0)).await;
+    until(site, TIMEOUT, "the backup catches up", is_done).await?;
+    let backup = SimBackup::open(site.bucket_handle(0)).await;
     backup.map_err(|error| error.to_string())
 }
 
@@ -126,8 +126,8 @@ pub(super) async fn clone(site: &Site, rng: &mut Rng) -> Outcome {
 pub(super) async fn drop_database(site: &Site, rng: &mut Rng) -> Outcome {
     begin(site, rng).await?;
     let text = |failure: ferrolite_workloads::Failure| failure.to_string();
-    let side = Side::of(site, 1, SCRATCH);
-    let mut connection = side.connect(1).await.map_err(text)?;
+    let client_world = ClientWorld::of(site, 1, SCRATCH);
+    let mut connection = client_world.connect(1).await.map_err(text)?;
     let bytes = rng.u32(..50_000);
     let write = format!("CREATE TABLE last_words AS SELECT randomblob({bytes})");
     connection.execute(&write, &[]).await.map_err(text)?;

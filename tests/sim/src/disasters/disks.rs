@@ -13,7 +13,7 @@ use crate::roles::until;
 use crate::world::DATABASE;
 
 /// Nodes that run have met by then.
-const MEETING: Duration = Duration::from_secs(10);
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn file(site: &Site, id: u64) -> Option<Vec<u8>> {
     site.with(id, |machine| database_file(&machine.disk, DATABASE))?
@@ -24,7 +24,7 @@ async fn work(site: &Site, rng: &mut Rng, most: u32) -> Outcome {
     for _ in 0..rng.u32(1..=most) {
         site.write(rng).await?;
         if let Some(leader) = site.leader().filter(|_| rng.u8(..6) == 0) {
-            drop(tokio::time::timeout(MEETING, leader.transfer(None)).await);
+            drop(tokio::time::timeout(CONTACT_TIMEOUT, leader.transfer(None)).await);
         }
     }
     Ok(())
@@ -32,7 +32,7 @@ async fn work(site: &Site, rng: &mut Rng, most: u32) -> Outcome {
 
 /// A quorum is put back to older images, and continues from there. Then a node returns that has what they have lost. It must not follow
 /// them with other data, and if it stops it keeps its database.
-pub(super) async fn put_back(site: &Site, rng: &mut Rng) -> Outcome {
+pub(super) async fn restore_old_images(site: &Site, rng: &mut Rng) -> Outcome {
     let mut ids = site.machines();
     site.start(&ids);
     work(site, rng, 3).await?;
@@ -42,12 +42,12 @@ pub(super) async fn put_back(site: &Site, rng: &mut Rng) -> Outcome {
     let old = images(site, quorum);
     work(site, rng, 8).await?;
     let applied = || site.node(witness).map(|node| node.status().applied);
-    until(site, MEETING, "the witness has all", |leader| {
+    until(site, CONTACT_TIMEOUT, "the witness has all", |leader| {
         applied() == Some(leader.last)
     })
     .await?;
     let has_stopped = rng.bool() && stop(site, witness);
-    ids.iter().for_each(|id| site.cut(*id));
+    ids.iter().for_each(|id| site.power_off(*id));
     let kept = file(site, witness);
     for (id, disk) in old {
         site.with(id, |machine| machine.disk = disk);
@@ -55,10 +55,10 @@ pub(super) async fn put_back(site: &Site, rng: &mut Rng) -> Outcome {
     site.start(quorum);
     work(site, rng, 16).await?;
     site.start(&[witness]);
-    sleep(MEETING).await;
+    sleep(CONTACT_TIMEOUT).await;
 
     if site.halted(witness).is_some() {
-        site.cut(witness);
+        site.power_off(witness);
         let is_kept = !has_stopped || file(site, witness) == kept;
         return is_kept
             .then_some(())
@@ -100,7 +100,7 @@ pub(super) async fn lose(site: &Site, rng: &mut Rng) -> Outcome {
         }
         sleep(Duration::from_millis(rng.u64(..3000))).await;
     }
-    sleep(MEETING).await;
+    sleep(CONTACT_TIMEOUT).await;
     if site.halted(lost).is_none() {
         return Err(format!("node {lost} runs with a second cluster"));
     }

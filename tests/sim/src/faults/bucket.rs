@@ -6,17 +6,17 @@ use std::time::Duration;
 use fastrand::Rng;
 use ferrolite_backup::Faults;
 
-use super::process::come_back;
-use super::{PATIENCE, a_while, happens};
+use super::process::restart_later;
+use super::{OPERATION_TIMEOUT, random_duration, record_fault};
 use crate::bucket::Outage;
 use crate::plan::Fault;
-use crate::trace::Whose;
+use crate::trace::Source;
 use crate::world::World;
 
 /// The place of the backup is not what it should be for a while, or somebody loses power while the backup is made.
-pub(super) async fn spoil_bucket(world: &Rc<World>, rng: &mut Rng) {
+pub(super) async fn fail_bucket(world: &Rc<World>, rng: &mut Rng) {
     let usual = Faults::default();
-    let (told, faults) = match rng.u8(..8) {
+    let (message, faults) = match rng.u8(..8) {
         0 => ("is gone", gone()),
         1 => {
             let is_refusing = true;
@@ -48,11 +48,11 @@ pub(super) async fn spoil_bucket(world: &Rc<World>, rng: &mut Rng) {
             let delay = Duration::from_millis(rng.u64(10..3000));
             ("is slow", Faults { delay, ..usual })
         }
-        _ => return cut_between_pieces(world, rng).await,
+        _ => return cut_between_uploads(world, rng).await,
     };
-    let told = format!("the bucket {told}");
-    happens(world, Fault::Bucket, Whose::World, told);
-    spoil(world, rng, faults).await;
+    let message = format!("the bucket {message}");
+    record_fault(world, Fault::Bucket, Source::World, message);
+    apply_bucket_faults(world, rng, faults).await;
 }
 
 fn gone() -> Faults {
@@ -62,20 +62,20 @@ fn gone() -> Faults {
     }
 }
 
-async fn spoil(world: &World, rng: &mut Rng, faults: Faults) {
+async fn apply_bucket_faults(world: &World, rng: &mut Rng, faults: Faults) {
     world.bucket.objects.fail(faults);
-    tokio::time::sleep(a_while(world, rng) * 2).await;
+    tokio::time::sleep(random_duration(world, rng) * 2).await;
     world.bucket.objects.fail(Faults::default());
 }
 
 /// The power of the bucket goes, or of the node that puts pieces away, before or after one of the next.
-async fn cut_between_pieces(world: &Rc<World>, rng: &mut Rng) {
+async fn cut_between_uploads(world: &Rc<World>, rng: &mut Rng) {
     let outage = Outage {
-        pieces: rng.u32(..6),
+        uploads: rng.u32(..6),
         is_kept: rng.bool(),
     };
-    let begins = tokio::time::timeout(PATIENCE, world.bucket.next(outage)).await;
-    world.bucket.give_up();
+    let begins = tokio::time::timeout(OPERATION_TIMEOUT, world.bucket.next(outage)).await;
+    world.bucket.cancel();
     let Ok(Some(id)) = begins else {
         return;
     };
@@ -83,13 +83,13 @@ async fn cut_between_pieces(world: &Rc<World>, rng: &mut Rng) {
         return;
     }
     if rng.bool() {
-        let told = "loses its power while it backs up";
-        happens(world, Fault::Bucket, Whose::Node(id), told);
-        world.cut(id);
-        come_back(world, rng, id).await;
+        let message = "loses its power while it backs up";
+        record_fault(world, Fault::Bucket, Source::Node(id), message);
+        world.power_off(id);
+        restart_later(world, rng, id).await;
     } else {
-        let told = "the bucket loses its power between two pieces";
-        happens(world, Fault::Bucket, Whose::World, told);
-        spoil(world, rng, gone()).await;
+        let message = "the bucket loses its power between two pieces";
+        record_fault(world, Fault::Bucket, Source::World, message);
+        apply_bucket_faults(world, rng, gone()).await;
     }
 }

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::{happens, victim};
+use super::{record_fault, victim};
 use crate::plan::Fault;
-use crate::trace::Whose;
+use crate::trace::Source;
 use crate::world::World;
 
 /// A wall clock is set wrong, and stays so until it is set again.
@@ -16,7 +16,7 @@ pub(super) fn set_wall_clock(world: &World, rng: &mut Rng) {
     };
     let minutes = if rng.bool() { 0 } else { rng.i64(-3000..3000) };
     let what = format!("its wall clock is off by {minutes} minutes");
-    happens(world, Fault::WallClock, Whose::Node(id), what);
+    record_fault(world, Fault::WallClock, Source::Node(id), what);
     world.with(id, |machine| {
         machine.clock.set_wall_offset(minutes * 60_000)
     });
@@ -33,10 +33,10 @@ pub(super) async fn jump(world: &World, rng: &mut Rng) {
     } else {
         rng.u64(..5_000)
     };
-    happens(
+    record_fault(
         world,
         Fault::Jump,
-        Whose::Node(id),
+        Source::Node(id),
         format!("its clock jumps ahead by {ms} ms"),
     );
     world.with(id, |machine| machine.clock.jump(ms));

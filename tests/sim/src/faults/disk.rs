@@ -10,21 +10,21 @@ use ferrolite_wal::backend::{Backend, FaultKind, Operation};
 
 use super::membership::hand_over;
 use super::network::{cut_off, isolate};
-use super::{PATIENCE, a_while, happens, pause, victim};
-use crate::machine::PLENTY;
+use super::{OPERATION_TIMEOUT, pause, random_duration, record_fault, victim};
+use crate::machine::DEFAULT_CAPACITY;
 use crate::plan::Fault;
-use crate::trace::Whose;
-use crate::world::{DATABASE, PAGE_BYTES, ROTTEN, World};
+use crate::trace::Source;
+use crate::world::{CORRUPT_NODE, DATABASE, PAGE_BYTES, World};
 
 pub(super) async fn slow_disk(world: &World, rng: &mut Rng) {
     let Some(id) = victim(world, rng) else {
         return;
     };
     let ms = rng.i64(50..1_000);
-    happens(
+    record_fault(
         world,
         Fault::SlowDisk,
-        Whose::Node(id),
+        Source::Node(id),
         format!("its disk takes up to {ms} ms"),
     );
     world.with(id, |machine| machine.sync_ms.store(ms, Ordering::Relaxed));
@@ -44,10 +44,10 @@ pub(super) async fn full_disk(world: &World, rng: &mut Rng) {
         return;
     };
     let room = rng.u64(..256 << 10);
-    happens(
+    record_fault(
         world,
         Fault::FullDisk,
-        Whose::Node(id),
+        Source::Node(id),
         format!("its disk has {room} bytes left"),
     );
     world.with(id, |machine| {
@@ -58,9 +58,9 @@ pub(super) async fn full_disk(world: &World, rng: &mut Rng) {
     pause(world, rng).await;
     world.with(id, |machine| {
         machine.disk.set_capacity(None);
-        machine.capacity.store(PLENTY, Ordering::Relaxed);
+        machine.capacity.store(DEFAULT_CAPACITY, Ordering::Relaxed);
     });
-    world.say(Whose::Node(id), "its disk has room again");
+    world.record(Source::Node(id), "its disk has room again");
 }
 
 /// Some of the next files that a node opens cannot be opened, at the first try.
@@ -69,10 +69,10 @@ pub(super) fn run_out_of_descriptors(world: &World, rng: &mut Rng) {
         return;
     };
     let files = rng.u64(1..=6);
-    happens(
+    record_fault(
         world,
         Fault::Descriptors,
-        Whose::Node(id),
+        Source::Node(id),
         format!("it has no file descriptor left, {files} times"),
     );
     world.with(id, |machine| {
@@ -86,37 +86,37 @@ pub(super) fn run_out_of_descriptors(world: &World, rng: &mut Rng) {
 }
 
 /// The database file of the machine that rots: where it is, and how many bytes it has.
-fn rotting(world: &World) -> Option<(ferrolite_wal::backend::FaultBackend, String, u64)> {
-    if world.plan.nodes == 1 || !world.machines().contains(&ROTTEN) {
+fn corruptible_file(world: &World) -> Option<(ferrolite_wal::backend::FaultBackend, String, u64)> {
+    if world.plan.nodes == 1 || !world.machines().contains(&CORRUPT_NODE) {
         return None;
     }
-    let disk = world.with(ROTTEN, |machine| machine.disk.clone())?;
+    let disk = world.with(CORRUPT_NODE, |machine| machine.disk.clone())?;
     let (directory, name) = database_place(&disk, DATABASE)?;
     let len = directory.open(&name, false).ok()?.len().ok()?;
     (len >= 2 * PAGE_BYTES).then_some((directory, name, len))
 }
 
-pub(super) fn rot(world: &World, rng: &mut Rng) {
-    let Some((directory, name, len)) = rotting(world) else {
+pub(super) fn corrupt_page(world: &World, rng: &mut Rng) {
+    let Some((directory, name, len)) = corruptible_file(world) else {
         return;
     };
     let bit = rng.u64(..len * 8);
     let page = bit / 8 / PAGE_BYTES + 1;
-    happens(
+    record_fault(
         world,
-        Fault::Rot,
-        Whose::Node(ROTTEN),
+        Fault::Corruption,
+        Source::Node(CORRUPT_NODE),
         format!("a bit of page {page} rots"),
     );
     directory.flip_bit(&name, bit);
 }
 
 /// A bit of the log rots. Not in the newest segment: of that nobody can tell what a crash has cut short from what was lost.
-pub(super) fn rot_log(world: &World, rng: &mut Rng) {
-    if world.plan.nodes == 1 || !world.machines().contains(&ROTTEN) {
+pub(super) fn corrupt_log(world: &World, rng: &mut Rng) {
+    if world.plan.nodes == 1 || !world.machines().contains(&CORRUPT_NODE) {
         return;
     }
-    let Some(directory) = world.with(ROTTEN, |machine| log_place(&machine.disk)) else {
+    let Some(directory) = world.with(CORRUPT_NODE, |machine| log_place(&machine.disk)) else {
         return;
     };
     let mut segments = directory.list().unwrap_or_default();
@@ -131,12 +131,17 @@ pub(super) fn rot_log(world: &World, rng: &mut Rng) {
     };
     let bit = rng.u64(..len.max(1) * 8);
     let what = format!("byte {} of {name} rots", bit / 8);
-    happens(world, Fault::LogRot, Whose::Node(ROTTEN), what);
+    record_fault(
+        world,
+        Fault::LogCorruption,
+        Source::Node(CORRUPT_NODE),
+        what,
+    );
     directory.flip_bit(name, bit);
 }
 
 pub(super) fn misdirect(world: &World, rng: &mut Rng) {
-    let Some((directory, name, len)) = rotting(world) else {
+    let Some((directory, name, len)) = corruptible_file(world) else {
         return;
     };
     let pages = len / PAGE_BYTES;
@@ -152,7 +157,7 @@ pub(super) fn misdirect(world: &World, rng: &mut Rng) {
     })();
     if copied.is_ok() {
         let what = format!("page {} is written over page {}", from + 1, to + 1);
-        happens(world, Fault::Misdirected, Whose::Node(ROTTEN), what);
+        record_fault(world, Fault::Misdirected, Source::Node(CORRUPT_NODE), what);
     }
 }
 
@@ -166,14 +171,14 @@ pub(super) async fn stall(world: &World, rng: &mut Rng) {
         return;
     };
     let longer = Duration::from_millis(rng.u64(50..600));
-    let (alone, leads_again) = (longer + a_while(world, rng), rng.bool());
-    let begun = tokio::time::timeout(PATIENCE, stall.next(longer)).await;
-    stall.give_up();
+    let (alone, leads_again) = (longer + random_duration(world, rng), rng.bool());
+    let begun = tokio::time::timeout(OPERATION_TIMEOUT, stall.next(longer)).await;
+    stall.cancel();
     if begun.is_err() || world.is_healed() {
         return;
     }
-    let told = "its checkpoint takes long";
-    happens(world, Fault::Stall, Whose::Node(leader), told);
+    let message = "its checkpoint takes long";
+    record_fault(world, Fault::Stall, Source::Node(leader), message);
     isolate(world, leader, alone).await;
     if leads_again && let Some(now) = world.leader() {
         hand_over(world, &now, Some(leader)).await;

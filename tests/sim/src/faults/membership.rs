@@ -6,14 +6,14 @@ use std::time::Duration;
 use fastrand::Rng;
 use ferrolite_node::simulation::SimNode;
 
-use super::network::deafen;
-use super::{PATIENCE, ambush, happens, victim};
+use super::network::block_inbound;
+use super::{OPERATION_TIMEOUT, record_fault, secondary_rng, victim};
 use crate::plan::Fault;
-use crate::trace::Whose;
+use crate::trace::Source;
 use crate::world::World;
 
 /// No more machines than this at a time.
-const MOST_MACHINES: usize = 6;
+const MAX_MACHINES: usize = 6;
 
 pub(super) async fn transfer(world: &World, rng: &mut Rng) {
     let Some(leader) = world.leader() else {
@@ -24,27 +24,27 @@ pub(super) async fn transfer(world: &World, rng: &mut Rng) {
     } else {
         victim(world, rng).filter(|to| *to != leader.id())
     };
-    happens(
+    record_fault(
         world,
         Fault::Transfer,
-        Whose::Node(leader.id()),
+        Source::Node(leader.id()),
         format!("is to hand over to {to:?}"),
     );
-    let deafens =
-        world.plan.has(Fault::Partition) && ambush(world, "ambush", Fault::Transfer).bool();
+    let blocks_inbound =
+        world.plan.has(Fault::Partition) && secondary_rng(world, "ambush", Fault::Transfer).bool();
     tokio::join!(hand_over(world, &leader, to), async {
-        if deafens {
-            deafen(world, leader.id()).await;
+        if blocks_inbound {
+            block_inbound(world, leader.id()).await;
         }
     });
 }
 
 pub(super) async fn hand_over(world: &World, leader: &SimNode, to: Option<u64>) {
     let suspension = world.suspension(leader.id());
-    let transfer = suspension.holds_up(leader.transfer(to));
-    if let Ok(Err(error)) = tokio::time::timeout(PATIENCE, transfer).await {
-        world.say(
-            Whose::Node(leader.id()),
+    let transfer = suspension.gate(leader.transfer(to));
+    if let Ok(Err(error)) = tokio::time::timeout(OPERATION_TIMEOUT, transfer).await {
+        world.record(
+            Source::Node(leader.id()),
             format!("did not hand over: {error}"),
         );
     }
@@ -55,16 +55,16 @@ pub(super) async fn members(world: &Rc<World>, rng: &mut Rng) {
         return;
     };
     let members = leader.status().members;
-    let joins = members.len() < 3 || (members.len() < MOST_MACHINES && rng.bool());
-    if joins && world.machines().len() < MOST_MACHINES {
+    let joins = members.len() < 3 || (members.len() < MAX_MACHINES && rng.bool());
+    if joins && world.machines().len() < MAX_MACHINES {
         let id = world.add_machine();
         world.start_node(id, false);
-        happens(world, Fault::Members, Whose::Node(id), "is to join");
+        record_fault(world, Fault::Members, Source::Node(id), "is to join");
         let join = world.join(&leader, id);
         let suspension = world.suspension(leader.id());
-        let ended = tokio::time::timeout(PATIENCE, suspension.holds_up(join)).await;
-        world.say(
-            Whose::Node(id),
+        let ended = tokio::time::timeout(OPERATION_TIMEOUT, suspension.gate(join)).await;
+        world.record(
+            Source::Node(id),
             match ended {
                 Ok(Ok(())) => "has joined".to_owned(),
                 Ok(Err(error)) => format!("did not join: {error}"),
@@ -75,18 +75,18 @@ pub(super) async fn members(world: &Rc<World>, rng: &mut Rng) {
         let Some((id, _)) = rng.choice(members) else {
             return;
         };
-        happens(world, Fault::Members, Whose::Node(id), "is to leave");
+        record_fault(world, Fault::Members, Source::Node(id), "is to leave");
         let suspension = world.suspension(leader.id());
-        let leave = suspension.holds_up(leader.remove(id));
-        match tokio::time::timeout(PATIENCE, leave).await {
+        let leave = suspension.gate(leader.remove(id));
+        match tokio::time::timeout(OPERATION_TIMEOUT, leave).await {
             Ok(Ok(())) => {
-                world.say(Whose::Node(id), "has left");
+                world.record(Source::Node(id), "has left");
                 tokio::time::sleep(Duration::from_millis(rng.u64(..500))).await;
-                world.cut(id);
+                world.power_off(id);
                 world.with(id, |machine| machine.is_gone = true);
             }
-            Ok(Err(error)) => world.say(Whose::Node(id), format!("did not leave: {error}")),
-            Err(_) => world.say(Whose::Node(id), "did not leave in time"),
+            Ok(Err(error)) => world.record(Source::Node(id), format!("did not leave: {error}")),
+            Err(_) => world.record(Source::Node(id), "did not leave in time"),
         }
     }
 }

@@ -5,26 +5,26 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::{a_while, ambush, happens, victim};
+use super::{random_duration, record_fault, secondary_rng, victim};
 use crate::plan::Fault;
-use crate::trace::Whose;
+use crate::trace::Source;
 use crate::world::World;
 
-/// The network is cut between those who are `deaf` and those whom they do not hear, for so long.
+/// The network is cut between those who are `blocked` and those whom they do not hear, for so long.
 async fn cut_network(
     world: &World,
-    whose: Whose,
-    deaf: BTreeSet<(u64, u64)>,
-    told: impl Into<String>,
+    source: Source,
+    blocked: BTreeSet<(u64, u64)>,
+    message: impl Into<String>,
     time: Duration,
-    told_after: &str,
+    healed_message: &str,
 ) {
-    happens(world, Fault::Partition, whose, told);
-    world.weather.set_deaf(deaf);
+    record_fault(world, Fault::Partition, source, message);
+    world.network.set_blocked(blocked);
     tokio::time::sleep(time).await;
     if !world.is_healed() {
-        world.weather.set_deaf(BTreeSet::new());
-        world.say(whose, told_after);
+        world.network.set_blocked(BTreeSet::new());
+        world.record(source, healed_message);
     }
 }
 
@@ -33,7 +33,7 @@ pub(super) async fn partition(world: &World, rng: &mut Rng) {
     let Some(&alone) = rng.choice(&ids) else {
         return;
     };
-    let mut deaf = BTreeSet::new();
+    let mut blocked = BTreeSet::new();
     let shape = rng.u8(..4);
     let half: BTreeSet<u64> = ids.iter().copied().filter(|_| rng.bool()).collect();
     for &from in &ids {
@@ -49,26 +49,26 @@ pub(super) async fn partition(world: &World, rng: &mut Rng) {
                 _ => half.contains(&from) != half.contains(&to),
             };
             if cut && from != to {
-                deaf.insert((from, to));
+                blocked.insert((from, to));
             }
         }
     }
-    let told: Vec<_> = deaf
+    let message: Vec<_> = blocked
         .iter()
         .map(|(from, to)| format!("{from}-/->{to}"))
         .collect();
-    let told = format!("the network is cut: {}", told.join(" "));
-    let time = a_while(world, rng);
+    let message = format!("the network is cut: {}", message.join(" "));
+    let time = random_duration(world, rng);
     let after = "the network is whole again";
-    cut_network(world, Whose::World, deaf, told, time, after).await;
+    cut_network(world, Source::World, blocked, message, time, after).await;
 }
 
 /// All connections of one node go silent, as when it moves, or some of all.
 pub(super) fn silence(world: &World, rng: &mut Rng) {
     let moved = victim(world, rng).filter(|_| rng.bool());
-    let whose = moved.map_or(Whose::World, Whose::Node);
-    happens(world, Fault::Silence, whose, "connections go silent");
-    world.weather.connections.silence(|from, to| match moved {
+    let source = moved.map_or(Source::World, Source::Node);
+    record_fault(world, Fault::Silence, source, "connections go silent");
+    world.network.connections.silence(|from, to| match moved {
         Some(moved) => from == moved || to == moved,
         None => rng.bool(),
     });
@@ -77,11 +77,11 @@ pub(super) fn silence(world: &World, rng: &mut Rng) {
 /// A leader whose disk is slow is alone from some moment on: what it was to do to its files before, it does with what no quorum
 /// has on its way, and never will have.
 pub(super) async fn cut_off(world: &World, leader: u64) {
-    let mut ambush = ambush(world, "cut off", Fault::SlowDisk);
-    if ambush.bool() {
+    let mut secondary_rng = secondary_rng(world, "cut off", Fault::SlowDisk);
+    if secondary_rng.bool() {
         return;
     }
-    tokio::time::sleep(Duration::from_millis(ambush.u64(..600))).await;
+    tokio::time::sleep(Duration::from_millis(secondary_rng.u64(..600))).await;
     if world.is_healed() {
         return;
     }
@@ -91,18 +91,18 @@ pub(super) async fn cut_off(world: &World, leader: u64) {
 /// A node neither hears nor is heard, for so long.
 pub(super) async fn isolate(world: &World, id: u64, time: Duration) {
     let others = world.machines().into_iter().filter(|other| *other != id);
-    let deaf = others
+    let blocked = others
         .flat_map(|other| [(other, id), (id, other)])
         .collect();
-    let (told, after) = ("is cut off from all others", "is among the others again");
-    cut_network(world, Whose::Node(id), deaf, told, time, after).await;
+    let (message, after) = ("is cut off from all others", "is among the others again");
+    cut_network(world, Source::Node(id), blocked, message, time, after).await;
 }
 
 /// A leader that hands over hears nobody from that moment on: it learns of its successor as late as can be.
-pub(super) async fn deafen(world: &World, leader: u64) {
+pub(super) async fn block_inbound(world: &World, leader: u64) {
     let others = world.machines().into_iter().filter(|id| *id != leader);
-    let deaf = others.map(|id| (id, leader)).collect();
-    let (told, after) = ("hears nobody any more", "hears the others again");
-    let whose = Whose::Node(leader);
-    cut_network(world, whose, deaf, told, world.plan.pause, after).await;
+    let blocked = others.map(|id| (id, leader)).collect();
+    let (message, after) = ("hears nobody any more", "hears the others again");
+    let source = Source::Node(leader);
+    cut_network(world, source, blocked, message, world.plan.pause, after).await;
 }

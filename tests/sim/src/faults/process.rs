@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::{happens, pause, victim};
+use super::{pause, record_fault, victim};
 use crate::plan::Fault;
-use crate::trace::Whose;
+use crate::trace::Source;
 use crate::world::{DATABASE, World};
 
-pub(super) async fn come_back(world: &Rc<World>, rng: &mut Rng, id: u64) {
+pub(super) async fn restart_later(world: &Rc<World>, rng: &mut Rng, id: u64) {
     pause(world, rng).await;
     let is_down = world.node(id).is_none() && world.machines().contains(&id);
     if is_down && !world.is_healed() {
@@ -22,9 +22,9 @@ pub(super) async fn crash(world: &Rc<World>, rng: &mut Rng) {
     let Some(id) = victim(world, rng) else {
         return;
     };
-    happens(world, Fault::Crash, Whose::Node(id), "loses its power");
-    world.cut(id);
-    come_back(world, rng, id).await;
+    record_fault(world, Fault::Crash, Source::Node(id), "loses its power");
+    world.power_off(id);
+    restart_later(world, rng, id).await;
 }
 
 pub(super) async fn torn_crash(world: &Rc<World>, rng: &mut Rng) {
@@ -49,14 +49,14 @@ pub(super) async fn torn_crash(world: &Rc<World>, rng: &mut Rng) {
         if world.is_healed() || world.with(id, |machine| machine.disk.has_stopped()) != Some(true) {
             return;
         }
-        happens(
+        record_fault(
             world,
             Fault::TornCrash,
-            Whose::Node(id),
+            Source::Node(id),
             "loses its power in the middle of a write",
         );
-        world.cut(id);
-        come_back(world, rng, id).await;
+        world.power_off(id);
+        restart_later(world, rng, id).await;
         if rng.u8(..3) != 0 {
             return;
         }
@@ -64,15 +64,15 @@ pub(super) async fn torn_crash(world: &Rc<World>, rng: &mut Rng) {
 }
 
 pub(super) async fn blackout(world: &Rc<World>, rng: &mut Rng) {
-    happens(
+    record_fault(
         world,
         Fault::Blackout,
-        Whose::World,
+        Source::World,
         "all machines lose their power",
     );
     let ids = world.machines();
     for &id in &ids {
-        world.cut(id);
+        world.power_off(id);
     }
     for id in ids {
         if rng.bool() {
@@ -91,10 +91,10 @@ pub(super) fn fail_engine(world: &World) {
             .node(id)
             .is_some_and(|node| node.fail_engine(DATABASE))
         {
-            happens(
+            record_fault(
                 world,
                 Fault::Engine,
-                Whose::Node(id),
+                Source::Node(id),
                 "its SQL engine fails",
             );
         }
@@ -113,11 +113,11 @@ pub(super) async fn suspend(world: &World, rng: &mut Rng) {
         return;
     };
     let suspension = world.suspension(id);
-    happens(world, Fault::Suspension, Whose::Node(id), "is suspended");
+    record_fault(world, Fault::Suspension, Source::Node(id), "is suspended");
     suspension.begin();
     pause(world, rng).await;
     suspension.end();
-    world.say(Whose::Node(id), "goes on");
+    world.record(Source::Node(id), "goes on");
 }
 
 /// Stops a node as a program is stopped. Says whether it did so in order.
@@ -128,7 +128,7 @@ pub(crate) fn stop(world: &World, id: u64) -> bool {
     let stopped = node.stop();
     let in_order = stopped.is_ok();
     if let Err(error) = stopped {
-        world.say(Whose::Node(id), format!("did not stop in order: {error}"));
+        world.record(Source::Node(id), format!("did not stop in order: {error}"));
     }
     world.with(id, |machine| {
         if let Some(node) = machine.node.take() {
@@ -148,11 +148,11 @@ pub(super) async fn restart(world: &Rc<World>, rng: &mut Rng) {
         }
         // Who is suspended does not notice that it is to stop.
         let suspension = world.suspension(id);
-        suspension.holds_up(async {}).await;
+        suspension.gate(async {}).await;
         if world.is_healed() || world.node(id).is_none() {
             continue;
         }
-        happens(world, Fault::Restart, Whose::Node(id), "is stopped");
+        record_fault(world, Fault::Restart, Source::Node(id), "is stopped");
         stop(world, id);
         tokio::time::sleep(Duration::from_millis(rng.u64(..300))).await;
         if world.node(id).is_none() && !world.is_healed() {

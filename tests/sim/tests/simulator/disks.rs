@@ -16,13 +16,13 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 
-const PLENTY: u64 = 1 << 30;
+const DEFAULT_CAPACITY: u64 = 1 << 30;
 /// How long a disk takes that does not hang.
 const QUICK: Duration = Duration::from_millis(1);
 /// Longer than any of this takes.
-const FOR_EVER: Duration = Duration::from_secs(1 << 20);
+const FOREVER: Duration = Duration::from_secs(1 << 20);
 /// Some election timeouts, as the nodes have them by default.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 type Frame = (u64, u64, Bytes);
 
@@ -53,7 +53,10 @@ struct Machine {
 
 impl Machine {
     fn start(id: u64, wires: &UnboundedSender<Frame>) -> Self {
-        let (disk, capacity) = (FaultBackend::new(), Arc::new(AtomicU64::new(PLENTY)));
+        let (disk, capacity) = (
+            FaultBackend::new(),
+            Arc::new(AtomicU64::new(DEFAULT_CAPACITY)),
+        );
         let mut options = Options::default();
         options.reserve_bytes = 1 << 20;
         let node = SimNode::start(Setup {
@@ -73,7 +76,7 @@ impl Machine {
         let (node, hangs) = (Rc::new(node.unwrap()), Rc::new(Cell::new(false)));
         let takes = {
             let hangs = Rc::clone(&hangs);
-            move || if hangs.get() { FOR_EVER } else { QUICK }
+            move || if hangs.get() { FOREVER } else { QUICK }
         };
         let (replica, log, pages) = (Rc::clone(&node), Rc::clone(&node), Rc::clone(&node));
         spawn_local(async move { replica.run_replica().await });
@@ -104,7 +107,7 @@ impl Cluster {
         let machines: BTreeMap<_, _> = (1..=3).map(|id| (id, Machine::start(id, &wires))).collect();
         let cluster = Self(Rc::new(machines));
         spawn_local(carry(Rc::clone(&cluster.0), frames));
-        let first = cluster.leader_but(0).await;
+        let first = cluster.leader_other_than(0).await;
         for id in [2, 3] {
             let node = &cluster.0[&first].node;
             node.add(id, &format!("node-{id}")).await.unwrap();
@@ -122,13 +125,13 @@ impl Cluster {
     }
 
     /// Waits until a node serves, and not this one.
-    async fn leader_but(&self, id: u64) -> u64 {
+    async fn leader_other_than(&self, id: u64) -> u64 {
         let begun = Instant::now();
         loop {
             if let Some(leader) = self.leader().filter(|leader| *leader != id) {
                 return leader;
             }
-            assert!(begun.elapsed() < PATIENCE, "node {id} goes on leading");
+            assert!(begun.elapsed() < TIMEOUT, "node {id} goes on leading");
             sleep(Duration::from_millis(10)).await;
         }
     }
@@ -169,7 +172,7 @@ fn a_leader_whose_disk_hangs_hands_over() {
         cluster.0[&first].hangs.set(true);
         // The others have it, and are a quorum.
         cluster.write("INSERT INTO t VALUES (1)").await;
-        cluster.leader_but(first).await;
+        cluster.leader_other_than(first).await;
         cluster.write("INSERT INTO t VALUES (2)").await;
     });
 }
@@ -181,7 +184,7 @@ fn a_leader_whose_disk_is_full_hands_over() {
         let cluster = Cluster::start().await;
         let first = cluster.leader().unwrap();
         cluster.0[&first].fill(100_000);
-        let second = cluster.leader_but(first).await;
+        let second = cluster.leader_other_than(first).await;
         cluster.write("INSERT INTO t VALUES (1)").await;
         for (id, machine) in &*cluster.0 {
             if *id != first {
@@ -189,7 +192,7 @@ fn a_leader_whose_disk_is_full_hands_over() {
             }
         }
         let term = cluster.0[&second].node.status().term;
-        sleep(PATIENCE).await;
+        sleep(TIMEOUT).await;
         assert_eq!(cluster.leader(), Some(second));
         assert_eq!(cluster.0[&second].node.status().term, term);
     });

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ferrolite_sim::plan::Fault;
-use ferrolite_sim::{Extent, Load, Plan, Report, note_panics, run};
+use ferrolite_sim::{Load, Plan, Report, RunOptions, capture_panics, run};
 
 /// How many seeds to run; `FERROLITE_SIM_SEEDS` says otherwise.
 const SEEDS: u64 = 300;
@@ -33,8 +33,8 @@ fn run_all(plans: &[Plan]) -> Vec<String> {
 }
 
 /// The same, and tells what became of each.
-fn run_each(plans: &[Plan], tell: impl Fn(&Report) + Sync) -> Vec<String> {
-    note_panics();
+fn run_each(plans: &[Plan], on_report: impl Fn(&Report) + Sync) -> Vec<String> {
+    capture_panics();
     let next = AtomicU64::new(0);
     let failures = Mutex::new(Vec::new());
     let threads = std::thread::available_parallelism().map_or(2, usize::from);
@@ -46,8 +46,8 @@ fn run_each(plans: &[Plan], tell: impl Fn(&Report) + Sync) -> Vec<String> {
                     let Some(plan) = plans.get(usize::try_from(place).unwrap()) else {
                         return;
                     };
-                    let report = run(plan, Extent::default());
-                    tell(&report);
+                    let report = run(plan, RunOptions::default());
+                    on_report(&report);
                     failures.lock().unwrap().extend(failed(&report));
                 }
             });
@@ -64,10 +64,13 @@ fn run_each(plans: &[Plan], tell: impl Fn(&Report) + Sync) -> Vec<String> {
 /// Protects: that a failure can be looked at. The same seed gives the same simulation, down to every byte of every message.
 #[test]
 fn the_same_seed_is_the_same_simulation() {
-    note_panics();
+    capture_panics();
     for seed in [2, 9, 24, 30, 57] {
         let plan = Plan::draw(seed, None);
-        let (first, second) = (run(&plan, Extent::default()), run(&plan, Extent::default()));
+        let (first, second) = (
+            run(&plan, RunOptions::default()),
+            run(&plan, RunOptions::default()),
+        );
         let lines = |report: &Report| -> Vec<String> {
             report.lines.iter().map(ToString::to_string).collect()
         };
@@ -81,9 +84,9 @@ fn the_same_seed_is_the_same_simulation() {
 #[test]
 fn a_dead_voter_is_replaced() {
     for (seed, racks, standbys) in [(1, 1, 3), (2, 1, 0), (3, 2, 3), (4, 3, 2)] {
-        let went = ferrolite_sim::a_dead_voter_is_replaced(seed, racks, standbys);
+        let result = ferrolite_sim::a_dead_voter_is_replaced(seed, racks, standbys);
         assert_eq!(
-            went,
+            result,
             Ok(()),
             "seed {seed}, {racks} failure domains, {standbys} standbys"
         );
@@ -93,7 +96,7 @@ fn a_dead_voter_is_replaced() {
 /// Protects: the batteries, and the other programs, of machines on which a cluster has nothing to do. Every frame counts, and whatever
 /// time brings about.
 #[test]
-fn a_cluster_at_rest_wakes_seldom() {
+fn an_idle_cluster_rarely_wakes() {
     for (seed, has_backup) in [(1, false), (2, false), (3, false), (1, true), (2, true)] {
         let wakes = match has_backup {
             true => ferrolite_sim::wakes_in_a_minute_with_a_backup(seed),
@@ -109,16 +112,16 @@ fn a_cluster_at_rest_wakes_seldom() {
 #[test]
 fn a_leader_hands_over_while_it_backs_up() {
     // Entries of the log, and the parts and the end of a snapshot.
-    for pieces in 0..3 {
-        let went = ferrolite_sim::a_leader_hands_over_while_it_backs_up(pieces);
-        assert_eq!(went, Ok(()), "after {pieces} pieces");
+    for uploads in 0..3 {
+        let result = ferrolite_sim::a_leader_hands_over_while_it_backs_up(uploads);
+        assert_eq!(result, Ok(()), "after {uploads} pieces");
     }
 }
 
 /// Protects: what a backup promises. Whatever happens to the bucket and to those who lead, a moment is byte for byte what clients found
 /// then, or the nodes had in their files.
 #[test]
-fn two_hundred_moments_come_back() {
+fn point_in_time_restores_are_exact() {
     const SEEDS: u64 = 5;
     const MOMENTS: u64 = 200;
     let plan = |seed| {
@@ -143,7 +146,7 @@ fn two_hundred_moments_come_back() {
 
 /// Protects: operators from silent connections, wrong clocks, old disk images, lost volumes, clones and drops. Each must really happen.
 #[test]
-fn accidents_of_operation() {
+fn operational_accidents() {
     const SEEDS: u64 = 8;
     let faults = [
         Fault::Silence,
@@ -197,7 +200,7 @@ fn seeds_with_tiny_thresholds() {
 
 /// Protects: what was found once.
 #[test]
-fn what_has_failed_before() {
+fn regressions() {
     let list = include_str!("../../regressions");
     let plans = list
         .lines()

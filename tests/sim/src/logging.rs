@@ -4,39 +4,39 @@ use std::cell::Cell;
 use std::io::Write;
 
 thread_local! {
-    static SPEAKER: Cell<Option<Speaker>> = const { Cell::new(None) };
+    static CONTEXT: Cell<Option<LogContext>> = const { Cell::new(None) };
 }
 
 /// A node, in one of its lives.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Speaker {
+pub(crate) struct LogContext {
     pub(crate) id: u64,
     pub(crate) life: u64,
 }
 
 /// Until this is dropped, what this thread logs is said by a node.
 #[derive(Debug)]
-pub(crate) struct Speaks(Option<Speaker>);
+pub(crate) struct LogContextGuard(Option<LogContext>);
 
-impl Speaker {
-    pub(crate) fn speaks(self) -> Speaks {
-        Speaks(SPEAKER.replace(Some(self)))
+impl LogContext {
+    pub(crate) fn enter(self) -> LogContextGuard {
+        LogContextGuard(CONTEXT.replace(Some(self)))
     }
 
     /// Runs a part of a node in its name.
-    pub(crate) async fn runs<F: Future>(self, future: F) -> F::Output {
+    pub(crate) async fn scope<F: Future>(self, future: F) -> F::Output {
         let mut future = std::pin::pin!(future);
         std::future::poll_fn(|context| {
-            let _speaks = self.speaks();
+            let _guard = self.enter();
             future.as_mut().poll(context)
         })
         .await
     }
 }
 
-impl Drop for Speaks {
+impl Drop for LogContextGuard {
     fn drop(&mut self) {
-        SPEAKER.set(self.0);
+        CONTEXT.set(self.0);
     }
 }
 
@@ -51,7 +51,7 @@ pub fn print_log(level: log::LevelFilter) -> Result<(), log::SetLoggerError> {
         .target(env_logger::Target::Stdout)
         .format(|line, record| {
             write!(line, "{:>5} ", record.level())?;
-            if let Some(Speaker { id, life }) = SPEAKER.get() {
+            if let Some(LogContext { id, life }) = CONTEXT.get() {
                 write!(line, "node {id} life {life}: ")?;
             }
             write!(line, "{}: {}", record.target(), record.args())?;

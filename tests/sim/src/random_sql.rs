@@ -9,7 +9,7 @@ use std::time::Duration;
 use ferrolite_workloads::grammar::{Generator, Profile, Statement};
 use ferrolite_workloads::{Connection, Failure, FailureKind, Value, World as _};
 
-use crate::clients::{Connected, Side};
+use crate::clients::{ClientWorld, Connected};
 use crate::world::World;
 
 /// How long a client waits between two steps, at most.
@@ -28,19 +28,23 @@ pub(crate) async fn steps(
     number: u64,
     mut send: impl AsyncFnMut(&mut Connected, Vec<Statement>) -> Result<(), Failure>,
 ) {
-    let side = Side::new(world, number);
-    let mut rng = world.plan.dice(kind, number);
+    let client_world = ClientWorld::new(world, number);
+    let mut rng = world.plan.rng_for(kind, number);
     let profile = Profile::draw(&mut rng);
     let mut generator = Generator::new(rng.fork(), profile);
     let mut open: Option<Connected> = None;
-    while world.goes_on() {
-        side.pause(Duration::from_millis(rng.u64(..THINK_MS))).await;
+    while world.is_running() {
+        client_world
+            .pause(Duration::from_millis(rng.u64(..THINK_MS)))
+            .await;
         let mut connection = match open.take() {
             Some(connection) => connection,
-            None => match side.connect(number).await {
+            None => match client_world.connect(number).await {
                 Ok(connection) => connection,
                 Err(_) => {
-                    side.pause(Duration::from_millis(rng.u64(..200))).await;
+                    client_world
+                        .pause(Duration::from_millis(rng.u64(..200)))
+                        .await;
                     continue;
                 }
             },

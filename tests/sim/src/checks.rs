@@ -6,11 +6,11 @@ use std::time::Duration;
 use ferrolite_node::simulation::{SimStatus, database_file, log_has};
 use ferrolite_workloads::{Connection, Failure, World as _};
 
-use crate::clients::{Connected, Side};
+use crate::clients::{ClientWorld, Connected};
 use crate::faults::stop;
 use crate::plan::Fault;
-use crate::trace::Whose;
-use crate::world::{DATABASE, ROTTEN, SCRATCH, World};
+use crate::trace::Source;
+use crate::world::{CORRUPT_NODE, DATABASE, SCRATCH, World};
 
 /// How long a healed cluster may take to have a leader whom all follow.
 const PROGRESS: Duration = Duration::from_secs(60);
@@ -18,26 +18,26 @@ const PROGRESS: Duration = Duration::from_secs(60);
 const SCRUB: Duration = Duration::from_secs(8);
 /// And to erase what was deleted.
 const ERASURE: Duration = Duration::from_secs(30);
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Does something with a connection, as often as it takes.
-pub(crate) async fn insist<T>(
+pub(crate) async fn retry<T>(
     world: &Rc<World>,
     what: &str,
-    mut work: impl AsyncFnMut(&Side, &mut Connected) -> Result<T, Failure>,
+    mut work: impl AsyncFnMut(&ClientWorld, &mut Connected) -> Result<T, Failure>,
 ) -> Option<T> {
-    let side = Side::new(world, u64::MAX);
+    let client_world = ClientWorld::new(world, u64::MAX);
     let deadline = world.now() + PROGRESS;
     let mut last = None;
     while world.now() < deadline && world.failure().is_none() {
-        match side.connect(u64::MAX).await {
-            Ok(mut connection) => match work(&side, &mut connection).await {
+        match client_world.connect(u64::MAX).await {
+            Ok(mut connection) => match work(&client_world, &mut connection).await {
                 Ok(done) => return Some(done),
                 Err(failure) => last = Some(failure),
             },
             Err(failure) => last = Some(failure),
         }
-        side.pause(LOOK).await;
+        client_world.pause(POLL_INTERVAL).await;
     }
     let why = last.map_or_else(String::new, |failure| {
         format!(", at last because of: {failure}")
@@ -54,7 +54,7 @@ pub(crate) async fn settle(world: &World) {
     let deadline = world.now() + PROGRESS;
     let mut seen = None;
     loop {
-        let now = everywhere(world);
+        let now = applied_everywhere(world);
         if now.is_ok() && now.as_ref().ok() == seen.as_ref() {
             return;
         }
@@ -64,7 +64,7 @@ pub(crate) async fn settle(world: &World) {
         if world.now() > deadline {
             let why = now.err().unwrap_or_default();
             for node in world.nodes() {
-                world.say(Whose::Node(node.id()), format!("{:?}", node.status()));
+                world.record(Source::Node(node.id()), format!("{:?}", node.status()));
             }
             world.fail(format!(
                 "the cluster does not come to rest within {} s: {why}",
@@ -73,21 +73,21 @@ pub(crate) async fn settle(world: &World) {
             return;
         }
         seen = now.ok();
-        tokio::time::sleep(LOOK * 4).await;
+        tokio::time::sleep(POLL_INTERVAL * 4).await;
     }
 }
 
 /// The members that keep the data.
-fn keepers(status: &SimStatus) -> Vec<u64> {
+fn data_members(status: &SimStatus) -> Vec<u64> {
     let members = status.members.iter().filter(|(_, keeps)| *keeps);
     members.map(|(id, _)| *id).collect()
 }
 
 /// The last index that all members of the cluster have applied, if that is the last there is.
-fn everywhere(world: &World) -> Result<u64, String> {
+fn applied_everywhere(world: &World) -> Result<u64, String> {
     let leader = world.leader().ok_or("nobody leads")?;
     let status = leader.status();
-    for id in keepers(&status) {
+    for id in data_members(&status) {
         let node = world.node(id).ok_or_else(|| format!("node {id} is down"))?;
         let other = node.status();
         if other.applied != status.last {
@@ -106,20 +106,20 @@ fn everywhere(world: &World) -> Result<u64, String> {
 /// What of the log has rotted is fetched again, which begins when its node is started; and what that node's last checkpoint
 /// could not read is in its files once it is stopped again.
 pub(crate) async fn refetched(world: &Rc<World>) {
-    if !world.plan.has(Fault::LogRot) || !world.machines().contains(&ROTTEN) {
+    if !world.plan.has(Fault::LogCorruption) || !world.machines().contains(&CORRUPT_NODE) {
         return;
     }
     for _ in 0..2 {
-        world.say(Whose::Node(ROTTEN), "is started again, for its log");
-        stop(world, ROTTEN);
-        world.start_node(ROTTEN, false);
+        world.record(Source::Node(CORRUPT_NODE), "is started again, for its log");
+        stop(world, CORRUPT_NODE);
+        world.start_node(CORRUPT_NODE, false);
         settle(world).await;
     }
 }
 
 /// What has rotted is put back, if anything has.
 pub(crate) async fn scrubbed(world: &World) {
-    if !world.plan.has(Fault::Rot) && !world.plan.has(Fault::Misdirected) {
+    if !world.plan.has(Fault::Corruption) && !world.plan.has(Fault::Misdirected) {
         return;
     }
     // Once more: a page may have rotted that the first round had passed.
@@ -130,9 +130,9 @@ pub(crate) async fn scrubbed(world: &World) {
         // A page that is written anew with the next checkpoint need not be put back before that, nor can it always be: nobody
         // may have it any more as it was. Whether all is well shows when the nodes have stopped.
         let deadline = world.now() + SCRUB;
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         while world.now() < deadline && !world.nodes().iter().all(|node| node.is_scrubbed()) {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -142,7 +142,7 @@ pub(crate) async fn erased(world: &World) {
     let (Some(secret), Some(leader)) = (world.secret.get(), world.leader()) else {
         return;
     };
-    let members = keepers(&leader.status());
+    let members = data_members(&leader.status());
     drop(leader);
     let deadline = world.now() + ERASURE;
     for id in members {
@@ -153,14 +153,14 @@ pub(crate) async fn erased(world: &World) {
                 ));
                 return;
             }
-            tokio::time::sleep(LOOK * 20).await;
+            tokio::time::sleep(POLL_INTERVAL * 20).await;
         }
     }
 }
 
 /// The cluster takes writes again.
 pub(crate) async fn progress(world: &Rc<World>) {
-    let written = insist(
+    let written = retry(
         world,
         "a write after everything was healed",
         async |_, connection| {
@@ -181,7 +181,7 @@ pub(crate) fn compare(world: &World, with_sqlite: bool) {
         world.fail("nobody leads at the end");
         return;
     };
-    let members = keepers(&leader.status());
+    let members = data_members(&leader.status());
     world.counts.borrow_mut().entries = leader.status().last;
     drop(leader);
     for id in world.machines() {
@@ -200,7 +200,7 @@ pub(crate) fn compare(world: &World, with_sqlite: bool) {
         };
         match &first {
             None => {
-                sound(world, id, &bytes, with_sqlite);
+                check_integrity(world, id, &bytes, with_sqlite);
                 if world
                     .restored
                     .borrow()
@@ -247,9 +247,9 @@ fn compare_scratch(world: &World, members: &[u64]) {
     }
 }
 
-fn sound(world: &World, id: u64, bytes: &[u8], with_sqlite: bool) {
-    let judged = ferrolite_pager::validate::examine(bytes);
-    match judged {
+fn check_integrity(world: &World, id: u64, bytes: &[u8], with_sqlite: bool) {
+    let examined = ferrolite_pager::validate::examine(bytes);
+    match examined {
         Ok(report) if report.is_sound() => {}
         Ok(report) => world.fail(format!(
             "the database of node {id} is not sound: {report:?}"
@@ -258,9 +258,11 @@ fn sound(world: &World, id: u64, bytes: &[u8], with_sqlite: bool) {
     }
     if with_sqlite {
         match sqlite(bytes) {
-            Ok(said) if said == "ok" => {}
-            Ok(said) => world.fail(format!("SQLite says of the database of node {id}: {said}")),
-            Err(error) => world.say(Whose::World, format!("SQLite cannot be asked: {error}")),
+            Ok(printed) if printed == "ok" => {}
+            Ok(printed) => world.fail(format!(
+                "SQLite says of the database of node {id}: {printed}"
+            )),
+            Err(error) => world.record(Source::World, format!("SQLite cannot be asked: {error}")),
         }
     }
 }
@@ -270,15 +272,15 @@ fn sqlite(bytes: &[u8]) -> std::io::Result<String> {
     const ASK: &str = "import sqlite3, sys; print(sqlite3.connect(sys.argv[1]).execute('PRAGMA integrity_check').fetchone()[0])";
     let file = tempfile::NamedTempFile::new()?;
     std::fs::write(file.path(), bytes)?;
-    let asked = std::process::Command::new("python3")
+    let output = std::process::Command::new("python3")
         .arg("-c")
         .arg(ASK)
         .arg(file.path())
         .output()?;
-    let said = if asked.status.success() {
-        asked.stdout
+    let printed = if output.status.success() {
+        output.stdout
     } else {
-        asked.stderr
+        output.stderr
     };
-    Ok(String::from_utf8_lossy(&said).trim().to_owned())
+    Ok(String::from_utf8_lossy(&printed).trim().to_owned())
 }

@@ -7,21 +7,21 @@ use std::time::Duration;
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::bucket::Outage;
-use crate::network::postman;
+use crate::checks;
+use crate::network::deliver_frames;
 use crate::plan::{Fault, Plan};
 use crate::roles::until;
-use crate::run::{found, in_virtual_time};
-use crate::verdict;
+use crate::run::{bootstrap, in_virtual_time};
 use crate::world::World;
 
 /// What takes no longer than it has to.
-const SOON: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The leader of three hands over while the bucket does not answer, after it took so many pieces, and follows the next one.
 ///
 /// # Errors
 /// What went otherwise than it should.
-pub fn a_leader_hands_over_while_it_backs_up(pieces: u32) -> Result<(), String> {
+pub fn a_leader_hands_over_while_it_backs_up(uploads: u32) -> Result<(), String> {
     let mut plan = Plan::draw(1, None);
     plan.faults = BTreeSet::from([Fault::Bucket]);
     plan.nodes = 3;
@@ -29,34 +29,34 @@ pub fn a_leader_hands_over_while_it_backs_up(pieces: u32) -> Result<(), String> 
     in_virtual_time(async {
         let (queue, frames) = unbounded_channel();
         let world = Rc::new(World::new(plan, queue, false));
-        let carrier = tokio::task::spawn_local(postman(Rc::clone(&world), frames));
-        let went = story(&world, pieces).await;
-        carrier.abort();
-        world.failure().map_or(went, Err)
+        let delivery = tokio::task::spawn_local(deliver_frames(Rc::clone(&world), frames));
+        let result = scenario(&world, uploads).await;
+        delivery.abort();
+        world.failure().map_or(result, Err)
     })
 }
 
-async fn story(world: &Rc<World>, pieces: u32) -> Result<(), String> {
-    found(world).await;
-    verdict::progress(world).await;
+async fn scenario(world: &Rc<World>, uploads: u32) -> Result<(), String> {
+    bootstrap(world).await;
+    checks::progress(world).await;
     let outage = Outage {
-        pieces,
+        uploads,
         is_kept: false,
     };
-    let silent = tokio::time::timeout(SOON, world.bucket.next(outage)).await;
+    let silent = tokio::time::timeout(TIMEOUT, world.bucket.next(outage)).await;
     let silent = silent.map_err(|_| "nothing is backed up")?;
     let leader = world.leader().filter(|leader| Some(leader.id()) == silent);
     let leader = leader.ok_or("another node leads than the one that backs up")?;
     let handed = leader.transfer(None).await;
     handed.map_err(|error| error.to_string())?;
     let is_next = |id| Some(id) != silent;
-    until(world, SOON, "another node leads", |status| {
+    until(world, TIMEOUT, "another node leads", |status| {
         status.leader.is_some_and(is_next)
     })
     .await?;
     let next = world.leader().ok_or("nobody leads")?;
     let last = next.status().last;
-    tokio::time::sleep(SOON).await;
+    tokio::time::sleep(TIMEOUT).await;
     if leader.status().applied < last {
         return Err("who led before does not follow".to_owned());
     }

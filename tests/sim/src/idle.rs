@@ -7,7 +7,7 @@ use std::time::Duration;
 use ferrolite_node::simulation::SimStatus;
 use tokio::sync::mpsc::unbounded_channel;
 
-use crate::network::postman;
+use crate::network::deliver_frames;
 use crate::plan::{Fault, Plan};
 use crate::roles::until;
 use crate::run::in_virtual_time;
@@ -42,10 +42,10 @@ fn wakes(seed: u64, more: Option<Fault>) -> Result<Vec<u64>, String> {
     in_virtual_time(async {
         let (queue, frames) = unbounded_channel();
         let world = Rc::new(World::new(plan, queue, false));
-        let carrier = tokio::task::spawn_local(postman(Rc::clone(&world), frames));
-        let went = count(&world).await;
-        carrier.abort();
-        world.failure().map_or(went, Err)
+        let delivery = tokio::task::spawn_local(deliver_frames(Rc::clone(&world), frames));
+        let result = count(&world).await;
+        delivery.abort();
+        world.failure().map_or(result, Err)
     })
 }
 
