@@ -21,30 +21,7 @@
 
 mod harness;
 
-mod catching_up;
-mod certificates;
-mod connections;
-mod data_directory;
-mod deletion;
-mod disaster;
-mod embedding;
-mod endurance;
-mod failures;
-mod histories;
-mod imports;
-mod listening;
-mod membership;
-mod memory;
-mod permissions;
-mod program;
-mod protocol;
-mod reads;
+mod clients;
+mod operations;
 mod replication;
-mod restoring;
-mod rot;
-mod sharing;
-mod silent_peers;
-mod stale;
-mod statements;
-mod tenants;
-mod transactions;
+mod storage;

@@ -42,7 +42,7 @@ impl Cluster {
 
     /// Starts `count` nodes with these options of `ferrolite serve`.
     pub async fn with_options(count: u64, options: &[&str]) -> Self {
-        let clients = Client::builder().retry_deadline(super::PATIENCE);
+        let clients = Client::builder().retry_deadline(super::WAIT_TIMEOUT);
         let mut cluster = Self {
             inner: ferrolite_processes::Cluster::new(clients),
             options: options.iter().map(|&option| option.to_owned()).collect(),
@@ -68,7 +68,7 @@ impl Cluster {
         let mut node = ferrolite_processes::Node::on_loopback(id, root, ferrolite()).unwrap();
         node.arguments.clone_from(&self.options);
         // Whoever interrupts the tests ends the nodes as well.
-        node.is_apart = false;
+        node.has_own_process_group = false;
         node
     }
 

@@ -14,17 +14,17 @@ pub mod raw;
 mod register;
 
 pub use cluster::Cluster;
-pub use ferrolite_processes::PATIENCE;
+pub use ferrolite_processes::WAIT_TIMEOUT;
 pub use load::{Load, Tally};
 pub use node::{Node, ferrolite, finished, program, text};
 pub use raw::RawConnection;
 pub use register::Register;
 
-/// Looks until `look` finds something, and returns it.
+/// Looks until `poll` finds something, and returns it.
 ///
 /// # Panics
 /// When it has not found it in time.
-pub async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let found = ferrolite_processes::eventually(what, async || Ok(look().await));
+pub async fn eventually<T>(what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
+    let found = ferrolite_processes::eventually(what, async || Ok(poll().await));
     found.await.unwrap()
 }

@@ -37,11 +37,11 @@ pub async fn finished(command: &mut Command) -> Output {
         .expect("the program starts");
     let pid = Pid::from_child(&child);
     let output = tokio::task::spawn_blocking(move || child.wait_with_output());
-    match tokio::time::timeout(super::PATIENCE, output).await {
+    match tokio::time::timeout(super::WAIT_TIMEOUT, output).await {
         Ok(output) => output.unwrap().unwrap(),
         Err(_) => {
             kill_process(pid, Signal::KILL).expect("the program can be killed");
-            panic!("{command:?} did not end in {:?}", super::PATIENCE);
+            panic!("{command:?} did not end in {:?}", super::WAIT_TIMEOUT);
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::PATIENCE;
+use super::WAIT_TIMEOUT;
 
 const MAX_ANSWER_BYTES: u64 = 1 << 30;
 
@@ -79,7 +79,7 @@ impl RawConnection {
                 }
                 Progress::Partial { .. } => {}
             }
-            let read = timeout(PATIENCE, self.stream.read_buf(&mut self.received)).await;
+            let read = timeout(WAIT_TIMEOUT, self.stream.read_buf(&mut self.received)).await;
             if read.expect("the server answers in time")? == 0 {
                 return Err(std::io::ErrorKind::UnexpectedEof.into());
             }

@@ -29,8 +29,8 @@ impl Disk {
             .output()
             .await?;
         if !mounted.status.success() {
-            let said = String::from_utf8_lossy(&mounted.stderr);
-            return Err(said.trim().to_owned().into());
+            let printed = String::from_utf8_lossy(&mounted.stderr);
+            return Err(printed.trim().to_owned().into());
         }
         Ok(Self {
             root: root.to_owned(),

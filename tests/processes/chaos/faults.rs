@@ -143,7 +143,7 @@ impl Record {
     }
 
     /// Nodes that have ended though nobody asked them to.
-    pub(crate) fn ended_by_themselves(&self) -> Vec<String> {
+    pub(crate) fn unexpected_exits(&self) -> Vec<String> {
         self.shared.borrow().ended.clone()
     }
 

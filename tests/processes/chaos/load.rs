@@ -11,7 +11,7 @@ use fastrand::Rng;
 use ferrolite_client::{Client, Error, ErrorCode, Row, Session, Value};
 use ferrolite_processes::Result;
 use ferrolite_workloads::grammar::{Generator, Production, Profile, Statement};
-use ferrolite_workloads::{Connection, Failure, FailureKind, Value as Asked, World};
+use ferrolite_workloads::{Connection, Failure, FailureKind, Value as WorkloadValue, World};
 use tokio::time::sleep;
 
 use crate::site::builder;
@@ -21,7 +21,7 @@ pub(crate) const GRAMMAR: &str = "grammar";
 /// How long such a client waits when nobody takes what it sends.
 const RECONNECT: Duration = Duration::from_millis(200);
 /// The most findings that are kept.
-const MOST_FINDINGS: usize = 20;
+const MAX_FINDINGS: usize = 20;
 
 /// How statements were answered.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl Tally {
         );
         let mut findings = self.findings.borrow_mut();
         if (broken || code.is_some_and(|code| fatal.contains(&code)))
-            && findings.len() < MOST_FINDINGS
+            && findings.len() < MAX_FINDINGS
         {
             let sql: String = sql.chars().take(200).collect();
             let at = self.begun.elapsed().as_secs_f64();
@@ -78,7 +78,7 @@ impl Tally {
 
 /// The cluster, as the clients of a workload see it.
 #[derive(Debug, Clone)]
-pub(crate) struct Seen {
+pub(crate) struct ClientWorld {
     client: Client,
     pub(crate) tally: Rc<Tally>,
     begun: Instant,
@@ -87,7 +87,7 @@ pub(crate) struct Seen {
     ended: Rc<Cell<bool>>,
 }
 
-impl Seen {
+impl ClientWorld {
     /// What clients of `database` see for `lasts`, unless it is `ended` before.
     ///
     /// # Errors
@@ -110,8 +110,8 @@ impl Seen {
     }
 }
 
-impl World for Seen {
-    type Connection = Asking;
+impl World for ClientWorld {
+    type Connection = LeaderConnection;
 
     fn now(&self) -> Duration {
         let now = self.begun.elapsed();
@@ -125,9 +125,9 @@ impl World for Seen {
         sleep(time).await;
     }
 
-    async fn connect(&self, _client: u64) -> Result<Asking, Failure> {
+    async fn connect(&self, _client: u64) -> Result<LeaderConnection, Failure> {
         let session = self.client.session().await.map_err(failure)?;
-        Ok(Asking {
+        Ok(LeaderConnection {
             session,
             tally: Rc::clone(&self.tally),
         })
@@ -136,20 +136,24 @@ impl World for Seen {
 
 /// A connection to the leader.
 #[derive(Debug)]
-pub(crate) struct Asking {
+pub(crate) struct LeaderConnection {
     session: Session,
     tally: Rc<Tally>,
 }
 
-impl Connection for Asking {
-    async fn execute(&mut self, sql: &str, params: &[Asked]) -> Result<u64, Failure> {
+impl Connection for LeaderConnection {
+    async fn execute(&mut self, sql: &str, params: &[WorkloadValue]) -> Result<u64, Failure> {
         let params: Vec<Value> = params.iter().map(to_client).collect();
         let answer = self.session.execute(sql, params).await;
         self.tally.note(sql, &answer);
         Ok(answer.map_err(failure)?.rows_affected)
     }
 
-    async fn query(&mut self, sql: &str, params: &[Asked]) -> Result<Vec<Vec<Asked>>, Failure> {
+    async fn query(
+        &mut self,
+        sql: &str,
+        params: &[WorkloadValue],
+    ) -> Result<Vec<Vec<WorkloadValue>>, Failure> {
         let params: Vec<Value> = params.iter().map(to_client).collect();
         let answer = self.session.query::<Row>(sql, params).await;
         self.tally.note(sql, &answer);
@@ -160,24 +164,24 @@ impl Connection for Asking {
     }
 }
 
-fn to_client(value: &Asked) -> Value {
+fn to_client(value: &WorkloadValue) -> Value {
     match value {
-        Asked::Null => Value::Null,
-        Asked::Integer(number) => Value::Integer(*number),
-        Asked::Real(number) => Value::Float(*number),
-        Asked::Text(text) => Value::Text(text.clone()),
-        Asked::Blob(bytes) => Value::Blob(bytes.clone().into()),
+        WorkloadValue::Null => Value::Null,
+        WorkloadValue::Integer(number) => Value::Integer(*number),
+        WorkloadValue::Real(number) => Value::Float(*number),
+        WorkloadValue::Text(text) => Value::Text(text.clone()),
+        WorkloadValue::Blob(bytes) => Value::Blob(bytes.clone().into()),
     }
 }
 
-fn from_client(value: Value) -> Asked {
+fn from_client(value: Value) -> WorkloadValue {
     match value {
-        Value::Null => Asked::Null,
-        Value::Integer(number) | Value::UnixTime(number) => Asked::Integer(number),
-        Value::Float(number) => Asked::Real(number),
-        Value::Text(text) | Value::Iso8601(text) => Asked::Text(text),
-        Value::Blob(bytes) => Asked::Blob(bytes.to_vec()),
-        Value::Boolean(is) => Asked::Integer(is.into()),
+        Value::Null => WorkloadValue::Null,
+        Value::Integer(number) | Value::UnixTime(number) => WorkloadValue::Integer(number),
+        Value::Float(number) => WorkloadValue::Real(number),
+        Value::Text(text) | Value::Iso8601(text) => WorkloadValue::Text(text),
+        Value::Blob(bytes) => WorkloadValue::Blob(bytes.to_vec()),
+        Value::Boolean(is) => WorkloadValue::Integer(is.into()),
     }
 }
 
@@ -198,7 +202,7 @@ fn failure(error: Error) -> Failure {
 
 /// A client that sends what the grammar draws, to the end of the world's time, and leaves out statements with these
 /// productions.
-pub(crate) async fn send_what_is_drawn(world: &Seen, mut rng: Rng, without: &[Production]) {
+pub(crate) async fn send_random_sql(world: &ClientWorld, mut rng: Rng, without: &[Production]) {
     let profile = Profile::draw(&mut rng);
     let mut generator = Generator::new(rng, profile);
     let mut open = None;

@@ -22,22 +22,22 @@ mod faults;
 mod load;
 mod network;
 mod progress;
+mod report;
 mod round;
 mod site;
-mod table;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use ferrolite_processes::{Result, judged};
+use ferrolite_processes::{Result, run_harness};
 use ferrolite_workloads::grammar::Production;
 use tokio::sync::watch;
 use tokio::task::LocalSet;
 
+use crate::report::Report;
 use crate::round::Plan;
-use crate::table::Table;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -54,7 +54,7 @@ struct Options {
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
     /// Nodes; without this, 3 to 5, as the seed decides
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=network::MOST_NODES))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=network::MAX_NODES))]
     nodes: Option<u64>,
     /// Clients of each workload
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=64))]
@@ -85,7 +85,7 @@ fn minutes(text: &str) -> Result<f64, String> {
 async fn main() -> ExitCode {
     let options = Options::parse();
     let local = LocalSet::new();
-    judged("chaos", async |interrupted| {
+    run_harness("chaos", async |interrupted| {
         local.run_until(run(&options, interrupted)).await
     })
     .await
@@ -96,7 +96,7 @@ async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<boo
     let seed = options.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
     let lasts = Duration::from_secs_f64(options.minutes * 60.0);
     let (begun, mut loaded) = (Instant::now(), Duration::ZERO);
-    let mut table = Table::default();
+    let mut table = Report::default();
     println!(
         "{} minutes of load in rounds of {} s, seed {seed}",
         options.minutes, options.round
@@ -127,7 +127,7 @@ async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<boo
         };
         let outcome = round::run(&plan, interrupted.clone()).await?;
         progress::clear();
-        table::describe(&outcome, seed);
+        report::describe(&outcome, seed);
         if outcome.is_good() {
             std::fs::remove_dir_all(&root)?;
         } else {

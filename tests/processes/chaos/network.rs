@@ -19,14 +19,14 @@ use tokio::process::Command;
 /// The clients' end of links.
 pub(crate) const CLIENTS: u64 = 0;
 /// The most nodes that there may be.
-pub(crate) const MOST_NODES: u64 = 9;
+pub(crate) const MAX_NODES: u64 = 9;
 /// The port of every node.
 const PORT: u16 = 9001;
 const BRIDGE: &str = "ferrolite0";
 /// The one link in each namespace of a node.
 const LINK: &str = "eth0";
 /// Nobody has it.
-const NOBODY: &str = "02:00:00:00:ff:ff";
+const UNUSED_MAC: &str = "02:00:00:00:ff:ff";
 
 /// Ends of a link in one direction: from, to.
 pub(crate) type Direction = (u64, u64);
@@ -63,7 +63,7 @@ fn host(end: u64) -> String {
     format!("10.77.0.{}", if end == CLIENTS { 254 } else { end })
 }
 
-fn hardware(end: u64) -> String {
+fn mac_address(end: u64) -> String {
     format!("02:00:00:00:00:{end:02x}")
 }
 
@@ -94,15 +94,15 @@ async fn ip(end: u64, lines: &str) -> Result<()> {
     let mut input = child.stdin.take().ok_or("ip has no input")?;
     input.write_all(lines.as_bytes()).await?;
     drop(input);
-    said("ip", child.wait_with_output().await?)
+    check_output("ip", child.wait_with_output().await?)
 }
 
-fn said(program: &str, done: std::process::Output) -> Result<()> {
+fn check_output(program: &str, done: std::process::Output) -> Result<()> {
     if done.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&done.stderr);
-    Err(format!("{program}: {}", said.trim()).into())
+    let printed = String::from_utf8_lossy(&done.stderr);
+    Err(format!("{program}: {}", printed.trim()).into())
 }
 
 /// Has `tc` do something to a node's link.
@@ -110,7 +110,7 @@ async fn tc(node: u64, arguments: &str) -> Result<()> {
     let mut command = Command::new("tc");
     command.args(["-n", &namespace(node), "qdisc"]);
     let done = command.args(arguments.split_whitespace()).output().await?;
-    said("tc", done)
+    check_output("tc", done)
 }
 
 impl Network {
@@ -119,14 +119,14 @@ impl Network {
     /// # Errors
     /// What the system does not allow.
     pub(crate) async fn make(nodes: u64) -> Result<Self> {
-        for link in (1..=MOST_NODES).map(veth).chain([BRIDGE.to_owned()]) {
+        for link in (1..=MAX_NODES).map(veth).chain([BRIDGE.to_owned()]) {
             // There is none to delete, mostly. One end gone, the other one goes.
             let _ = ip(CLIENTS, &format!("link del {link}\n")).await;
         }
         let mut lines = String::from("link set lo up\n");
         lines += &format!(
             "link add {BRIDGE} type bridge\nlink set {BRIDGE} address {} up\naddr add {}/24 dev {BRIDGE}\n",
-            hardware(CLIENTS),
+            mac_address(CLIENTS),
             host(CLIENTS),
         );
         ip(CLIENTS, &lines).await?;
@@ -148,7 +148,7 @@ impl Network {
                 node,
                 &format!(
                     "link set lo up\nlink set {LINK} address {} up\naddr add {}/24 dev {LINK}\n",
-                    hardware(node),
+                    mac_address(node),
                     host(node),
                 ),
             )
@@ -200,10 +200,15 @@ impl Network {
         for to in self.ends().filter(|to| *to != from) {
             let is = blocked.contains(&(from, to));
             if all || is != self.blocked.contains(&(from, to)) {
-                let hardware = if is { NOBODY.to_owned() } else { hardware(to) };
+                let mac_address = if is {
+                    UNUSED_MAC.to_owned()
+                } else {
+                    mac_address(to)
+                };
                 let host = host(to);
-                lines +=
-                    &format!("neigh replace {host} lladdr {hardware} dev {device} nud permanent\n");
+                lines += &format!(
+                    "neigh replace {host} lladdr {mac_address} dev {device} nud permanent\n"
+                );
             }
         }
         match lines.is_empty() {

@@ -16,12 +16,12 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::faults::{Faults, Kind, Record};
-use crate::load::{GRAMMAR, Seen, send_what_is_drawn, write_and_read};
+use crate::load::{ClientWorld, GRAMMAR, send_random_sql, write_and_read};
 use crate::progress;
 use crate::site::Site;
 
 /// How long clients may take to be done, and the cluster to take a write, once all is healed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause before something is tried again.
 const RETRY: Duration = Duration::from_millis(50);
 
@@ -71,11 +71,11 @@ impl Outcome {
     }
 
     /// Sets the engine's own faults apart from what is wrong.
-    fn set_engine_apart(&mut self) {
+    fn separate_engine_bugs(&mut self) {
         let lines = self.lines.values_mut().map(|line| &mut line.wrong);
         for wrong in lines.chain([&mut self.wrong]) {
             self.engine
-                .extend(wrong.extract_if(.., |text| is_engines_own(text)));
+                .extend(wrong.extract_if(.., |text| is_known_engine_bug(text)));
         }
     }
 }
@@ -83,7 +83,7 @@ impl Outcome {
 /// Whether a fault is one that is known of the engine: a panic in its own code, which ends the statement and has the databases
 /// opened anew; a DELETE that does not find an entry in an index, of which stock SQLite has to find at the end that it is sound;
 /// a schema that it has lost track of.
-fn is_engines_own(text: &str) -> bool {
+fn is_known_engine_bug(text: &str) -> bool {
     let failed = |why: &str| text.contains("SQL engine failed;") && text.contains(why);
     (text.contains("panicked at") && text.contains("turso_core"))
         || failed("panicked")
@@ -95,7 +95,7 @@ fn is_engines_own(text: &str) -> bool {
 /// A workload, and the cluster as its clients see it.
 struct Running {
     scenario: Rc<Scenario>,
-    seen: Seen,
+    world: ClientWorld,
 }
 
 /// Runs a round.
@@ -110,12 +110,12 @@ pub(crate) async fn run(plan: &Plan, interrupted: watch::Receiver<u32>) -> Resul
     let ended = Rc::new(Cell::new(false));
     let mut running = Vec::new();
     for name in Name::ALL {
-        let seen = Seen::new(nodes, &name.to_string(), plan.lasts, &ended).await?;
+        let world = ClientWorld::new(nodes, &name.to_string(), plan.lasts, &ended).await?;
         let scenario = Rc::new(Scenario::new(*name));
-        scenario.setup(&mut seen.connect(0).await?).await?;
-        running.push(Running { scenario, seen });
+        scenario.setup(&mut world.connect(0).await?).await?;
+        running.push(Running { scenario, world });
     }
-    let drawn = Seen::new(nodes, GRAMMAR, plan.lasts, &ended).await?;
+    let drawn = ClientWorld::new(nodes, GRAMMAR, plan.lasts, &ended).await?;
     let (record, begun) = (Record::default(), Instant::now());
     let mut load = Load {
         plan,
@@ -128,7 +128,7 @@ pub(crate) async fn run(plan: &Plan, interrupted: watch::Receiver<u32>) -> Resul
     let mut outcome = Outcome::default();
     let mut wrong = load.run(&mut site, &mut rng, interrupted).await;
     let healed = Instant::now();
-    let progress = within_patience(healed, "no write", async || {
+    let progress = retry_until_timeout(healed, "no write", async || {
         write_and_read(nodes)
             .await
             .map_err(|error| error.to_string())
@@ -140,7 +140,7 @@ pub(crate) async fn run(plan: &Plan, interrupted: watch::Receiver<u32>) -> Resul
     }
     outcome.recovered = healed.elapsed();
     for (running, unread) in running.iter().zip(unread) {
-        let mut line = judge(running);
+        let mut line = check_history(running);
         line.wrong.extend(unread);
         let name = running.scenario.name().to_string();
         outcome.lines.insert(name, line);
@@ -156,7 +156,7 @@ pub(crate) async fn run(plan: &Plan, interrupted: watch::Receiver<u32>) -> Resul
     wrong.extend(check_nodes(&mut site.cluster, &plan.program).await);
     outcome.faults = record.counts();
     outcome.wrong = wrong;
-    outcome.set_engine_apart();
+    outcome.separate_engine_bugs();
     if !outcome.is_good() {
         keep(plan, &site.cluster, &running, &record).await?;
     }
@@ -167,7 +167,7 @@ pub(crate) async fn run(plan: &Plan, interrupted: watch::Receiver<u32>) -> Resul
 struct Load<'a> {
     plan: &'a Plan,
     running: &'a [Running],
-    drawn: &'a Seen,
+    drawn: &'a ClientWorld,
     ended: &'a Rc<Cell<bool>>,
     record: &'a Record,
     begun: Instant,
@@ -202,13 +202,13 @@ impl Load<'_> {
             .record
             .restart_ended(self.begun.elapsed(), &mut site.cluster);
         wrong.extend(noted.err().map(|error| error.to_string()));
-        wrong.extend(self.record.ended_by_themselves());
+        wrong.extend(self.record.unexpected_exits());
         if let Err(error) = site.heal().await {
             wrong.push(format!("healing the cluster: {error}"));
         }
         let all = async { while clients.join_next().await.is_some() {} };
-        if timeout(PATIENCE, all).await.is_err() {
-            let seconds = PATIENCE.as_secs();
+        if timeout(RECOVERY_TIMEOUT, all).await.is_err() {
+            let seconds = RECOVERY_TIMEOUT.as_secs();
             wrong.push(format!(
                 "{} clients were not done {seconds} s after all was healed",
                 clients.len()
@@ -221,20 +221,20 @@ impl Load<'_> {
         let mut clients = JoinSet::new();
         for number in 1..=self.plan.clients {
             for running in self.running {
-                let (scenario, seen) = (Rc::clone(&running.scenario), running.seen.clone());
+                let (scenario, world) = (Rc::clone(&running.scenario), running.world.clone());
                 let (mut rng, until) = (rng.fork(), Length::Until(self.plan.lasts));
                 clients.spawn_local(async move {
-                    scenario.client(&seen, number, &mut rng, until).await;
+                    scenario.client(&world, number, &mut rng, until).await;
                 });
             }
             let (drawn, without, rng) = (self.drawn.clone(), self.plan.without.clone(), rng.fork());
-            clients.spawn_local(async move { send_what_is_drawn(&drawn, rng, &without).await });
+            clients.spawn_local(async move { send_random_sql(&drawn, rng, &without).await });
         }
         clients
     }
 
     async fn show_progress(&self) {
-        let tallies = self.running.iter().map(|running| &running.seen.tally);
+        let tallies = self.running.iter().map(|running| &running.world.tally);
         let tallies: Vec<_> = tallies.chain([&self.drawn.tally]).collect();
         let mut before = 0;
         let mut shown = self.begun;
@@ -265,14 +265,14 @@ impl Load<'_> {
 ///
 /// # Errors
 /// That there was none of it, and why the last attempt failed.
-async fn within_patience(
+async fn retry_until_timeout(
     healed: Instant,
     none: &str,
     mut attempt: impl AsyncFnMut() -> Result<(), String>,
 ) -> Result<(), String> {
     while let Err(error) = attempt().await {
-        if healed.elapsed() > PATIENCE {
-            let seconds = PATIENCE.as_secs();
+        if healed.elapsed() > RECOVERY_TIMEOUT {
+            let seconds = RECOVERY_TIMEOUT.as_secs();
             return Err(format!(
                 "{none} within {seconds} s after all was healed: {error}"
             ));
@@ -284,12 +284,12 @@ async fn within_patience(
 
 /// Does the last reads of a workload.
 async fn read_last(running: &Running, healed: Instant) -> Result<(), String> {
-    within_patience(healed, "no last read", async || {
+    retry_until_timeout(healed, "no last read", async || {
         let read = async {
-            let mut connection = running.seen.connect(0).await?;
+            let mut connection = running.world.connect(0).await?;
             running
                 .scenario
-                .finish(&running.seen, &mut connection)
+                .finish(&running.world, &mut connection)
                 .await
         };
         read.await.map_err(|error| error.to_string())
@@ -298,7 +298,7 @@ async fn read_last(running: &Running, healed: Instant) -> Result<(), String> {
 }
 
 /// Has the history of a workload judged.
-fn judge(running: &Running) -> Line {
+fn check_history(running: &Running) -> Line {
     let mut line = Line::default();
     match running.scenario.check() {
         Ok(summary) => {
@@ -311,7 +311,7 @@ fn judge(running: &Running) -> Line {
         }
         Err(violation) => line.wrong.push(violation.to_string()),
     }
-    line.wrong.extend(running.seen.tally.findings());
+    line.wrong.extend(running.world.tally.findings());
     line
 }
 

@@ -54,7 +54,7 @@ impl Site {
             disks.push(disk);
             cluster.start(node).await?;
         }
-        let asker = cluster.asker().ok_or("a cluster without nodes")?;
+        let status_client = cluster.status_client().ok_or("a cluster without nodes")?;
         // The first three are made voters when they join.
         for id in 4..=count {
             let role = match count % 2 {
@@ -62,7 +62,10 @@ impl Site {
                 _ => Role::Voter,
             };
             let what = format!("node {id} is what it is to be");
-            eventually(&what, async || Ok(asker.assign(id, role).await.ok())).await?;
+            eventually(&what, async || {
+                Ok(status_client.assign(id, role).await.ok())
+            })
+            .await?;
         }
         eventually("all nodes are what they are to be", async || {
             let known = cluster.statuses().await;

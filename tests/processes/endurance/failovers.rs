@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until, timeout};
 
 use crate::ledger::{Ledger, REGISTERS};
-use crate::{ended_by_themselves, readers};
+use crate::{readers, unexpected_exits};
 
 /// Clients that stay with a leader that is suspended.
 const PROBES: usize = 12;
@@ -84,7 +84,7 @@ impl Failovers<'_> {
         for kind in KINDS.into_iter().cycle() {
             due = (due + self.period).max(Instant::now());
             sleep_until(due.into()).await;
-            if let Some(wrong) = ended_by_themselves(self.cluster)?.first() {
+            if let Some(wrong) = unexpected_exits(self.cluster)?.first() {
                 return Err(wrong.clone().into());
             }
             let leader = self.cluster.leader().await?.id;

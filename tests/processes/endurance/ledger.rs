@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 /// How many registers there are.
 pub(crate) const REGISTERS: usize = 4;
 /// So much that is wrong is kept for the report.
-const MOST_FINDINGS: usize = 20;
+const MAX_FINDINGS: usize = 20;
 
 /// A number that only grows.
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ impl Counter {
 
 /// When rows were acknowledged, and when for long none.
 #[derive(Debug)]
-struct Pulse {
+struct WriteGaps {
     start: Instant,
     last_ms: AtomicU64,
     longest_ms: AtomicU64,
@@ -82,7 +82,7 @@ pub(crate) struct Ledger {
     /// Reads that were answered with an error, as may happen whenever leadership moves.
     pub(crate) failed_reads: AtomicU64,
     pub(crate) updates: AtomicU64,
-    pulse: Pulse,
+    gaps: WriteGaps,
     ends: AtomicBool,
     findings: Mutex<Vec<String>>,
     found: Notify,
@@ -103,7 +103,7 @@ impl Ledger {
             reads: AtomicU64::new(0),
             failed_reads: AtomicU64::new(0),
             updates: AtomicU64::new(0),
-            pulse: Pulse {
+            gaps: WriteGaps {
                 start: Instant::now(),
                 last_ms: AtomicU64::new(0),
                 longest_ms: AtomicU64::new(0),
@@ -123,13 +123,13 @@ impl Ledger {
             *lock(latest) = Some(*row);
         }
         let now_ms = self.now_ms();
-        let before = self.pulse.last_ms.swap(now_ms, Ordering::SeqCst);
+        let before = self.gaps.last_ms.swap(now_ms, Ordering::SeqCst);
         let pause = now_ms.saturating_sub(before);
-        self.pulse.longest_ms.fetch_max(pause, Ordering::SeqCst);
+        self.gaps.longest_ms.fetch_max(pause, Ordering::SeqCst);
     }
 
     fn now_ms(&self) -> u64 {
-        u64::try_from(self.pulse.start.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.gaps.start.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
     /// How many rows were acknowledged.
@@ -139,9 +139,9 @@ impl Ledger {
 
     /// The longest time without an acknowledged row since this was asked before, one that lasts still included.
     pub(crate) fn take_longest_pause(&self) -> Duration {
-        let last = self.pulse.last_ms.load(Ordering::SeqCst);
+        let last = self.gaps.last_ms.load(Ordering::SeqCst);
         let lasts = self.now_ms().saturating_sub(last);
-        Duration::from_millis(self.pulse.longest_ms.swap(0, Ordering::SeqCst).max(lasts))
+        Duration::from_millis(self.gaps.longest_ms.swap(0, Ordering::SeqCst).max(lasts))
     }
 
     /// A row that was acknowledged to a writer: its rowid and what is in it.
@@ -155,14 +155,14 @@ impl Ledger {
     }
 
     /// Whether clients are to go on.
-    pub(crate) fn goes_on(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         !self.ends.load(Ordering::SeqCst)
     }
 
     /// Something is wrong.
     pub(crate) fn report(&self, finding: String) {
         let mut findings = lock(&self.findings);
-        if findings.len() < MOST_FINDINGS {
+        if findings.len() < MAX_FINDINGS {
             findings.push(finding);
         }
         self.found.notify_one();

@@ -11,7 +11,7 @@
 //! - *No wrong read.* No reader is told less than was known before it asked, or what was not written ([`ledger`]).
 //! - *No lost row, and none too many.* Every acknowledged row is there, once, where its writer was told that it is; nothing
 //!   that was refused is there; what is of unknown outcome is there at most once, and two rows of one transaction both or
-//!   neither ([`verdict`]).
+//!   neither ([`checks`]).
 //! - *The same files.* Once stopped, all nodes have the same file, page for page; stock SQLite finds nothing wrong with it,
 //!   and `ferrolite verify` finds nothing wrong with any directory. No node has ended by itself, or logged an error.
 //! - *Writes go on.* Never was no row acknowledged for longer than [`failovers`] allows.
@@ -21,11 +21,11 @@
 //! a second Ctrl-C. The exit status is 0 if all held, 1 if not, and then the nodes' directories are kept, and 2 if it could
 //! not be run.
 
+mod checks;
 mod failovers;
 mod ledger;
 mod memory;
 mod readers;
-mod verdict;
 mod writers;
 
 use std::io::{IsTerminal, Write};
@@ -37,14 +37,14 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use ferrolite_client::{Builder, Client, DEFAULT_DATABASE};
-use ferrolite_processes::{Cluster, Node, Program, Result, eventually, files, judged};
+use ferrolite_processes::{Cluster, Node, Program, Result, eventually, files, run_harness};
 use tokio::sync::watch;
 
+use crate::checks::Tally;
 use crate::failovers::{Failover, Failovers, KINDS};
 use crate::ledger::Ledger;
 use crate::memory::{Samples, Watcher, mib};
-use crate::verdict::Tally;
-use crate::writers::{Outcome, Told};
+use crate::writers::{Outcome, WriterLog};
 
 const NODES: u64 = 3;
 /// How often the progress is shown where nobody watches a terminal.
@@ -95,7 +95,7 @@ fn clients(text: &str) -> Result<usize, String> {
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> ExitCode {
     let options = Options::parse();
-    judged("ferrolite-endurance", async |interrupted| {
+    run_harness("ferrolite-endurance", async |interrupted| {
         run(&options, interrupted).await
     })
     .await
@@ -131,7 +131,7 @@ async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<boo
     let mut cluster = start(&program, root.path()).await?;
     let load = Load::run(&mut cluster, options, seed, interrupted).await?;
     let (tally, mut wrong) = check(&mut cluster, &program, &load).await;
-    let (memory, not_flat) = load.samples.judge(load.ran);
+    let (memory, not_flat) = load.samples.report(load.ran);
     wrong.extend(not_flat);
     load.describe(tally, &memory);
     for wrong in &wrong {
@@ -148,7 +148,7 @@ async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<boo
 
 /// Starts the nodes, with everything they write below `root`.
 async fn start(program: &Path, root: &Path) -> Result<Cluster> {
-    let mut cluster = Cluster::new(impatient());
+    let mut cluster = Cluster::new(short_timeouts());
     for id in 1..=NODES {
         let program = Program {
             path: program.to_owned(),
@@ -166,7 +166,7 @@ async fn start(program: &Path, root: &Path) -> Result<Cluster> {
 }
 
 /// Clients that do not wait for a late answer: its outcome is unknown.
-fn impatient() -> Builder {
+fn short_timeouts() -> Builder {
     Client::builder()
         .answer_timeout(Duration::from_secs(2))
         .connect_timeout(Duration::from_secs(1))
@@ -174,7 +174,7 @@ fn impatient() -> Builder {
 }
 
 /// The nodes whose processes have ended, though nobody asked them to.
-fn ended_by_themselves(cluster: &mut Cluster) -> Result<Vec<String>> {
+fn unexpected_exits(cluster: &mut Cluster) -> Result<Vec<String>> {
     let mut ended = Vec::new();
     for node in cluster.nodes_mut() {
         if let Some(status) = node.exited()? {
@@ -188,7 +188,7 @@ fn ended_by_themselves(cluster: &mut Cluster) -> Result<Vec<String>> {
 struct Load {
     ran: Duration,
     ledger: Arc<Ledger>,
-    told: Vec<Told>,
+    logs: Vec<WriterLog>,
     failovers: Vec<Failover>,
     samples: Samples,
 }
@@ -245,9 +245,9 @@ impl Load {
         if let Err(error) = cluster.revive().await {
             ledger.report(error.to_string());
         }
-        let mut told = Vec::new();
+        let mut logs = Vec::new();
         for writer in writing {
-            told.push(writer.await?);
+            logs.push(writer.await?);
         }
         for reader in reading {
             reader.await?;
@@ -258,14 +258,14 @@ impl Load {
         Ok(Self {
             ran,
             ledger,
-            told,
+            logs,
             failovers: done,
             samples,
         })
     }
 
     fn count(&self, wanted: impl Fn(&Outcome) -> bool) -> usize {
-        let outcomes = self.told.iter().flat_map(|told| &told.outcomes);
+        let outcomes = self.logs.iter().flat_map(|logs| &logs.outcomes);
         outcomes.filter(|outcome| wanted(outcome)).count()
     }
 
@@ -280,7 +280,7 @@ impl Load {
             self.count(|outcome| *outcome == Outcome::Unknown),
             self.count(|outcome| *outcome == Outcome::Refused),
         );
-        for (reason, times) in self.told.iter().flat_map(|told| &told.refusals) {
+        for (reason, times) in self.logs.iter().flat_map(|logs| &logs.refusals) {
             println!("           refused {times} times: {reason}");
         }
         println!(
@@ -367,7 +367,7 @@ async fn check(cluster: &mut Cluster, program: &Path, load: &Load) -> (Option<Ta
         wrong.push("no row was acknowledged".to_owned());
     }
     let mut tally = None;
-    match rows(cluster, &load.told).await {
+    match rows(cluster, &load.logs).await {
         Ok(Ok(counted)) => tally = Some(counted),
         Ok(Err(found)) => wrong.extend(found),
         Err(error) => wrong.push(format!("reading the rows: {error}")),
@@ -375,11 +375,11 @@ async fn check(cluster: &mut Cluster, program: &Path, load: &Load) -> (Option<Ta
     if let Err(error) = cluster.stop().await {
         wrong.push(error.to_string());
     }
-    wrong.extend(ended_by_themselves(cluster).unwrap_or_default());
+    wrong.extend(unexpected_exits(cluster).unwrap_or_default());
     match files::compare(cluster, DEFAULT_DATABASE) {
         Ok((first, differences)) => {
             wrong.extend(differences);
-            match verdict::stock_sqlite(&first, &load.told).await {
+            match checks::stock_sqlite(&first, &load.logs).await {
                 Ok(Some(version)) => println!("checked    with SQLite {version}"),
                 Ok(None) => println!("checked    without SQLite, which is not installed"),
                 Err(error) => wrong.push(format!("SQLite finds in {}: {error}", first.display())),
@@ -396,7 +396,7 @@ async fn check(cluster: &mut Cluster, program: &Path, load: &Load) -> (Option<Ta
     (tally, wrong)
 }
 
-async fn rows(cluster: &Cluster, told: &[Told]) -> Result<Result<Tally, Vec<String>>> {
+async fn rows(cluster: &Cluster, logs: &[WriterLog]) -> Result<Result<Tally, Vec<String>>> {
     let patient = cluster.builder().answer_timeout(Duration::from_secs(60));
-    verdict::rows_of_cluster(&patient.connect().await?, told).await
+    checks::rows_of_cluster(&patient.connect().await?, logs).await
 }

@@ -39,7 +39,7 @@ pub(crate) struct Sample {
 pub(crate) struct Watcher {
     /// Number, address and memory of each.
     nodes: Vec<(u64, String, Memory)>,
-    asker: Client,
+    status_client: Client,
 }
 
 impl Watcher {
@@ -53,7 +53,10 @@ impl Watcher {
             nodes: nodes
                 .map(|node| (node.id, node.address.clone(), node.memory()))
                 .collect(),
-            asker: cluster.asker().ok_or("a cluster without nodes")?.clone(),
+            status_client: cluster
+                .status_client()
+                .ok_or("a cluster without nodes")?
+                .clone(),
         })
     }
 
@@ -62,7 +65,7 @@ impl Watcher {
         let mut seen = Vec::new();
         for (id, address, memory) in &self.nodes {
             if let Some(kib) = memory.resident_kib() {
-                let status = Status::ask(&self.asker, *id, address).await;
+                let status = Status::ask(&self.status_client, *id, address).await;
                 seen.extend(status.map(|status| (status, kib)));
             }
         }
@@ -142,7 +145,7 @@ impl Samples {
     }
 
     /// A line for each minute, and one about how it grew; with an error if it is not flat.
-    pub(crate) fn judge(&self, ran: Duration) -> (String, Vec<String>) {
+    pub(crate) fn report(&self, ran: Duration) -> (String, Vec<String>) {
         let mut text = String::new();
         let mut wrong = Vec::new();
         let minutes = ran.as_secs().div_ceil(60);

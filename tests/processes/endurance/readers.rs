@@ -69,7 +69,7 @@ struct Reader {
 impl Reader {
     async fn run(mut self) {
         let mut whole_count_at = Instant::now() + WHOLE_COUNTS_EVERY;
-        while self.ledger.goes_on() {
+        while self.ledger.is_running() {
             let read = match (&self.patient, self.random.u32(0..100)) {
                 (Some(patient), _) if Instant::now() >= whole_count_at => {
                     whole_count_at = Instant::now() + WHOLE_COUNTS_EVERY;

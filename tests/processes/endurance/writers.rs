@@ -21,9 +21,9 @@ const ROWS_PER_WRITER: usize = 10_000_000;
 /// One in so many writes in explicit transactions.
 const ONE_IN: usize = 16;
 /// Whoever was refused waits so long before the next row.
-const AFTER_A_REFUSAL: Duration = Duration::from_millis(20);
+const REFUSAL_BACKOFF: Duration = Duration::from_millis(20);
 /// So many different reasons of refusals are told apart.
-const MOST_REASONS: usize = 20;
+const MAX_REASONS: usize = 20;
 
 const INSERT: &str = "INSERT INTO rows VALUES (?, randomblob(40))";
 /// A write that was given up for lost may still come later, and then must not undo what came after it.
@@ -42,7 +42,7 @@ pub(crate) enum Outcome {
 
 /// What a writer was told about its rows, in the order of their numbers.
 #[derive(Debug, Default)]
-pub(crate) struct Told {
+pub(crate) struct WriterLog {
     pub(crate) outcomes: Vec<Outcome>,
     /// Whether rows were written two at a time, the first of which has an even place.
     pub(crate) pairs: bool,
@@ -51,12 +51,12 @@ pub(crate) struct Told {
 }
 
 /// The number of a writer's row.
-pub(crate) fn number(writer: usize, place: usize) -> i64 {
-    i64::try_from(writer * ROWS_PER_WRITER + place).unwrap_or(i64::MAX)
+pub(crate) fn number(writer: usize, index: usize) -> i64 {
+    i64::try_from(writer * ROWS_PER_WRITER + index).unwrap_or(i64::MAX)
 }
 
 /// Whose row it is that has this number, and which of its rows.
-pub(crate) fn writer_and_place(number: i64) -> Option<(usize, usize)> {
+pub(crate) fn writer_and_index(number: i64) -> Option<(usize, usize)> {
     let number = usize::try_from(number).ok()?;
     Some((number / ROWS_PER_WRITER, number % ROWS_PER_WRITER))
 }
@@ -92,7 +92,7 @@ pub(crate) async fn start(
     builder: &Builder,
     ledger: &Arc<Ledger>,
     writer: usize,
-) -> Result<JoinHandle<Told>> {
+) -> Result<JoinHandle<WriterLog>> {
     let client = builder.clone().max_connections(2).connect().await?;
     let insert = match writer % 2 {
         0 => Some(client.prepare(INSERT).await?),
@@ -103,9 +103,9 @@ pub(crate) async fn start(
         insert,
         ledger: Arc::clone(ledger),
         number: writer,
-        told: Told {
+        log: WriterLog {
             pairs: writer % ONE_IN == ONE_IN - 1,
-            ..Told::default()
+            ..WriterLog::default()
         },
     };
     Ok(tokio::spawn(writer.run()))
@@ -116,16 +116,16 @@ struct Writer {
     insert: Option<Statement>,
     ledger: Arc<Ledger>,
     number: usize,
-    told: Told,
+    log: WriterLog,
 }
 
 impl Writer {
-    async fn run(mut self) -> Told {
-        let rows = if self.told.pairs { 2 } else { 1 };
-        while self.ledger.goes_on() && self.told.outcomes.len() + rows <= ROWS_PER_WRITER {
-            self.ledger.rows.send(if self.told.pairs { 2 } else { 1 });
-            let first = number(self.number, self.told.outcomes.len());
-            let written = match self.told.pairs {
+    async fn run(mut self) -> WriterLog {
+        let rows = if self.log.pairs { 2 } else { 1 };
+        while self.ledger.is_running() && self.log.outcomes.len() + rows <= ROWS_PER_WRITER {
+            self.ledger.rows.send(if self.log.pairs { 2 } else { 1 });
+            let first = number(self.number, self.log.outcomes.len());
+            let written = match self.log.pairs {
                 true => self.insert_two(first).await,
                 false => self.insert(first).await,
             };
@@ -140,7 +140,7 @@ impl Writer {
                 }
             }
         }
-        self.told
+        self.log
     }
 
     /// Writes a row, and returns its rowid.
@@ -171,7 +171,7 @@ impl Writer {
 
     /// Remembers what became of rows.
     async fn note(&mut self, first: i64, rows: usize, written: Result<Vec<i64>, Error>) {
-        let outcomes = &mut self.told.outcomes;
+        let outcomes = &mut self.log.outcomes;
         match written {
             Ok(rowids) => {
                 let known: Vec<(i64, i64)> = rowids.iter().copied().zip(first..).collect();
@@ -183,12 +183,12 @@ impl Writer {
             }
             Err(error) => {
                 outcomes.extend((0..rows).map(|_| Outcome::Refused));
-                let refusals = &mut self.told.refusals;
+                let refusals = &mut self.log.refusals;
                 let reason = error.to_string();
-                if refusals.len() < MOST_REASONS || refusals.contains_key(&reason) {
+                if refusals.len() < MAX_REASONS || refusals.contains_key(&reason) {
                     *refusals.entry(reason).or_default() += 1;
                 }
-                sleep(AFTER_A_REFUSAL).await;
+                sleep(REFUSAL_BACKOFF).await;
             }
         }
     }

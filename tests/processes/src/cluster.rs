@@ -13,7 +13,7 @@ pub struct Cluster {
     nodes: BTreeMap<u64, Node>,
     clients: Builder,
     /// Asks single nodes; it does not matter which of them it takes for the leader.
-    asker: Option<Client>,
+    status_client: Option<Client>,
 }
 
 impl Cluster {
@@ -23,7 +23,7 @@ impl Cluster {
         Self {
             nodes: BTreeMap::new(),
             clients,
-            asker: None,
+            status_client: None,
         }
     }
 
@@ -44,8 +44,8 @@ impl Cluster {
             false => node.spawn(&["--join", &servers])?,
         }
         node.ready().await?;
-        if self.asker.is_none() {
-            self.asker = Some(self.builder().connect().await?);
+        if self.status_client.is_none() {
+            self.status_client = Some(self.builder().connect().await?);
         }
         Ok(())
     }
@@ -77,7 +77,7 @@ impl Cluster {
     /// The numbers of the nodes whose processes run.
     #[must_use]
     pub fn running(&self) -> Vec<u64> {
-        let running = self.nodes().filter(|node| node.runs());
+        let running = self.nodes().filter(|node| node.is_running());
         running.map(|node| node.id).collect()
     }
 
@@ -94,23 +94,23 @@ impl Cluster {
 
     /// A client to ask single nodes with. There is one once the first node serves.
     #[must_use]
-    pub fn asker(&self) -> Option<&Client> {
-        self.asker.as_ref()
+    pub fn status_client(&self) -> Option<&Client> {
+        self.status_client.as_ref()
     }
 
     /// What a node says about itself, if it answers.
     pub async fn status(&self, id: u64) -> Option<Status> {
-        let node = self.nodes.get(&id).filter(|node| node.runs())?;
-        Status::ask(self.asker()?, id, &node.address).await
+        let node = self.nodes.get(&id).filter(|node| node.is_running())?;
+        Status::ask(self.status_client()?, id, &node.address).await
     }
 
     /// What the nodes say about themselves that answer.
     pub async fn statuses(&self) -> Vec<Status> {
         let mut asked = JoinSet::new();
-        for node in self.nodes().filter(|node| node.runs()) {
-            if let Some(asker) = self.asker().cloned() {
+        for node in self.nodes().filter(|node| node.is_running()) {
+            if let Some(status_client) = self.status_client().cloned() {
                 let (id, address) = (node.id, node.address.clone());
-                asked.spawn(async move { Status::ask(&asker, id, &address).await });
+                asked.spawn(async move { Status::ask(&status_client, id, &address).await });
             }
         }
         asked.join_all().await.into_iter().flatten().collect()
@@ -172,7 +172,7 @@ impl Cluster {
             if node.is_ending() {
                 node.kill()?;
             }
-            if !node.runs() {
+            if !node.is_running() {
                 node.spawn(&[])?;
             }
         }

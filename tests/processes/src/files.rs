@@ -78,11 +78,11 @@ pub async fn verify(program: &Path, node: &Node) -> Result<()> {
     if done.status.success() {
         return Ok(());
     }
-    let said = [done.stdout, done.stderr].concat();
+    let printed = [done.stdout, done.stderr].concat();
     Err(format!(
         "ferrolite verify ends with {}: {}",
         done.status,
-        String::from_utf8_lossy(&said).trim()
+        String::from_utf8_lossy(&printed).trim()
     )
     .into())
 }
@@ -111,12 +111,12 @@ async fn sqlite(path: &Path, sql: &str) -> Result<String> {
         .stdout(Stdio::piped())
         .kill_on_drop(true)
         .spawn()?;
-    let mut said = String::new();
+    let mut printed = String::new();
     if let Some(mut out) = child.stdout.take() {
-        out.read_to_string(&mut said).await?;
+        out.read_to_string(&mut printed).await?;
     }
     match child.wait().await?.success() {
-        true => Ok(said),
+        true => Ok(printed),
         false => Err("sqlite3 failed".into()),
     }
 }

@@ -55,7 +55,7 @@ pub struct Node {
     /// Variables of its environment.
     pub environment: Vec<(String, OsString)>,
     /// Whether Ctrl-C at our terminal does not reach its process. Then we have to end it.
-    pub is_apart: bool,
+    pub has_own_process_group: bool,
     out: PathBuf,
     log: PathBuf,
     /// Keeps the port while no process has it: bound, and not listening.
@@ -94,7 +94,7 @@ impl Node {
             program,
             arguments: Vec::new(),
             environment: Vec::new(),
-            is_apart: true,
+            has_own_process_group: true,
             out: logs.join(format!("node-{id}.out")),
             log: logs.join(format!("node-{id}.log")),
             port: None,
@@ -122,7 +122,7 @@ impl Node {
     /// # Errors
     /// When it runs, or there is no other port.
     pub fn relocate(&mut self) -> Result<()> {
-        if self.runs() {
+        if self.is_running() {
             return Err(format!("node {} has its port", self.id).into());
         }
         let (port, address) = reserve()?;
@@ -148,7 +148,7 @@ impl Node {
     /// # Errors
     /// When it runs already, or the program cannot be started.
     pub fn spawn(&mut self, how: &[&str]) -> Result<()> {
-        if self.runs() {
+        if self.is_running() {
             return Err(format!("node {} runs already", self.id).into());
         }
         let log = File::options().create(true).append(true).open(&self.log)?;
@@ -158,7 +158,7 @@ impl Node {
             .stdin(Stdio::null())
             .stdout(File::create(&self.out)?)
             .stderr(log);
-        if self.is_apart {
+        if self.has_own_process_group {
             command.process_group(0);
         }
         let spawned = command.spawn();
@@ -172,8 +172,8 @@ impl Node {
     /// The line with which the process has said that it is ready.
     #[must_use]
     pub fn ready_line(&self) -> Option<String> {
-        let said = std::fs::read_to_string(&self.out).unwrap_or_default();
-        let mut lines = said.lines();
+        let printed = std::fs::read_to_string(&self.out).unwrap_or_default();
+        let mut lines = printed.lines();
         let line = lines.find(|line| line.starts_with("ready: "));
         line.map(str::to_owned)
     }
@@ -196,7 +196,7 @@ impl Node {
 
     /// Whether there is a process.
     #[must_use]
-    pub fn runs(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.child.is_some()
     }
 
@@ -255,7 +255,7 @@ impl Node {
     pub async fn suspend(&mut self) -> Result<()> {
         self.signal(Signal::STOP)?;
         self.is_suspended = true;
-        let threads = self.account("task");
+        let threads = self.proc_file("task");
         let what = format!("node {} is suspended", self.id);
         eventually(&what, async || {
             let mut running = std::fs::read_dir(&threads)?.flatten().filter(|thread| {
@@ -314,7 +314,7 @@ impl Node {
     }
 
     /// A file of the system's account of the process.
-    fn account(&self, file: &str) -> PathBuf {
+    fn proc_file(&self, file: &str) -> PathBuf {
         let pid = self.pid.load(Ordering::Relaxed).to_string();
         ["/proc", &pid, file].iter().collect()
     }
@@ -323,11 +323,11 @@ impl Node {
     ///
     /// # Errors
     /// When there is no account of it.
-    pub async fn processor_share(&self, over: Duration) -> Result<f64> {
+    pub async fn cpu_usage(&self, over: Duration) -> Result<f64> {
         /// The unit of the account: `USER_HZ`, which is 100 on every Linux.
         const TICKS_PER_SECOND: f64 = 100.0;
         let ticks = || -> Result<f64> {
-            let stat = std::fs::read_to_string(self.account("stat"))?;
+            let stat = std::fs::read_to_string(self.proc_file("stat"))?;
             // Fields 14 and 15, counted from the end of the second, which is the program's name in parentheses.
             let (_, fields) = stat.rsplit_once(')').ok_or("an account without a name")?;
             let ticks = fields.split_whitespace().skip(11).take(2);

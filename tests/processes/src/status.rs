@@ -36,21 +36,23 @@ pub struct Status {
 
 impl Status {
     /// Asks a node. None if it does not answer in time, or its answer lacks something.
-    pub async fn ask(asker: &Client, id: u64, address: &str) -> Option<Self> {
-        let asked = timeout(TIMEOUT, async { asker.node(address).await?.status().await });
+    pub async fn ask(status_client: &Client, id: u64, address: &str) -> Option<Self> {
+        let asked = timeout(TIMEOUT, async {
+            status_client.node(address).await?.status().await
+        });
         Self::parse(id, &asked.await.ok()?.ok()?)
     }
 
-    fn parse(id: u64, said: &str) -> Option<Self> {
-        let said: Value = serde_json::from_str(said).ok()?;
-        let log = said.get("log")?;
-        let open = said.get("stale")?.get("open")?.as_array()?.iter();
+    fn parse(id: u64, printed: &str) -> Option<Self> {
+        let printed: Value = serde_json::from_str(printed).ok()?;
+        let log = printed.get("log")?;
+        let open = printed.get("stale")?.get("open")?.as_array()?.iter();
         Some(Self {
             id,
-            role: said.get("role")?.as_str()?.to_owned(),
-            leads: said.get("leads")?.as_bool()?,
-            serves: said.get("serves")?.as_bool()?,
-            term: said.get("term")?.as_u64()?,
+            role: printed.get("role")?.as_str()?.to_owned(),
+            leads: printed.get("leads")?.as_bool()?,
+            serves: printed.get("serves")?.as_bool()?,
+            term: printed.get("term")?.as_u64()?,
             first: log.get("first")?.as_u64()?,
             last: log.get("last")?.as_u64()?,
             committed: log.get("committed")?.as_u64()?,

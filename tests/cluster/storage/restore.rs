@@ -54,36 +54,36 @@ async fn restore(bucket: &Path, file: &Path, moment: &[&str]) -> Output {
 async fn refused_with_an_offer(bucket: &Path) -> String {
     let file = bucket.with_file_name("app.sqlite");
     let refused = restore(bucket, &file, &["--last"]).await;
-    let said = text(&refused.stderr);
-    assert!(!refused.status.success() && !file.exists(), "{said}");
-    let (_, offer) = said.split_once("--at-index ").expect(&said);
+    let printed = text(&refused.stderr);
+    assert!(!refused.status.success() && !file.exists(), "{printed}");
+    let (_, offer) = printed.split_once("--at-index ").expect(&printed);
     let index = offer.split(' ').next().unwrap();
     let offered = restore(bucket, &file, &["--at-index", index]).await;
     assert!(offered.status.success(), "{}", text(&offered.stderr));
-    said
+    printed
 }
 
 /// Protects: who restores after a disaster from taking an old state for the newest.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_before_a_hole_is_not_the_last() {
+async fn the_state_before_a_gap_is_not_the_latest() {
     let mut cluster = Cluster::with_options(0, &[]).await;
     let bucket = cluster.root().join("bucket");
     let pieces = three_runs(&mut cluster, &bucket).await;
     fs::remove_file(&pieces[1]).unwrap();
-    let said = refused_with_an_offer(&bucket).await;
-    assert!(said.contains("are missing"), "{said}");
+    let printed = refused_with_an_offer(&bucket).await;
+    assert!(printed.contains("are missing"), "{printed}");
 }
 
 /// Protects: the same where only reading shows the loss; and that nothing is offered which needs the damaged piece.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_damaged_is_not_offered() {
+async fn corrupt_objects_are_not_offered() {
     let mut cluster = Cluster::with_options(0, &[]).await;
     let bucket = cluster.root().join("bucket");
     let pieces = three_runs(&mut cluster, &bucket).await;
     fs::write(&pieces[2], "something else").unwrap();
-    let said = refused_with_an_offer(&bucket).await;
+    let printed = refused_with_an_offer(&bucket).await;
     let name = pieces[2].file_name().unwrap().to_str().unwrap();
-    assert!(said.contains(name), "{said}");
+    assert!(printed.contains(name), "{printed}");
 }
 
 /// With two clusters in one location, `restore` requires a choice, and `verify` checks both.

@@ -9,7 +9,7 @@ use tokio::task::JoinHandle;
 use super::{assert_end, integer, is_done, reader, run};
 use crate::harness::raw::query;
 use crate::harness::{Cluster, Load, RawConnection, eventually};
-use crate::rot::verify;
+use crate::storage::corruption::verify;
 
 /// Readers that each go on as long as they can, and see time pass in one direction.
 struct Readers {
@@ -163,8 +163,8 @@ async fn a_node_that_is_read_from_is_killed() {
         }
         cluster.node(killed).kill();
         let directory = cluster.node(killed).directory.clone();
-        let (status, said) = verify(&directory).await;
-        assert_eq!(status, Some(0), "round {round}: {said}");
+        let (status, printed) = verify(&directory).await;
+        assert_eq!(status, Some(0), "round {round}: {printed}");
         load.proceed(20).await;
         cluster.node(killed).start(&[]).await;
     }

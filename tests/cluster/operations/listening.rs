@@ -14,9 +14,9 @@ use crate::harness::{Cluster, RawConnection, eventually, finished, program, text
 
 /// Takes connections at `address` to the socket at `inside`, as a router or a container's host does.
 async fn forward(address: &str, inside: PathBuf) {
-    let door = tokio::net::TcpListener::bind(address).await.unwrap();
+    let listener = tokio::net::TcpListener::bind(address).await.unwrap();
     tokio::spawn(async move {
-        while let Ok((mut outer, _)) = door.accept().await {
+        while let Ok((mut outer, _)) = listener.accept().await {
             let inside = inside.clone();
             tokio::spawn(async move {
                 let mut inner = tokio::net::UnixStream::connect(inside).await?;
@@ -35,19 +35,19 @@ async fn a_cluster_behind_forwarded_ports() {
     let first = cluster.node(1).address.clone();
     for id in 1..=3 {
         let socket = cluster.root().join(format!("{id}.sock"));
-        let place = format!("unix:{}", socket.display());
+        let endpoint = format!("unix:{}", socket.display());
         let mut node = cluster.node(id);
-        if node.runs() {
+        if node.is_running() {
             node.terminate().await;
         }
         node.arguments
-            .extend(["--listen".to_owned(), place.clone()]);
+            .extend(["--listen".to_owned(), endpoint.clone()]);
         forward(&node.address, socket).await;
         let line = node.start(&["--join", &first]).await;
         let address = &node.address;
         assert!(
             line.starts_with(&format!("ready: node {id} on {address} "))
-                && line.ends_with(&format!(" and listens on {place}")),
+                && line.ends_with(&format!(" and listens on {endpoint}")),
             "{line}"
         );
     }
@@ -94,21 +94,21 @@ fn activated(command: &Command, tcp: std::net::TcpListener, unix: UnixListener) 
 }
 
 /// The socket at a place, in the words of `--listen`.
-fn connect(place: &str) -> std::os::fd::OwnedFd {
-    if let Some(path) = place.strip_prefix("unix:") {
+fn connect(endpoint: &str) -> std::os::fd::OwnedFd {
+    if let Some(path) = endpoint.strip_prefix("unix:") {
         UnixStream::connect(path).unwrap().into()
-    } else if let Some(name) = place.strip_prefix('@') {
+    } else if let Some(name) = endpoint.strip_prefix('@') {
         let name = SocketAddr::from_abstract_name(name).unwrap();
         UnixStream::connect_addr(&name).unwrap().into()
     } else {
-        std::net::TcpStream::connect(place).unwrap().into()
+        std::net::TcpStream::connect(endpoint).unwrap().into()
     }
 }
 
 /// Protects: several places at once, of all kinds, some of them opened by systemd; a name that nobody can resolve yet; and what is
 /// left of the sockets in the file system: those of systemd only.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn places_of_all_kinds() {
+async fn all_kinds_of_listen_addresses() {
     let root = tempfile::tempdir().unwrap();
     let path = |name: &str| root.path().join(name);
     let tcp = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -121,8 +121,8 @@ async fn places_of_all_kinds() {
         .arg(path("data"))
         .arg("--bootstrap");
     let own = format!("unix:{}", path("own.sock").display());
-    for place in ["systemd", "127.0.0.1:0", "@", &own] {
-        command.args(["--listen", place]);
+    for endpoint in ["systemd", "127.0.0.1:0", "@", &own] {
+        command.args(["--listen", endpoint]);
     }
     let mut node = activated(&command, tcp, unix);
     let out = node.0.stdout.take().unwrap();
@@ -131,31 +131,31 @@ async fn places_of_all_kinds() {
         lines.find(|line| line.starts_with("ready: "))
     };
     let line = tokio::task::spawn_blocking(read).await.unwrap().unwrap();
-    let (_, places) = line.split_once(" and listens on ").unwrap();
-    let places: Vec<&str> = places.split(" and ").collect();
-    assert_eq!(places.len(), 5, "{line}");
+    let (_, endpoints) = line.split_once(" and listens on ").unwrap();
+    let endpoints: Vec<&str> = endpoints.split(" and ").collect();
+    assert_eq!(endpoints.len(), 5, "{line}");
     let of_systemd = format!("unix:{}", path("given.sock").display());
     assert!(
-        places.contains(&given.as_str()) && places.contains(&of_systemd.as_str()),
+        endpoints.contains(&given.as_str()) && endpoints.contains(&of_systemd.as_str()),
         "{line}"
     );
-    for place in places {
-        let mut client = RawConnection::over(connect(place)).await;
+    for endpoint in endpoints {
+        let mut client = RawConnection::over(connect(endpoint)).await;
         let answer = client.call(&Request::Leader).await;
         let leads = |answer: &Response| matches!(answer, Response::Leader { address, .. } if address == "db-1.invalid:9001");
-        assert!(leads(&answer), "{place}: {answer:?}");
-        if place.starts_with("unix:") || place.starts_with('@') {
+        assert!(leads(&answer), "{endpoint}: {answer:?}");
+        if endpoint.starts_with("unix:") || endpoint.starts_with('@') {
             // Nobody reaches the node by its name, which is all that it knows of itself.
             let mut shell = program();
-            shell.args(["--servers", place, "shell", "main", "SELECT 42"]);
-            let said = finished(&mut shell).await;
-            assert_eq!(text(&said.stdout), "42\n", "{}", text(&said.stderr));
+            shell.args(["--servers", endpoint, "shell", "main", "SELECT 42"]);
+            let printed = finished(&mut shell).await;
+            assert_eq!(text(&printed.stdout), "42\n", "{}", text(&printed.stderr));
             let mut status = program();
-            status.args(["status", "--servers", place]);
-            let said = finished(&mut status).await;
-            let table = text(&said.stdout);
+            status.args(["status", "--servers", endpoint]);
+            let printed = finished(&mut status).await;
+            let table = text(&printed.stdout);
             assert!(
-                said.status.success() && table.contains(" leads; "),
+                printed.status.success() && table.contains(" leads; "),
                 "{table}"
             );
             assert_eq!(table.matches("voter").count(), 1, "{table}");
@@ -170,10 +170,10 @@ async fn places_of_all_kinds() {
 
 /// Protects: who mistypes a place, or forgets the socket unit, is told what to give.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn places_that_are_none() {
+async fn invalid_listen_addresses() {
     let mut cluster = Cluster::with_options(0, &[]).await;
     let node = cluster.add(1);
-    for (place, hint) in [
+    for (endpoint, hint) in [
         ("9001", "unix:PATH"),
         ("unix:", "unix:PATH"),
         ("systemd", ".socket unit"),
@@ -182,12 +182,12 @@ async fn places_that_are_none() {
             "/missing/directory/a.sock",
         ),
     ] {
-        let output = finished(node.command().args(["--listen", place])).await;
-        let said = text(&output.stderr);
+        let output = finished(node.command().args(["--listen", endpoint])).await;
+        let printed = text(&output.stderr);
         assert!(
-            !output.status.success() && said.contains(hint),
-            "{place}: {said}"
+            !output.status.success() && printed.contains(hint),
+            "{endpoint}: {printed}"
         );
-        assert!(!node.directory.exists(), "{place}");
+        assert!(!node.directory.exists(), "{endpoint}");
     }
 }

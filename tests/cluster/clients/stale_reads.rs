@@ -9,7 +9,7 @@ use ferrolite_client::{Client, ErrorCode, Value, params};
 use ferrolite_wire::Response;
 
 use crate::harness::{Cluster, RawConnection, files};
-use crate::rot::verify;
+use crate::storage::corruption::verify;
 
 fn integer(value: i64) -> Vec<Vec<Value>> {
     vec![vec![Value::from(value)]]
@@ -45,7 +45,7 @@ async fn assert_end(cluster: &mut Cluster) {
     for id in &ids {
         files::assert_same(&first, &cluster.node(*id).database("main"));
         let directory = cluster.node(*id).directory.clone();
-        let (status, said) = verify(&directory).await;
-        assert_eq!(status, Some(0), "node {id}: {said}");
+        let (status, printed) = verify(&directory).await;
+        assert_eq!(status, Some(0), "node {id}: {printed}");
     }
 }

@@ -36,20 +36,20 @@ fn serve(id: u64, address: &str, directory: &Path) -> Command {
 /// Runs a command that must fail, and returns what it says.
 async fn refused(command: &mut Command) -> String {
     let output = finished(command).await;
-    let said = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{command:?} said: {said}");
-    assert!(!said.contains("panicked"), "{said}");
+    let printed = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{command:?} said: {printed}");
+    assert!(!printed.contains("panicked"), "{printed}");
     assert!(
         !text(&output.stdout).contains("ready"),
         "{command:?} said that it serves"
     );
     // The last line is the error; what comes before it is the log.
-    said.lines().last().unwrap_or_default().to_owned()
+    printed.lines().last().unwrap_or_default().to_owned()
 }
 
-fn assert_says(said: &str, words: &[&str]) {
+fn assert_contains(printed: &str, words: &[&str]) {
     for word in words {
-        assert!(said.contains(word), "{said:?} does not say {word:?}");
+        assert!(printed.contains(word), "{printed:?} does not say {word:?}");
     }
 }
 
@@ -61,8 +61,8 @@ async fn a_deleted_directory_ends_the_node() {
     fs::remove_dir_all(&cluster.node(1).directory).unwrap();
     let status = cluster.node(1).ended().await;
     assert!(!status.success(), "{status}");
-    let said = cluster.node(1).log();
-    assert_says(&said, &["was deleted under the running node"]);
+    let printed = cluster.node(1).log();
+    assert_contains(&printed, &["was deleted under the running node"]);
 }
 
 async fn one_node_with_a_row() -> Cluster {
@@ -93,15 +93,15 @@ async fn assert_has_the_row(cluster: &Cluster) {
 async fn of_another_node_or_in_use() {
     let mut cluster = one_node_with_a_row().await;
     let directory = cluster.node(1).directory.clone();
-    let said = refused(&mut serve(1, "127.0.0.1:0", &directory)).await;
-    assert_says(&said, &["in use"]);
-    let said = refused(&mut serve(2, "127.0.0.1:0", &directory)).await;
-    assert_says(&said, &["in use"]);
+    let printed = refused(&mut serve(1, "127.0.0.1:0", &directory)).await;
+    assert_contains(&printed, &["in use"]);
+    let printed = refused(&mut serve(2, "127.0.0.1:0", &directory)).await;
+    assert_contains(&printed, &["in use"]);
     assert_has_the_row(&cluster).await;
 
     assert!(cluster.node(1).terminate().await.success());
-    let said = refused(&mut serve(2, "127.0.0.1:0", &directory)).await;
-    assert_says(&said, &["node 1", "2"]);
+    let printed = refused(&mut serve(2, "127.0.0.1:0", &directory)).await;
+    assert_contains(&printed, &["node 1", "2"]);
     cluster.node(1).start(&[]).await;
     assert_has_the_row(&cluster).await;
 }
@@ -116,8 +116,8 @@ async fn of_a_voter_that_lost_it() {
     fs::remove_dir_all(&directory).unwrap();
     let servers = cluster.addresses().join(",");
     let address = cluster.node(3).address.clone();
-    let said = refused(serve(3, &address, &directory).args(["--join", &servers])).await;
-    assert_says(&said, &["node 3", "cluster remove 3"]);
+    let printed = refused(serve(3, &address, &directory).args(["--join", &servers])).await;
+    assert_contains(&printed, &["node 3", "cluster remove 3"]);
 
     let client = cluster.client().await;
     client.remove(3).await.unwrap();
@@ -135,28 +135,28 @@ async fn that_cannot_be_written() {
     fs::write(&file, "not a directory").unwrap();
     let output = finished(serve(1, "127.0.0.1:0", &file).arg("--bootstrap")).await;
     assert_eq!(output.status.code(), Some(2), "a wrong argument");
-    assert_says(&text(&output.stderr), &["a-file", "has to be a directory"]);
+    assert_contains(&text(&output.stderr), &["a-file", "has to be a directory"]);
     assert_eq!(fs::read_to_string(&file).unwrap(), "not a directory");
-    let said = refused(serve(1, "127.0.0.1:0", &file.join("below")).arg("--bootstrap")).await;
-    assert_says(&said, &["below"]);
+    let printed = refused(serve(1, "127.0.0.1:0", &file.join("below")).arg("--bootstrap")).await;
+    assert_contains(&printed, &["below"]);
 
     // Permissions do not hold for root; nobody makes directories here.
     let forbidden = Path::new("/proc/self/data");
-    let said = refused(serve(1, "127.0.0.1:0", forbidden).arg("--bootstrap")).await;
-    assert_says(&said, &["/proc/self/data"]);
+    let printed = refused(serve(1, "127.0.0.1:0", forbidden).arg("--bootstrap")).await;
+    assert_contains(&printed, &["/proc/self/data"]);
     let locked = root.path().join("locked");
     fs::create_dir(&locked).unwrap();
     fs::set_permissions(&locked, Permissions::from_mode(0o500)).unwrap();
     if fs::write(locked.join("probe"), "").is_err() {
-        let said = refused(serve(1, "127.0.0.1:0", &locked).arg("--bootstrap")).await;
-        assert_says(&said, &["locked", "ermission"]);
+        let printed = refused(serve(1, "127.0.0.1:0", &locked).arg("--bootstrap")).await;
+        assert_contains(&printed, &["locked", "ermission"]);
     }
 }
 
 /// Protects: a program that is older than the directory leaves it alone, and says that it is older; damage is told
 /// apart from that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_a_newer_format_or_damaged() {
+async fn of_a_newer_format_or_corrupt() {
     let mut cluster = one_node_with_a_row().await;
     assert!(cluster.node(1).terminate().await.success());
     let directory = cluster.node(1).directory.clone();
@@ -169,13 +169,13 @@ async fn of_a_newer_format_or_damaged() {
         tried += 1;
         let name = path.file_name().unwrap().to_str().unwrap().to_owned();
         fs::write(&path, &newer).unwrap();
-        let said = refused(&mut serve(1, "127.0.0.1:0", &directory)).await;
-        assert_says(&said, &[&name, "is newer than this program"]);
+        let printed = refused(&mut serve(1, "127.0.0.1:0", &directory)).await;
+        assert_contains(&printed, &[&name, "is newer than this program"]);
         assert_eq!(fs::read(&path).unwrap(), newer, "{name} was written to");
         if good.len() == SLOT_FILE_BYTES && !name.starts_with("log.") {
             fs::write(&path, vec![0xa5; SLOT_FILE_BYTES]).unwrap();
-            let said = refused(&mut serve(1, "127.0.0.1:0", &directory)).await;
-            assert_says(&said, &[&name, "damaged"]);
+            let printed = refused(&mut serve(1, "127.0.0.1:0", &directory)).await;
+            assert_contains(&printed, &[&name, "damaged"]);
         }
         fs::write(&path, &good).unwrap();
     }
@@ -230,8 +230,8 @@ async fn with_a_port_in_use() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let directory = cluster.node(1).directory.clone();
-    let said = refused(&mut serve(1, &address, &directory)).await;
-    assert_says(&said, &[&address, "another program"]);
+    let printed = refused(&mut serve(1, &address, &directory)).await;
+    assert_contains(&printed, &[&address, "another program"]);
     cluster.node(1).start(&[]).await;
     assert_has_the_row(&cluster).await;
 }
@@ -298,7 +298,7 @@ async fn of_another_cluster() {
 
 /// Protects: options that make no sense are refused before anything is made.
 #[tokio::test]
-async fn with_options_that_make_no_sense() {
+async fn with_invalid_options() {
     let root = tempfile::tempdir().unwrap();
     let directory = root.path().join("data");
     let wrong: [&[&str]; 5] = [

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use crate::harness::{Cluster, eventually, finished, program, text};
 
 /// Nobody listens there.
-const NOWHERE: &str = "127.0.0.1:9";
+const UNUSED_ADDRESS: &str = "127.0.0.1:9";
 
 async fn roles(client: &Client) -> Option<BTreeMap<u64, Role>> {
     let members = client.cluster().await.ok()?;
@@ -36,7 +36,7 @@ async fn have_roles(client: &Client, wanted: &[(u64, Role)]) {
 async fn a_voter_that_never_starts() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
-    client.add(9, NOWHERE).await.unwrap();
+    client.add(9, UNUSED_ADDRESS).await.unwrap();
     let promoted = tokio::spawn({
         let client = client.clone();
         async move { client.assign(9, Role::Voter).await }
@@ -49,16 +49,16 @@ async fn a_voter_that_never_starts() {
     let refused = promoted.await.unwrap().unwrap_err();
     assert!(refused.to_string().contains("removed"), "{refused}");
 
-    client.add(9, NOWHERE).await.unwrap();
+    client.add(9, UNUSED_ADDRESS).await.unwrap();
     let refused = client.assign(9, Role::Voter).await.unwrap_err();
-    assert!(refused.to_string().contains(NOWHERE), "{refused}");
+    assert!(refused.to_string().contains(UNUSED_ADDRESS), "{refused}");
     client.assign(9, Role::Spare).await.unwrap();
     have_roles(&client, &[(1, Voter), (2, Voter), (3, Voter), (9, Spare)]).await;
 }
 
 /// Protects: whoever looks after the machine of a node that was removed. Nobody tells the node, and it has to find out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_node_says_so() {
+async fn a_removed_node_logs_its_removal() {
     let mut cluster = Cluster::with_options(3, &[]).await;
     let removed = cluster.follower().await;
     cluster.remove(removed).await;
@@ -77,10 +77,10 @@ async fn a_removed_node_says_so() {
 
 /// Protects: small machines, from a cluster that looks for a node for ever which was removed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_looks_for_who_was_removed() {
+async fn removed_nodes_are_not_dialled() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.client().await;
-    client.add(9, NOWHERE).await.unwrap();
+    client.add(9, UNUSED_ADDRESS).await.unwrap();
     client.assign(9, Role::Standby).await.unwrap();
     eventually("the leader looks for it", async || {
         let log = cluster.node(1).log();
@@ -217,20 +217,20 @@ async fn all_under_other_addresses() {
     let servers = cluster.addresses().join(",");
     let mut status = program();
     status.args(["status", "--format", "json", "--servers", &servers]);
-    let said = finished(&mut status).await;
-    assert_eq!(said.status.code(), Some(1), "no node leads");
-    let said: Json = serde_json::from_str(&text(&said.stdout)).unwrap();
-    assert!(said["leader"].is_null(), "{said}");
+    let printed = finished(&mut status).await;
+    assert_eq!(printed.status.code(), Some(1), "no node leads");
+    let printed: Json = serde_json::from_str(&text(&printed.stdout)).unwrap();
+    assert!(printed["leader"].is_null(), "{printed}");
     let answer = |node: &&Json| node["answers"] == true;
     assert_eq!(
-        said["nodes"]
+        printed["nodes"]
             .as_array()
             .unwrap()
             .iter()
             .filter(answer)
             .count(),
         3,
-        "{said}"
+        "{printed}"
     );
 
     cluster.node(1).kill();

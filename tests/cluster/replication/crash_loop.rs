@@ -8,7 +8,7 @@ const ROUNDS: u64 = 200;
 /// hundred times, after a different amount of work each time; whatever it acknowledged before any of these deaths is
 /// there in the end, and once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_outlive_two_hundred_deaths() {
+async fn rows_survive_two_hundred_crashes() {
     // Little is written between two checkpoints, so that deaths fall into checkpoints as well.
     let mut cluster = Cluster::with_options(1, &["--log-mib", "1"]).await;
     let load = Load::start(&cluster.builder(), 0, 4).await;

@@ -68,7 +68,7 @@ async fn failures_leave_connection_and_transaction_intact() {
 /// Protects: the disk, and the memory of the leader, from a reader that never ends. It keeps the log from being shortened, up to a
 /// bound; then it is told to begin again, and the log is let go.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn old_snapshots_are_given_up() {
+async fn old_snapshots_expire() {
     let mut cluster = Cluster::with_options(1, &["--log-mib", "1", "--reader-log-mib", "2"]).await;
     let address = cluster.node(1).address.clone();
     let mut reader = RawConnection::open_database(&address, "main").await;
@@ -108,7 +108,7 @@ async fn old_snapshots_are_given_up() {
 /// Protects: the disk from readers that stand still: one in a transaction that says nothing, and one that does not take the rows
 /// it has asked for. The log is let go without their doing, and they are told when they go on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn snapshots_of_silent_readers_are_given_up() {
+async fn snapshots_of_idle_readers_expire() {
     const MANY_ROWS: &str = "SELECT hex(zeroblob(5000)) FROM t a, t b, t c, t d";
     let options = ["--log-mib", "1", "--reader-log-mib", "2"];
     let mut cluster = Cluster::with_options(1, &options).await;
@@ -261,7 +261,7 @@ async fn too_large_a_transaction_leaves_nothing() {
 /// Protects: the writer's turn against clients that vanish with it, between two statements and in the middle of one.
 /// The next writer would wait longer than it may, if the turn were not given back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn vanished_clients_give_the_turn_back() {
+async fn disconnected_clients_release_the_write_lock() {
     let mut cluster = Cluster::with_options(1, &["--busy-timeout-ms", "4000"]).await;
     let address = cluster.node(1).address.clone();
     let client = cluster.client().await;
@@ -349,7 +349,7 @@ async fn queries_end_with_their_clients() {
     }
     let node = cluster.node(1);
     const WHILE: Duration = Duration::from_millis(300);
-    let busy = async || node.processor_share(WHILE).await.unwrap() > 0.08;
+    let busy = async || node.cpu_usage(WHILE).await.unwrap() > 0.08;
     eventually("the queries run", async || busy().await.then_some(())).await;
     drop(clients);
     eventually("the queries end", async || (!busy().await).then_some(())).await;

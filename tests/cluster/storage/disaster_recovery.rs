@@ -38,27 +38,27 @@ async fn one_of_three_is_left() {
     let voters = format!("{left}={}", cluster.node(left).address);
     let directory = cluster.node(left).directory.clone();
 
-    let said = recover(&directory, &["--voters", &voters, "--yes"]).await;
-    assert!(text(&said.stderr).contains("in use by a live process"));
+    let printed = recover(&directory, &["--voters", &voters, "--yes"]).await;
+    assert!(text(&printed.stderr).contains("in use by a live process"));
     cluster.node(left).kill();
-    let said = recover(&directory, &["--voters", &voters]).await;
+    let printed = recover(&directory, &["--voters", &voters]).await;
     assert!(
-        text(&said.stderr).contains("--yes"),
+        text(&printed.stderr).contains("--yes"),
         "nobody was there to be asked"
     );
-    assert_eq!(said.status.code(), Some(1));
-    let said = recover(&directory, &["--voters", "9=127.0.0.1:9", "--yes"]).await;
-    assert!(text(&said.stderr).contains("which --voters does not name"));
+    assert_eq!(printed.status.code(), Some(1));
+    let printed = recover(&directory, &["--voters", "9=127.0.0.1:9", "--yes"]).await;
+    assert!(text(&printed.stderr).contains("which --voters does not name"));
 
     let voters = format!("{voters},4=127.0.0.1:9004");
-    let said = recover(&directory, &["--voters", &voters, "--yes"]).await;
-    assert!(said.status.success(), "{}", text(&said.stderr));
-    let said = text(&said.stdout);
+    let printed = recover(&directory, &["--voters", &voters, "--yes"]).await;
+    assert!(printed.status.success(), "{}", text(&printed.stderr));
+    let printed = text(&printed.stdout);
     for step in [
         format!("serve --id {left} --address {}", cluster.node(left).address),
         format!("--join {}", cluster.node(left).address),
     ] {
-        assert!(said.contains(&step), "{said}");
+        assert!(printed.contains(&step), "{printed}");
     }
 
     cluster.node(left).start(&[]).await;
@@ -128,8 +128,8 @@ async fn others_start_on_copies() {
     let left = cluster.node(1).directory.clone();
     let voters = [2, 3].map(|id| format!("{id}={}", cluster.add(id).address));
     let voters = ["--voters", &voters.join(","), "--copies", "--yes"];
-    let said = recover(&left, &voters).await;
-    assert!(said.status.success(), "{}", text(&said.stderr));
+    let printed = recover(&left, &voters).await;
+    assert!(printed.status.success(), "{}", text(&printed.stderr));
     // One of them does with an empty directory.
     std::fs::rename(&left, &cluster.node(2).directory).unwrap();
     cluster.discard(1);
@@ -146,10 +146,13 @@ async fn nothing_to_recover() {
     let root = tempfile::tempdir().unwrap();
     let absent = root.path().join("absent");
     for directory in [root.path(), &absent] {
-        let said = recover(directory, &["--voters", "1=127.0.0.1:9", "--yes"]).await;
-        assert_eq!(said.status.code(), Some(1));
-        let said = text(&said.stderr);
-        assert!(said.contains("not the data directory of a node"), "{said}");
+        let printed = recover(directory, &["--voters", "1=127.0.0.1:9", "--yes"]).await;
+        assert_eq!(printed.status.code(), Some(1));
+        let printed = text(&printed.stderr);
+        assert!(
+            printed.contains("not the data directory of a node"),
+            "{printed}"
+        );
     }
     assert!(!absent.exists());
 
@@ -157,6 +160,6 @@ async fn nothing_to_recover() {
     cluster.add(2).start(&[]).await;
     cluster.node(2).kill();
     let directory = cluster.node(2).directory.clone();
-    let said = recover(&directory, &["--voters", "2=127.0.0.1:9", "--yes"]).await;
-    assert!(text(&said.stderr).contains("never held data"));
+    let printed = recover(&directory, &["--voters", "2=127.0.0.1:9", "--yes"]).await;
+    assert!(text(&printed.stderr).contains("never held data"));
 }

@@ -26,7 +26,7 @@ async fn with_input(mut command: Command, input: &str) -> Output {
         drop(stdin);
         child.wait_with_output()
     });
-    match tokio::time::timeout(crate::harness::PATIENCE, output).await {
+    match tokio::time::timeout(crate::harness::WAIT_TIMEOUT, output).await {
         Ok(output) => output.unwrap().unwrap(),
         Err(_) => {
             kill_process(pid, Signal::KILL).unwrap();
@@ -135,8 +135,9 @@ async fn status_shows_what_the_consensus_counts() {
     eventually("a leader that replicates to both peers", async || {
         let mut status = program();
         status.args(["status", "--format", "json", "--servers", &servers]);
-        let said: Json = serde_json::from_str(&text(&finished(&mut status).await.stdout)).unwrap();
-        let nodes = said["nodes"].as_array()?;
+        let printed: Json =
+            serde_json::from_str(&text(&finished(&mut status).await.stdout)).unwrap();
+        let nodes = printed["nodes"].as_array()?;
         let raft = &nodes.iter().find(|node| node["leader"] == true)?["state"]["raft"];
         let peers = raft["peers"].as_array()?;
         let served = peers.iter().filter(|peer| peer["mode"] == "replicate");
@@ -218,7 +219,7 @@ async fn cluster_commands_change_the_members() {
 
 /// Protects: the address of port 0, for a program that starts nodes and has to find them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn port_zero_is_told() {
+async fn port_zero_reports_the_actual_port() {
     let mut cluster = Cluster::with_options(0, &[]).await;
     let mut node = cluster.add(1);
     node.address = "127.0.0.1:0".to_owned();
@@ -234,7 +235,7 @@ async fn port_zero_is_told() {
 
 /// Protects: addresses by which nobody else reaches the node. Who gives one is told what to give instead.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_of_no_machine_is_refused() {
+async fn an_unspecified_address_is_rejected() {
     let mut cluster = Cluster::with_options(0, &[]).await;
     // Who listens on one address of a port keeps it from everybody else who wants all of them. So nothing is ever open to the
     // network, not even if the program took such an address.
@@ -245,12 +246,12 @@ async fn an_address_of_no_machine_is_refused() {
         let mut node = cluster.add(1);
         node.address.clone_from(&address);
         let output = finished(node.command().arg("--bootstrap")).await;
-        let said = text(&output.stderr);
+        let printed = text(&output.stderr);
         assert!(!output.status.success(), "{address}");
         assert!(
-            said.contains("give the address by which they reach this one")
-                && said.contains(&format!("--listen {address}")),
-            "{address}: {said}"
+            printed.contains("give the address by which they reach this one")
+                && printed.contains(&format!("--listen {address}")),
+            "{address}: {printed}"
         );
         assert!(!node.directory.exists(), "{address}");
     }
@@ -258,7 +259,7 @@ async fn an_address_of_no_machine_is_refused() {
 
 /// Protects: clusters of another size, and programs that give roles themselves: a node that joins does not wait for one then.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn roles_are_as_the_flags_say() {
+async fn roles_follow_the_flags() {
     for (flags, given) in [
         (
             &["--voters", "1", "--standbys", "1"][..],
@@ -279,15 +280,15 @@ async fn roles_are_as_the_flags_say() {
 
 /// Protects: `ferrolite status | head -1`, and every command like it, from a panic.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_has_to_read_what_is_printed() {
+async fn a_closed_stdout_causes_no_panic() {
     let cluster = Cluster::start(1).await;
     let (unread, out) = std::io::pipe().unwrap();
     drop(unread);
     let mut status = program();
     status.args(["status", "--servers", &cluster.addresses().join(",")]);
     let ended = tokio::task::spawn_blocking(move || status.stdout(out).output());
-    let said = text(&ended.await.unwrap().unwrap().stderr);
-    assert!(!said.contains("panicked"), "{said}");
+    let printed = text(&ended.await.unwrap().unwrap().stderr);
+    assert!(!printed.contains("panicked"), "{printed}");
 }
 
 /// Has a node sort more than the engine keeps in memory.
@@ -303,7 +304,7 @@ async fn assert_sorts(address: &str) {
 /// Protects: a system without a place for temporary files, where the engine wants one for much that it sorts. They go below the
 /// data directory; what a run that was killed has left there goes with the next one, and an orderly end leaves nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn temporary_files_have_a_place_of_their_own() {
+async fn temporary_files_fall_back_to_the_data_directory() {
     let mut cluster = Cluster::with_options(0, &[]).await;
     let missing = cluster.root().join("missing");
     let mut node = cluster.add(1);

@@ -7,7 +7,7 @@ use crate::harness::{Cluster, Load, Tally, eventually, files};
 /// Protects: an acknowledged row outlives whatever happens to a minority, and members may come and go meanwhile;
 /// no row is there twice or against what its writer was told, and no transaction by halves.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_outlive_failures_and_changes_of_members() {
+async fn rows_survive_failures_and_membership_changes() {
     let mut cluster = Cluster::with_options(3, &[]).await;
     let load = Load::start(&cluster.builder(), 0, 4).await;
     load.proceed(50).await;
@@ -44,7 +44,7 @@ async fn rows_outlive_failures_and_changes_of_members() {
 /// Protects: what a leader had under way when it lost its office. It is suspended in the middle of the load and wakes up
 /// in a cluster that has gone on without it; what it wrote and nobody else has is undone, and was acknowledged to nobody.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_outlive_leaders_that_wake_up_late() {
+async fn rows_survive_suspended_leaders() {
     let mut cluster = Cluster::with_options(3, &[]).await;
     let load = Load::start(&cluster.builder(), 0, 4).await;
     for _ in 0..3 {
@@ -64,7 +64,7 @@ async fn rows_outlive_leaders_that_wake_up_late() {
 /// Protects: what a quorum has written is on disks and not only in memories. Everything dies at once, three times,
 /// while two databases share the log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_outlive_the_death_of_all_nodes() {
+async fn rows_survive_a_crash_of_all_nodes() {
     let mut cluster = Cluster::with_options(3, &[]).await;
     let names = ["main", "another"];
     let mut tallies = [Tally::default(), Tally::default()];
@@ -109,7 +109,7 @@ async fn rows_outlive_the_death_of_all_nodes() {
 /// Protects: recovery that is itself interrupted. Nodes die and fall asleep while others are still coming back, two at
 /// a time as well, so that the cluster stands still now and then; the order comes from a fixed seed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_outlive_failures_that_overlap() {
+async fn rows_survive_overlapping_failures() {
     let mut cluster = Cluster::with_options(3, &[]).await;
     let load = Load::start(&cluster.builder(), 0, 4).await;
     load.proceed(50).await;

@@ -11,7 +11,7 @@ const ROWS: i64 = 1000;
 /// Large enough that checkpoints happen, without which the log would keep everything.
 const ROW_BYTES: i64 = 4000;
 /// So many times at most; a checkpoint may be late.
-const WRITTEN_AT_MOST: i64 = 40;
+const MAX_ROUNDS: i64 = 40;
 const WRITERS: i64 = 8;
 
 /// Little log is kept, so that a node soon misses some. The leader says what it hears of the files of others.
@@ -83,8 +83,8 @@ async fn from_a_snapshot() {
     let leader = cluster.leader().await;
     eventually("the leader knows that the node has files", async || {
         let log = cluster.node(leader).log();
-        let said = format!("a peer said how far its files are peer={away} done=");
-        let (_, done) = log.rsplit_once(&said)?;
+        let printed = format!("a peer said how far its files are peer={away} done=");
+        let (_, done) = log.rsplit_once(&printed)?;
         (!done.starts_with('0')).then_some(())
     })
     .await;
@@ -95,7 +95,7 @@ async fn from_a_snapshot() {
     let mut rows = ROWS;
     while !all_begin_after(&cluster, has).await {
         assert!(
-            rows < WRITTEN_AT_MOST * ROWS,
+            rows < MAX_ROUNDS * ROWS,
             "the log keeps {rows} rows and more"
         );
         write(&client, rows, ROWS, ROW_BYTES).await;
@@ -110,7 +110,7 @@ async fn from_a_snapshot() {
         cluster.node(away).log().contains(RECEIVES),
         "node {away} got everything from the log"
     );
-    found_sound(&mut cluster, away).await;
+    wait_for_snapshot_validation(&mut cluster, away).await;
     let log = cluster.node(leader).log();
     let since = |base: &str| {
         log.lines()
@@ -130,7 +130,7 @@ async fn from_a_snapshot() {
         cluster.node(4).log().contains(RECEIVES),
         "node 4 got everything from the log"
     );
-    found_sound(&mut cluster, 4).await;
+    wait_for_snapshot_validation(&mut cluster, 4).await;
     cluster.transfer(4).await;
     assert_eq!(contents(&client).await, expected);
     client
@@ -189,7 +189,7 @@ async fn from_a_snapshot_under_small_changes() {
     let mut rounds = 0;
     while !all_begin_after(&cluster, has).await {
         rounds += 1;
-        assert!(rounds < WRITTEN_AT_MOST, "the log keeps everything");
+        assert!(rounds < MAX_ROUNDS, "the log keeps everything");
         load.proceed(500).await;
     }
     cluster.node(away).start(&[]).await;
@@ -199,7 +199,7 @@ async fn from_a_snapshot_under_small_changes() {
     cluster.caught_up(4).await;
     for id in [away, 4] {
         assert!(cluster.node(id).log().contains(RECEIVES), "node {id}");
-        found_sound(&mut cluster, id).await;
+        wait_for_snapshot_validation(&mut cluster, id).await;
         cluster.node(id).kill();
         load.proceed(100).await;
         cluster.node(id).start(&[]).await;
@@ -252,13 +252,13 @@ async fn from_a_snapshot_that_is_cut_off() {
     cluster.node(2).start(&[]).await;
     cluster.caught_up(2).await;
     assert!(cluster.node(2).log().contains(RECEIVES));
-    found_sound(&mut cluster, 2).await;
+    wait_for_snapshot_validation(&mut cluster, 2).await;
     assert_eq!(contents(&client).await, expected);
     assert_same_files(&mut cluster).await;
 }
 
 /// Waits until a node has looked at what came with a snapshot.
-async fn found_sound(cluster: &mut Cluster, id: u64) {
+async fn wait_for_snapshot_validation(cluster: &mut Cluster, id: u64) {
     eventually("the databases of a snapshot are looked at", async || {
         let log = cluster.node(id).log();
         log.contains("the databases of the snapshot are sound")
@@ -281,7 +281,7 @@ async fn all_begin_after(cluster: &Cluster, index: u64) -> bool {
 /// Protects: a node whose disk has damaged what it once wrote down. It says so, takes that part from its peers again, and
 /// is as good as before; what it has lost is lost to nobody.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_disk_has_damaged() {
+async fn after_log_corruption() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     create(&client).await;

@@ -9,7 +9,7 @@ use ferrolite_client::{Client, params};
 use crate::harness::{Cluster, eventually, files, finished, program, text};
 
 const PAGE_BYTES: u64 = 4096;
-const PUT_BACK: &str = "a rotten page was put back";
+const REPAIRED: &str = "a rotten page was put back";
 
 async fn rows(client: &Client) -> (i64, i64) {
     client
@@ -30,7 +30,7 @@ async fn insert(client: &Client, rows: i64) {
 }
 
 /// Changes a bit in the middle of a page.
-fn rot(path: &Path, page_no: u64) {
+fn corrupt(path: &Path, page_no: u64) {
     let file = File::options().read(true).write(true).open(path).unwrap();
     let at = (page_no - 1) * PAGE_BYTES + 2000;
     let mut byte = [0; 1];
@@ -48,7 +48,7 @@ pub async fn verify(directory: &Path) -> (Option<i32>, String) {
 /// Protects: databases from disks that rot. A page of one node changes on the disk; `verify` names it, and once the node
 /// runs it finds it by itself, gets the page from its log or from another node, and is as it was.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pages_are_put_back() {
+async fn corrupt_pages_are_repaired() {
     let mut cluster = Cluster::with_options(3, &["--latency-ms", "50", "--log-mib", "1"]).await;
     let client = cluster.client().await;
     let sql = "CREATE TABLE t(id INTEGER PRIMARY KEY, body BLOB)";
@@ -72,20 +72,20 @@ async fn pages_are_put_back() {
     let database = cluster.node(follower).database("main");
     assert_eq!(verify(&directory).await.0, Some(0));
     let pages = fs::metadata(&database).unwrap().len() / PAGE_BYTES;
-    let rotten = [5, pages / 2, pages];
-    for page_no in rotten {
-        rot(&database, page_no);
+    let corrupted = [5, pages / 2, pages];
+    for page_no in corrupted {
+        corrupt(&database, page_no);
     }
-    let (status, said) = verify(&directory).await;
-    assert_eq!(status, Some(1), "{said}");
-    for page_no in rotten {
-        assert!(said.contains(&format!("page {page_no}:")), "{said}");
+    let (status, printed) = verify(&directory).await;
+    assert_eq!(status, Some(1), "{printed}");
+    for page_no in corrupted {
+        assert!(printed.contains(&format!("page {page_no}:")), "{printed}");
     }
 
     cluster.node(follower).start(&[]).await;
     eventually("the rotten pages are put back", async || {
         let log = cluster.node(follower).log();
-        (log.matches(PUT_BACK).count() >= rotten.len()).then_some(())
+        (log.matches(REPAIRED).count() >= corrupted.len()).then_some(())
     })
     .await;
     assert!(
@@ -96,8 +96,8 @@ async fn pages_are_put_back() {
     cluster.transfer(follower).await;
     assert_eq!(rows(&client).await, expected);
     cluster.stop().await;
-    let (status, said) = verify(&directory).await;
-    assert_eq!(status, Some(0), "{said}");
+    let (status, printed) = verify(&directory).await;
+    assert_eq!(status, Some(0), "{printed}");
     let other = (1..=3).find(|id| *id != follower).unwrap();
     files::assert_same(&database, &cluster.node(other).database("main"));
 }
@@ -105,7 +105,7 @@ async fn pages_are_put_back() {
 /// Protects: clients from wrong answers. The page of a node that is alone cannot be put back; what needs it fails, and
 /// says that the disk is the reason, and everything else works.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_page_that_nobody_has_is_an_error() {
+async fn an_unrepairable_page_is_an_error() {
     let mut cluster = Cluster::with_options(1, &["--log-mib", "1"]).await;
     let client = cluster.client().await;
     let sql = "CREATE TABLE t(id INTEGER PRIMARY KEY, body BLOB)";
@@ -118,7 +118,7 @@ async fn a_page_that_nobody_has_is_an_error() {
     })
     .await;
     assert!(cluster.node(1).terminate().await.success());
-    rot(&cluster.node(1).database("main"), 5);
+    corrupt(&cluster.node(1).database("main"), 5);
     cluster.node(1).start(&[]).await;
     let client = cluster.client().await;
     // A page of blobs: counting the rows may do without, reading all of them does not.

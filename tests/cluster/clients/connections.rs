@@ -11,15 +11,15 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::harness::raw::open;
-use crate::harness::{Cluster, PATIENCE, RawConnection, eventually};
+use crate::harness::{Cluster, RawConnection, WAIT_TIMEOUT, eventually};
 
 /// Sends bytes and returns everything that comes back until the server closes the connection.
-pub(crate) async fn say(address: &str, bytes: &[u8]) -> Vec<u8> {
+pub(crate) async fn send_and_read(address: &str, bytes: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).await.unwrap();
     // The server may hang up before it has heard everything.
     stream.write_all(bytes).await.ok();
     let mut heard = Vec::new();
-    let end = timeout(PATIENCE, stream.read_to_end(&mut heard)).await;
+    let end = timeout(WAIT_TIMEOUT, stream.read_to_end(&mut heard)).await;
     // A reset is an end like any other.
     end.expect("the server ends the connection").ok();
     heard
@@ -41,7 +41,7 @@ async fn assert_serves(client: &Client, expected: &mut i64) {
 /// Protects: a node from what is no client: a browser, noise, a length that nobody has memory for, a greeting that
 /// breaks off, a peer that is none, and crowds that say nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn strangers_disturb_nobody() {
+async fn invalid_input_does_not_affect_other_clients() {
     let mut cluster = Cluster::start(1).await;
     let address = cluster.node(1).address.clone();
     let client = cluster.client().await;
@@ -52,7 +52,7 @@ async fn strangers_disturb_nobody() {
     let mut rows = 0;
 
     // What begins with a letter is taken for HTTP.
-    let answer = say(&address, b"EHLO localhost\r\n\r\n").await;
+    let answer = send_and_read(&address, b"EHLO localhost\r\n\r\n").await;
     let answer = String::from_utf8(answer).unwrap();
     assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
     assert_serves(&client, &mut rows).await;
@@ -75,7 +75,7 @@ async fn strangers_disturb_nobody() {
         stream.write_all(&noise).await.ok();
         stream.shutdown().await.ok();
         let mut heard = Vec::new();
-        let end = timeout(PATIENCE, stream.read_to_end(&mut heard)).await;
+        let end = timeout(WAIT_TIMEOUT, stream.read_to_end(&mut heard)).await;
         end.expect("the server ends the connection").ok();
     }
     assert_serves(&client, &mut rows).await;
@@ -85,7 +85,7 @@ async fn strangers_disturb_nobody() {
     endless.extend_from_slice(&u32::MAX.to_le_bytes());
     endless.extend_from_slice(&[3, 0, 0, 0]);
     endless.extend_from_slice(&[0; 4096]);
-    let answer = say(&address, &endless).await;
+    let answer = send_and_read(&address, &endless).await;
     assert!(
         String::from_utf8_lossy(&answer).contains("too large"),
         "{}",
@@ -102,7 +102,7 @@ async fn strangers_disturb_nobody() {
     .encode(&mut peer)
     .unwrap();
     peer.extend_from_slice(&[0xff; 64]);
-    say(&address, &peer).await;
+    send_and_read(&address, &peer).await;
     assert_serves(&client, &mut rows).await;
 
     // Crowds that say nothing, half a greeting, or half a request.
@@ -130,7 +130,7 @@ async fn strangers_disturb_nobody() {
 
 /// Protects: requests that are in order but make no sense get an answer, and the connection goes on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn senseless_requests_are_answered() {
+async fn invalid_requests_get_an_error() {
     let mut cluster = Cluster::start(1).await;
     let address = cluster.node(1).address.clone();
     let mut connection = RawConnection::open_database(&address, "main").await;
@@ -186,7 +186,7 @@ async fn senseless_requests_are_answered() {
 /// Protects: a node at its limit of file descriptors. Clients beyond it are told so at once, in their protocol and by our client,
 /// others are served as before, the cluster can still be asked how it is, and whoever comes when some have gone is served.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_beyond_the_limit_are_told_so() {
+async fn clients_beyond_the_limit_are_rejected() {
     const LIMIT: u64 = 400;
     let mut cluster = Cluster::start(1).await;
     let address = cluster.node(1).address.clone();
@@ -285,7 +285,7 @@ async fn databases_beyond_the_limit_are_refused() {
         "POST /one-more/db/execute HTTP/1.1\r\nHost: node\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{create}",
         create.len()
     );
-    let answer = say(&address, request.as_bytes()).await;
+    let answer = send_and_read(&address, request.as_bytes()).await;
     let answer = String::from_utf8(answer).unwrap();
     assert!(answer.contains("another database"), "{answer}");
     let answer = connection.exec("COMMIT; CREATE TABLE t(a)").await;

@@ -183,7 +183,7 @@ async fn idle_sessions_do_not_keep_databases_open() {
         let request = format!(
             "GET /t{tenant}/db/query?q=SELECT+a+FROM+t HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n"
         );
-        let answer = crate::connections::say(&address, request.as_bytes()).await;
+        let answer = crate::clients::connections::send_and_read(&address, request.as_bytes()).await;
         let answer = String::from_utf8(answer).unwrap();
         assert!(answer.contains(&format!("[[{tenant}]]")), "{answer}");
     }

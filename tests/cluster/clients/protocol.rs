@@ -20,7 +20,7 @@ fn numbers(values: &[i64]) -> Vec<Value> {
 /// Protects: `db.Exec` of several statements. Each takes its own parameters, and what is left over at the end is an error, as
 /// with any SQLite.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn parameters_go_on_to_the_next_statement() {
+async fn parameters_span_multiple_statements() {
     let mut cluster = Cluster::start(1).await;
     let mut connection = RawConnection::open_database(&cluster.node(1).address, "main").await;
     let mut exec = async |sql: &str, params: Vec<Value>| {
@@ -114,7 +114,7 @@ async fn dump(cluster: &mut Cluster, id: u64) -> Option<Vec<Vec<Value>>> {
 /// says who belongs to the cluster, and gives what it has: one that led a moment ago, one that follows, and one that was started
 /// again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_that_are_left_alone_tell_what_they_know() {
+async fn nodes_without_a_leader_serve_membership_and_dumps() {
     let mut cluster = Cluster::with_options(3, &[]).await;
     let client = cluster.client().await;
     let create = "CREATE TABLE t(a)";

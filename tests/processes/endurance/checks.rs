@@ -9,10 +9,10 @@ use ferrolite_processes::files::integrity_check;
 use tokio::io::AsyncBufReadExt;
 use tokio::process::Command;
 
-use crate::writers::{Outcome, Told, number, writer_and_place};
+use crate::writers::{Outcome, WriterLog, number, writer_and_index};
 
 /// So many rows of one kind are named.
-const MOST_NAMED: usize = 5;
+const MAX_REPORTED: usize = 5;
 
 /// What became of rows whose writers do not know.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(crate) struct Tally {
 
 /// Rows, held against what their writers were told. They come in the order of their rowids.
 pub(crate) struct Rows<'a> {
-    told: &'a [Told],
+    logs: &'a [WriterLog],
     seen: Vec<Vec<bool>>,
     tally: Tally,
     last_rowid: i64,
@@ -32,11 +32,11 @@ pub(crate) struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    pub(crate) fn new(told: &'a [Told]) -> Self {
-        let none = |told: &Told| vec![false; told.outcomes.len()];
+    pub(crate) fn new(logs: &'a [WriterLog]) -> Self {
+        let none = |logs: &WriterLog| vec![false; logs.outcomes.len()];
         Self {
-            told,
-            seen: told.iter().map(none).collect(),
+            logs,
+            seen: logs.iter().map(none).collect(),
             tally: Tally::default(),
             last_rowid: 0,
             wrong: Vec::new(),
@@ -46,7 +46,7 @@ impl<'a> Rows<'a> {
 
     fn wrong(&mut self, what: String) {
         self.wrong_in_all += 1;
-        if self.wrong.len() < MOST_NAMED {
+        if self.wrong.len() < MAX_REPORTED {
             self.wrong.push(what);
         }
     }
@@ -59,9 +59,9 @@ impl<'a> Rows<'a> {
         }
         self.last_rowid = rowid;
         self.tally.there += 1;
-        let found = writer_and_place(number).and_then(|(writer, place)| {
-            let outcome = *self.told.get(writer)?.outcomes.get(place)?;
-            let seen = self.seen.get_mut(writer)?.get_mut(place)?;
+        let found = writer_and_index(number).and_then(|(writer, index)| {
+            let outcome = *self.logs.get(writer)?.outcomes.get(index)?;
+            let seen = self.seen.get_mut(writer)?.get_mut(index)?;
             Some((outcome, std::mem::replace(seen, true)))
         });
         match found {
@@ -71,8 +71,8 @@ impl<'a> Rows<'a> {
                 self.wrong(format!("{number} in row {rowid} was refused"));
             }
             Some((Outcome::Unknown, _)) => self.tally.unknown_and_there += 1,
-            Some((Outcome::Acknowledged(told), _)) if told != rowid => self.wrong(format!(
-                "{number} is in row {rowid}, and its writer was told {told}"
+            Some((Outcome::Acknowledged(expected), _)) if expected != rowid => self.wrong(format!(
+                "{number} is in row {rowid}, and its writer was told {expected}"
             )),
             Some((Outcome::Acknowledged(_), _)) => {}
         }
@@ -83,11 +83,11 @@ impl<'a> Rows<'a> {
     /// # Errors
     /// What is wrong.
     pub(crate) fn end(mut self) -> Result<Tally, Vec<String>> {
-        let (told, seen) = (self.told, std::mem::take(&mut self.seen));
-        for (writer, (told, seen)) in told.iter().zip(&seen).enumerate() {
-            for (place, (outcome, seen)) in told.outcomes.iter().zip(seen).enumerate() {
+        let (logs, seen) = (self.logs, std::mem::take(&mut self.seen));
+        for (writer, (logs, seen)) in logs.iter().zip(&seen).enumerate() {
+            for (index, (outcome, seen)) in logs.outcomes.iter().zip(seen).enumerate() {
                 if let (Outcome::Acknowledged(rowid), false) = (outcome, seen) {
-                    let number = number(writer, place);
+                    let number = number(writer, index);
                     self.wrong(format!(
                         "{number} was acknowledged as row {rowid}, and is lost"
                     ));
@@ -96,7 +96,7 @@ impl<'a> Rows<'a> {
             let halves = seen
                 .chunks_exact(2)
                 .filter(|pair| pair.first() != pair.last());
-            if told.pairs && halves.count() > 0 {
+            if logs.pairs && halves.count() > 0 {
                 self.wrong(format!(
                     "halves of transactions of writer {writer} are there"
                 ));
@@ -119,9 +119,9 @@ impl<'a> Rows<'a> {
 /// When they cannot be read. The inner error is what is wrong.
 pub(crate) async fn rows_of_cluster(
     client: &Client,
-    told: &[Told],
+    logs: &[WriterLog],
 ) -> Result<Result<Tally, Vec<String>>> {
-    let mut rows = Rows::new(told);
+    let mut rows = Rows::new(logs);
     let all = "SELECT rowid, number FROM rows ORDER BY rowid";
     let mut stream = client.query_stream(all, ()).await?;
     while let Some((rowid, number)) = stream.next_as::<(i64, i64)>().await? {
@@ -134,7 +134,7 @@ pub(crate) async fn rows_of_cluster(
 ///
 /// # Errors
 /// When something is wrong.
-pub(crate) async fn stock_sqlite(path: &Path, told: &[Told]) -> Result<Option<String>> {
+pub(crate) async fn stock_sqlite(path: &Path, logs: &[WriterLog]) -> Result<Option<String>> {
     let Some(version) = integrity_check(path).await? else {
         return Ok(None);
     };
@@ -148,7 +148,7 @@ pub(crate) async fn stock_sqlite(path: &Path, told: &[Told]) -> Result<Option<St
         .spawn()?;
     let out = child.stdout.take().ok_or("sqlite3 has no output")?;
     let mut lines = tokio::io::BufReader::new(out).lines();
-    let mut rows = Rows::new(told);
+    let mut rows = Rows::new(logs);
     while let Some(line) = lines.next_line().await? {
         let (rowid, number) = line.split_once('|').ok_or("sqlite3 prints no columns")?;
         rows.see(rowid.parse()?, number.parse()?);
@@ -163,16 +163,16 @@ mod tests {
     use Outcome::{Acknowledged, Refused, Unknown};
 
     fn check(rows: &[(i64, i64)]) -> Result<Tally, Vec<String>> {
-        let of = |outcomes: &[Outcome], pairs| Told {
+        let of = |outcomes: &[Outcome], pairs| WriterLog {
             outcomes: outcomes.to_vec(),
             pairs,
-            ..Told::default()
+            ..WriterLog::default()
         };
-        let told = [
+        let logs = [
             of(&[Acknowledged(1), Unknown, Refused, Acknowledged(2)], false),
             of(&[Unknown, Unknown, Acknowledged(3), Acknowledged(4)], true),
         ];
-        let mut seen = Rows::new(&told);
+        let mut seen = Rows::new(&logs);
         for (rowid, number) in rows {
             seen.see(*rowid, *number);
         }
@@ -181,7 +181,7 @@ mod tests {
 
     /// What the checks are worth: each thing that may be wrong is found, and nothing else.
     #[test]
-    fn finds_what_is_wrong() {
+    fn each_violation_is_detected() {
         let (one, two) = (number(0, 0), number(1, 0));
         let good = [(1, one), (2, one + 3), (3, two + 2), (4, two + 3)];
         let with = |more: &[(i64, i64)]| check(&[&good, more].concat());

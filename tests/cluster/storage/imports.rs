@@ -9,8 +9,8 @@ use std::process::{Command, Output};
 use ferrolite_client::{Client, params};
 use ferrolite_wire::{Request, Response};
 
-use crate::deletion::{gone_from, names};
 use crate::harness::{Cluster, RawConnection, files, finished, program, text};
+use crate::storage::deletion::{gone_from, names};
 
 const PAGE: usize = 4096;
 
@@ -88,11 +88,11 @@ async fn a_refused_file_changes_nothing() {
     let own = cluster.root().join("collated.sqlite");
     collated(&own);
     let output = import(&servers, &own, "victim").await;
-    let said = text(&output.stderr);
-    assert!(!output.status.success(), "{said}");
+    let printed = text(&output.stderr);
+    assert!(!output.status.success(), "{printed}");
     assert!(
-        said.contains("index own") && said.contains("--without own;"),
-        "{said}"
+        printed.contains("index own") && printed.contains("--without own;"),
+        "{printed}"
     );
 
     // The way out that it names leads out, under a new name as well.
@@ -112,11 +112,11 @@ async fn a_refused_file_changes_nothing() {
     bytes[at + 3] = 0xe9;
     std::fs::write(&file, bytes).unwrap();
     let output = import(&servers, &file, "victim").await;
-    let said = text(&output.stderr);
-    assert!(!output.status.success(), "{said}");
+    let printed = text(&output.stderr);
+    assert!(!output.status.success(), "{printed}");
     assert!(
-        said.contains("table t, row 1") && said.contains("iconv"),
-        "{said}"
+        printed.contains("table t, row 1") && printed.contains("iconv"),
+        "{printed}"
     );
 
     assert_eq!(count(&client, "SELECT count(*) FROM kept").await, 0);
@@ -232,7 +232,7 @@ async fn auto_vacuum_databases_become_ordinary() {
 
 /// Protects: the data of a database that the engine cannot read, and the way out of it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_be_used_can_be_saved_and_replaced() {
+async fn an_unusable_database_can_be_exported_and_replaced() {
     let mut cluster = Cluster::start(1).await;
     let servers = cluster.addresses().join(",");
     cluster.node(1).terminate().await;
@@ -244,10 +244,10 @@ async fn what_cannot_be_used_can_be_saved_and_replaced() {
     cluster.node(1).start(&[]).await;
     let client = cluster.client().await.with_database("old");
     let failed = client.query_one::<(i64,)>("SELECT count(*) FROM t", params![]);
-    let said = failed.await.unwrap_err().to_string();
+    let printed = failed.await.unwrap_err().to_string();
     assert!(
-        said.contains("index own") && said.contains("--replace"),
-        "{said}"
+        printed.contains("index own") && printed.contains("--replace"),
+        "{printed}"
     );
     for name in ["old", "old?stale"] {
         let copy = cluster.root().join(format!("{name}.copy"));

@@ -82,7 +82,7 @@ async fn what_a_follower_answers() {
 
 /// Protects: the setting as a statement, on a node that follows and on the leader; what it is set to is what holds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_setting() {
+async fn staleness_pragma() {
     const ASK: &str = "PRAGMA ferrolite_staleness";
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
@@ -172,7 +172,7 @@ async fn the_setting() {
 /// Protects: everybody from what no quorum holds. A leader that is cut off takes a write that it cannot commit; no reader of
 /// any kind is shown that, neither as long as it takes itself for the leader nor afterwards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_that_no_quorum_holds() {
+async fn uncommitted_writes_are_invisible() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     run(&client, "CREATE TABLE t(a INTEGER)").await;
@@ -306,7 +306,7 @@ async fn bounds_are_kept() {
 
 /// Protects: the Rust client, which finds a server to read from whoever leads, and whether or not anybody does.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_client_finds_somebody() {
+async fn the_client_finds_a_server() {
     let mut cluster = Cluster::with_options(3, &["--busy-timeout-ms", "300"]).await;
     let client = cluster.client().await;
     run(&client, "CREATE TABLE t(a INTEGER)").await;
@@ -380,12 +380,12 @@ async fn the_client_finds_somebody() {
         ".show",
     ]))
     .await;
-    let said = text(&output.stdout);
-    assert!(output.status.success(), "{said}{}", text(&output.stderr));
-    assert!(said.starts_with("3\nunlimited\n"), "{said}");
+    let printed = text(&output.stdout);
+    assert!(output.status.success(), "{printed}{}", text(&output.stderr));
+    assert!(printed.starts_with("3\nunlimited\n"), "{printed}");
     assert!(
-        said.contains(&format!("    server: {address}\n     stale: unlimited\n")),
-        "{said}"
+        printed.contains(&format!("    server: {address}\n     stale: unlimited\n")),
+        "{printed}"
     );
     let mut shell = program();
     let output = finished(shell.args([
@@ -397,10 +397,10 @@ async fn the_client_finds_somebody() {
         "SELECT sum(a) FROM t",
     ]))
     .await;
-    let said = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{said}");
+    let printed = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
     assert!(
-        said.contains("too stale") && said.contains("--stale"),
-        "{said}"
+        printed.contains("too stale") && printed.contains("--stale"),
+        "{printed}"
     );
 }

@@ -15,7 +15,7 @@ const FILL: &str = "INSERT INTO t(body) WITH RECURSIVE n(i) AS (SELECT 1 UNION A
      SELECT randomblob(4000) FROM n";
 const CREATE: &str = "CREATE TABLE t(id INTEGER PRIMARY KEY, body BLOB)";
 /// So often at most is that done until the log has let go of something.
-const FILLED_AT_MOST: u32 = 40;
+const MAX_FILLS: u32 = 40;
 
 async fn client_of(cluster: &Cluster, database: &str) -> Client {
     cluster
@@ -37,7 +37,7 @@ pub async fn names(client: &Client) -> Vec<String> {
 }
 
 /// What a node has of a database: its file, and all that lies beside it.
-fn left_of(cluster: &mut Cluster, id: u64, database: &str) -> Vec<PathBuf> {
+fn remaining_files(cluster: &mut Cluster, id: u64, database: &str) -> Vec<PathBuf> {
     let file = cluster.node(id).database(database);
     let name = file.file_name().unwrap().to_str().unwrap().to_owned();
     let items = std::fs::read_dir(file.parent().unwrap()).unwrap();
@@ -56,7 +56,9 @@ fn left_of(cluster: &mut Cluster, id: u64, database: &str) -> Vec<PathBuf> {
 pub async fn gone_from(cluster: &mut Cluster, id: u64, database: &str) {
     let what = format!("node {id} has nothing of {database}");
     eventually(&what, async || {
-        left_of(cluster, id, database).is_empty().then_some(())
+        remaining_files(cluster, id, database)
+            .is_empty()
+            .then_some(())
     })
     .await;
 }
@@ -81,7 +83,7 @@ async fn from_every_node() {
 
     let away = cluster.follower().await;
     cluster.node(away).kill();
-    assert!(!left_of(&mut cluster, away, "old").is_empty());
+    assert!(!remaining_files(&mut cluster, away, "old").is_empty());
     main.drop_database("old").await.unwrap();
     assert_eq!(names(&main).await, ["main"]);
     let deleted = cluster.status(cluster.leader().await).await.unwrap().last;
@@ -98,7 +100,7 @@ async fn from_every_node() {
             break;
         }
         filled += 1;
-        assert!(filled < FILLED_AT_MOST, "the log keeps everything");
+        assert!(filled < MAX_FILLS, "the log keeps everything");
         run(&main, FILL).await;
     }
     cluster.node(away).start(&[]).await;
@@ -111,7 +113,10 @@ async fn from_every_node() {
     main.drop_database("old").await.unwrap();
     cluster.stop().await;
     for id in 1..=3 {
-        assert!(left_of(&mut cluster, id, "old").is_empty(), "node {id}");
+        assert!(
+            remaining_files(&mut cluster, id, "old").is_empty(),
+            "node {id}"
+        );
     }
     let first = cluster.node(1).database("main");
     files::assert_sound(&first);
@@ -183,7 +188,7 @@ async fn without_a_trace() {
 /// Protects: a leader that is killed while it deletes. The database is there on all nodes, or on none; and where the client was
 /// told that it is gone, it is.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn or_from_none() {
+async fn is_atomic_when_the_leader_crashes() {
     let mut cluster = Cluster::start(3).await;
     let main = cluster.client().await;
     for round in 0..4 {
@@ -229,7 +234,7 @@ async fn or_from_none() {
 
 /// Protects: clients that have the database open when it is deleted are told so, once, and then find a new one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn under_its_clients() {
+async fn with_open_connections() {
     let mut cluster = Cluster::start(3).await;
     let client = client_of(&cluster, "a").await;
     run(&client, CREATE).await;
@@ -268,9 +273,9 @@ async fn under_its_clients() {
         (answer == Err(ErrorCode::DQLITE_NOTFOUND)).then_some(())
     })
     .await;
-    let mut anew = RawConnection::open_database(&address, "a").await;
+    let mut reopened = RawConnection::open_database(&address, "a").await;
     assert_eq!(
-        anew.query("SELECT name FROM sqlite_schema").await,
+        reopened.query("SELECT name FROM sqlite_schema").await,
         Ok(vec![])
     );
 }
@@ -399,7 +404,7 @@ async fn that_was_never_written() {
     let address = cluster.node(1).address.clone();
     let mut misspelt = RawConnection::open_database(&address, "mian").await;
     assert_eq!(misspelt.query("SELECT 1").await, Ok(vec![vec![1.into()]]));
-    assert!(!left_of(&mut cluster, 1, "mian").is_empty());
+    assert!(!remaining_files(&mut cluster, 1, "mian").is_empty());
     drop((main, misspelt));
     gone_from(&mut cluster, 1, "mian").await;
     let main = cluster.client().await;

@@ -29,7 +29,7 @@ async fn sessions(client: &Client, count: usize) -> Vec<Session> {
 }
 
 /// What a session says of its earlier writes, in SQL.
-async fn said(session: &mut Session) -> (i64, i64, i64) {
+async fn write_counters(session: &mut Session) -> (i64, i64, i64) {
     let sql = "SELECT last_insert_rowid(), changes(), total_changes()";
     session.query_one(sql, params![]).await.unwrap()
 }
@@ -120,17 +120,17 @@ async fn sessions_know_their_own_writes() {
         let c = three.execute("INSERT INTO w VALUES (?)", params![format!("{round}")]);
         assert_eq!(c.await.unwrap().last_insert_id, 0, "there is no rowid");
     }
-    assert_eq!(said(&mut one).await, (20, 1, 20));
+    assert_eq!(write_counters(&mut one).await, (20, 1, 20));
     assert_eq!(
-        said(&mut two).await,
+        write_counters(&mut two).await,
         (120, 1, 60),
         "rows by triggers count in all"
     );
-    assert_eq!(said(&mut three).await, (0, 1, 20));
+    assert_eq!(write_counters(&mut three).await, (0, 1, 20));
     // And after it has been asked.
     let many = "INSERT INTO t(writer) VALUES (1), (1), (1)";
     assert_eq!(one.execute(many, params![]).await.unwrap().rows_affected, 3);
-    assert_eq!(said(&mut one).await, (123, 3, 23));
+    assert_eq!(write_counters(&mut one).await, (123, 3, 23));
     let temporary = "CREATE TEMP TABLE t(id INTEGER PRIMARY KEY, writer INTEGER)";
     two.execute(temporary, params![]).await.unwrap();
     two.execute(INSERT, params![5000, 2]).await.unwrap();
@@ -144,7 +144,7 @@ async fn sessions_know_their_own_writes() {
 /// Protects: constraints that are checked when a transaction ends. Several writes may share one; whose write hurts such a
 /// constraint is told, and nobody else.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_commit_that_fails_takes_nobody_with_it() {
+async fn a_failed_commit_affects_no_other_write() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let schema = "CREATE TABLE parent(id INTEGER PRIMARY KEY);
@@ -221,7 +221,7 @@ async fn a_write_that_fails_half_way_leaves_nothing() {
 /// Protects: the promise that nobody is shown what may yet be undone. A leader that has lost its quorum answers no write,
 /// shared or not, and no read, on any connection, that could have seen one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_shown_that_no_quorum_holds() {
+async fn uncommitted_writes_are_invisible() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     client

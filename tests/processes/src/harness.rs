@@ -11,7 +11,7 @@ use crate::Result;
 ///
 /// `run` is told how often it was interrupted, by Ctrl-C or SIGTERM. The first time asks it to check what was done until then;
 /// the second ends it.
-pub async fn judged(
+pub async fn run_harness(
     name: &str,
     run: impl AsyncFnOnce(watch::Receiver<u32>) -> Result<bool>,
 ) -> ExitCode {

@@ -11,7 +11,7 @@ use crate::harness::{Cluster, RawConnection, eventually, files, finished, progra
 /// Protects: the memory of nodes that nobody reads from any more, also where connections stay open; those go on later, with
 /// what they have prepared.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_nobody_reads_is_closed() {
+async fn idle_databases_are_closed() {
     let options = ["--latency-ms", "50", "--stale-idle-ms", "300"];
     let mut cluster = Cluster::with_options(3, &options).await;
     let client = cluster.client().await;
@@ -150,7 +150,7 @@ async fn schema_vacuum_and_import() {
 /// Protects: the log, and so the disk, from readers of a node that follows. Their snapshots are given up when they keep too much,
 /// and other databases of the node are written on meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn old_snapshots_are_given_up() {
+async fn old_snapshots_expire() {
     let options = [
         "--latency-ms",
         "50",

@@ -77,7 +77,7 @@ async fn a_connection_outlives_a_leadership() {
 /// Protects: transactions of many clients from each other's way to the quorum, and everybody from what may yet be undone. That
 /// a row was inserted is said at once while an earlier transaction is still on its way; what is there is not.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn transactions_go_on_while_others_are_under_way() {
+async fn transactions_are_pipelined() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let address = cluster.node(leader).address.clone();

@@ -7,7 +7,7 @@ use crate::faults::Kind;
 use crate::round::{Line, Outcome};
 
 /// So many lines of an explanation are shown; the rest is kept with the round.
-const MOST_LINES: usize = 12;
+const MAX_LINES: usize = 12;
 
 /// Says what came of a round.
 pub(crate) fn describe(outcome: &Outcome, seed: u64) {
@@ -37,13 +37,13 @@ fn show_wrong(wrong: &str) {
 }
 
 fn show(word: &str, what: &str) {
-    let lines: Vec<&str> = what.lines().take(MOST_LINES).collect();
+    let lines: Vec<&str> = what.lines().take(MAX_LINES).collect();
     println!("  {word}{}", lines.join("\n        "));
 }
 
 /// What came of all rounds.
 #[derive(Debug, Default)]
-pub(crate) struct Table {
+pub(crate) struct Report {
     rounds: usize,
     bad_rounds: usize,
     lines: BTreeMap<String, Line>,
@@ -52,7 +52,7 @@ pub(crate) struct Table {
     known_of_engine: usize,
 }
 
-impl Table {
+impl Report {
     /// Adds a round.
     pub(crate) fn add(&mut self, outcome: Outcome) {
         self.rounds += 1;

@@ -1,0 +1,10 @@
+//! Client connections, statements, transactions and read consistency.
+
+pub mod connections;
+mod group_commit;
+mod large_values;
+mod protocol;
+mod reads;
+mod stale_reads;
+mod statements;
+mod transactions;

@@ -1,0 +1,6 @@
+//! Running a node: commands, listeners, certificates and embedding.
+
+mod certificates;
+mod commands;
+mod embedding;
+mod listening;

@@ -1,0 +1,10 @@
+//! Data directories, corruption, recovery, and the life cycle of databases.
+
+pub mod corruption;
+mod data_directory;
+mod deletion;
+mod disaster_recovery;
+mod imports;
+mod permissions;
+mod restore;
+mod tenants;
