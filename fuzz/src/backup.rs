@@ -101,12 +101,12 @@ fn forged(piece: &Piece, forgery: u8, bytes: &[u8]) -> Vec<u8> {
         1 => [header, bytes].concat(),
         flags => {
             // With the flag of an LZ4 block, the first bytes say how long its content is.
-            let is_squeezed = flags == 3;
+            let is_compressed = flags == 3;
             let (length, stored) = match bytes.split_first_chunk::<4>() {
-                Some((length, stored)) if is_squeezed => (*length, stored),
+                Some((length, stored)) if is_compressed => (*length, stored),
                 _ => ((bytes.len() as u32).to_le_bytes(), bytes),
             };
-            let flags = [2 | u8::from(is_squeezed)];
+            let flags = [2 | u8::from(is_compressed)];
             let head = [&(stored.len() as u32).to_le_bytes(), &length, &flags[..]].concat();
             let mut sum = crc32fast::Hasher::new();
             for part in [&header[header.len() - 4..], &[0; 8][..], &head, stored] {

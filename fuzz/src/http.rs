@@ -34,7 +34,7 @@ pub fn http_connection(data: &[u8]) {
         let wire = Wire {
             received: with_length(data),
             sent: Arc::clone(&sent),
-            looks: 0,
+            polls: 0,
         };
         server.serve(Bytes::new(), wire, ()).await;
         server.end().await;
@@ -87,11 +87,11 @@ struct Wire {
     received: Vec<u8>,
     sent: Arc<Mutex<Vec<u8>>>,
     /// How often the server has looked for more.
-    looks: usize,
+    polls: usize,
 }
 
 /// A client that hangs up gets no answer: it waits for one, until the server has looked for more so often.
-const LOOKS: usize = 100;
+const MAX_POLLS: usize = 100;
 
 impl AsyncRead for Wire {
     fn poll_read(
@@ -99,8 +99,8 @@ impl AsyncRead for Wire {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.received.is_empty() && self.looks < LOOKS {
-            self.looks += 1;
+        if self.received.is_empty() && self.polls < MAX_POLLS {
+            self.polls += 1;
             context.waker().wake_by_ref();
             return Poll::Pending;
         }

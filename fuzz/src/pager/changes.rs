@@ -12,8 +12,8 @@ use crate::tape::Tape;
 
 const PAGE_BYTES: usize = 512;
 /// Most places with changed rows that are asked for.
-const MOST_PLACES: usize = 1 << 16;
-const MOST_RECORD_BYTES: u64 = 1 << 20;
+const MAX_CHANGES: usize = 1 << 16;
+const MAX_RECORD_BYTES: u64 = 1 << 20;
 
 struct Pages(Vec<Arc<[u8]>>);
 
@@ -27,7 +27,7 @@ impl Pages {
         let content = Content::open(bytes).ok()?;
         let (mut tree, mut rows) = (content.tree(root), BTreeMap::new());
         while tree.advance().ok()? {
-            rows.insert(tree.row_id()?, tree.gather(MOST_RECORD_BYTES).ok()?);
+            rows.insert(tree.row_id()?, tree.gather(MAX_RECORD_BYTES).ok()?);
         }
         (tree.kind() == Some(Kind::Table)).then_some(rows)
     }
@@ -92,7 +92,7 @@ pub fn pager_changes(data: &[u8]) {
             None => Some(BTreeMap::new()),
         };
         let wanted = old.zip(Pages::rows(after, *root)).filter(|_| is_sound);
-        let found = changes.rows(was, Some(*root), MOST_PLACES);
+        let found = changes.rows(was, Some(*root), MAX_CHANGES);
         let Ok(found) = found else {
             assert!(wanted.is_none(), "{found:?}");
             continue;
@@ -105,17 +105,17 @@ pub fn pager_changes(data: &[u8]) {
         };
         let gone: Vec<_> = found
             .gone()
-            .take(MOST_PLACES)
+            .take(MAX_CHANGES)
             .map(|place| read(When::Before, place))
             .collect();
         let changed: Vec<_> = found
             .changed()
-            .take(MOST_PLACES)
+            .take(MAX_CHANGES)
             .map(|(from, to)| (read(When::Before, from), read(When::After, to)))
             .collect();
         let come: Vec<_> = found
             .come()
-            .take(MOST_PLACES)
+            .take(MAX_CHANGES)
             .map(|place| read(When::After, place))
             .collect();
         let Some((mut rows, wanted)) = wanted else {

@@ -12,7 +12,7 @@ use ferrolite_wal::view::FramePlace;
 use crate::tape::Tape;
 
 /// This many of the largest pages fill more than one part.
-const MOST_PAGES: usize = 20;
+const MAX_PAGES: usize = 20;
 
 /// Bytes as a part of a transaction: reading never panics, and pages that come out whole go back in and come out the
 /// same. The same bytes as pages: every page that is written is read again. The same bytes as what leaders do: the parts of a
@@ -98,7 +98,7 @@ fn write_parts(tape: &mut Tape<'_>) {
         writer = writer.leaning(2);
     }
     let (mut pages, mut parts, mut bases) = (Vec::new(), Vec::new(), BTreeMap::new());
-    while !tape.is_empty() && pages.len() < MOST_PAGES {
+    while !tape.is_empty() && pages.len() < MAX_PAGES {
         let page_no = u32::from(tape.byte()) + 1;
         let piece = tape.piece(u8::MAX);
         let page: Vec<u8> = if piece.is_empty() {

@@ -27,26 +27,26 @@ pub fn wal_log(data: &[u8]) {
     match tape.byte() % 4 {
         0 => {
             flip(&mut files, &mut tape);
-            check(&directory(&files), valid, Holds::AllOrReported);
+            check(&directory(&files), valid, Guarantee::AllOrReported);
         }
         1 | 2 => {
             for _ in 0..=tape.byte() % 8 {
                 damage(&mut files, &mut tape);
             }
-            check(&directory(&files), valid, Holds::OnlyWritten);
+            check(&directory(&files), valid, Guarantee::OnlyWritten);
         }
         _ => {
             for _ in 0..=tape.byte() % 8 {
                 forge(&mut files, &mut tape);
             }
-            check(&directory(&files), valid, Holds::Anything);
+            check(&directory(&files), valid, Guarantee::Anything);
         }
     }
 }
 
 /// What a log holds after what was done to its files.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Holds {
+enum Guarantee {
     /// Every entry, or a report that it is damaged.
     AllOrReported,
     /// No entry that was never appended.
@@ -117,7 +117,7 @@ fn valid_log() -> &'static ValidLog {
     })
 }
 
-fn check(disk: &MemBackend, valid: &ValidLog, holds: Holds) {
+fn check(disk: &MemBackend, valid: &ValidLog, holds: Guarantee) {
     let before = contents(disk);
     let report = inspect::log(disk);
     assert!(contents(disk) == before, "looking changed something");
@@ -125,7 +125,7 @@ fn check(disk: &MemBackend, valid: &ValidLog, holds: Holds) {
         Ok(opened) => opened,
         Err(error) => {
             assert!(
-                holds != Holds::AllOrReported,
+                holds != Guarantee::AllOrReported,
                 "one bit, and the log is gone: {error}"
             );
             return;
@@ -136,7 +136,7 @@ fn check(disk: &MemBackend, valid: &ValidLog, holds: Holds) {
         (log.first_index(), log.last_index())
     );
     // Nobody can forge more entries than fit into these files.
-    assert!(holds == Holds::Anything || log.last_index() <= 14);
+    assert!(holds == Guarantee::Anything || log.last_index() <= 14);
     // Inspection says the same.
     let report = report.expect("the log can be opened");
     assert_eq!(
@@ -152,13 +152,13 @@ fn check(disk: &MemBackend, valid: &ValidLog, holds: Holds) {
     let readable = readable(&log);
     for entry in readable.values() {
         let known = valid.entries.get(&entry.index) == Some(entry);
-        let old = holds == Holds::OnlyWritten && valid.superseded.contains(entry);
+        let old = holds == Guarantee::OnlyWritten && valid.superseded.contains(entry);
         assert!(
-            known || old || holds == Holds::Anything,
+            known || old || holds == Guarantee::Anything,
             "an entry that nobody wrote: {entry:?}"
         );
     }
-    if holds == Holds::AllOrReported {
+    if holds == Guarantee::AllOrReported {
         for index in valid.entries.keys() {
             let reported = recovery
                 .damaged
@@ -170,7 +170,7 @@ fn check(disk: &MemBackend, valid: &ValidLog, holds: Holds) {
             );
         }
     }
-    go_on(disk, log, readable, holds);
+    append_and_reopen(disk, log, readable, holds);
 }
 
 /// The entries that can be read, each by itself and as part of a range.
@@ -207,7 +207,12 @@ fn readable(log: &Log) -> BTreeMap<u64, Record> {
 }
 
 /// A log that was opened takes new entries, and keeps them and the old ones, even when its end was lost.
-fn go_on(disk: &MemBackend, log: Log, mut readable: BTreeMap<u64, Record>, holds: Holds) {
+fn append_and_reopen(
+    disk: &MemBackend,
+    log: Log,
+    mut readable: BTreeMap<u64, Record>,
+    holds: Guarantee,
+) {
     let (last, term) = (
         log.last_index(),
         readable.values().map(|entry| entry.term).max().unwrap_or(0),
@@ -217,17 +222,17 @@ fn go_on(disk: &MemBackend, log: Log, mut readable: BTreeMap<u64, Record>, holds
     };
     let new = record(next, term.max(3).saturating_add(1), 300);
     if let Err(error) = log.append(std::slice::from_ref(&new)) {
-        assert!(holds == Holds::Anything, "no more entries: {error}");
+        assert!(holds == Guarantee::Anything, "no more entries: {error}");
         return;
     }
     if let Err(error) = log.sync() {
-        assert!(holds == Holds::Anything, "no more entries: {error}");
+        assert!(holds == Guarantee::Anything, "no more entries: {error}");
         return;
     }
     drop(log);
     readable.insert(next, new);
     let again = Log::open(Arc::new(disk.clone()), options());
-    if holds == Holds::Anything {
+    if holds == Guarantee::Anything {
         return;
     }
     let (again, recovery) = again.expect("it was open a moment ago");

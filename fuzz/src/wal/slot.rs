@@ -61,7 +61,7 @@ fn damaged(tape: &mut Tape<'_>) {
         Ok(Some((slots, value))) => {
             assert!(saved.contains(&value), "a value that was never saved");
             assert!(!harmless || Some(&value) == newest.as_ref(), "an old value");
-            use_on(&disk, &slots);
+            save_and_reopen(&disk, &slots);
         }
         Ok(None) => assert!(!harmless, "the file is gone"),
         Err(error) => assert!(!harmless && error.is_damaged(), "{error}"),
@@ -73,7 +73,7 @@ fn any_file(bytes: &[u8]) {
     let disk = directory(&vec![(KIND.name.to_owned(), bytes.to_vec())]);
     look(&disk);
     match SlotFile::open(&disk, KIND) {
-        Ok(Some((slots, _))) => use_on(&disk, &slots),
+        Ok(Some((slots, _))) => save_and_reopen(&disk, &slots),
         Ok(None) => panic!("the file is there"),
         Err(error) => assert!(
             error.is_damaged() || matches!(error, Error::NewerFormat { .. }),
@@ -91,7 +91,7 @@ fn any_value(bytes: &[u8]) {
                 .expect("it was just made")
                 .expect("it is there");
             assert_eq!(found, bytes);
-            use_on(&disk, &slots);
+            save_and_reopen(&disk, &slots);
         }
         Err(error) => assert!(error.is_refused(), "{error}"),
     }
@@ -115,7 +115,7 @@ fn look(disk: &MemBackend) {
 }
 
 /// What could be opened can be saved to, and yields what was saved last.
-fn use_on(disk: &dyn Backend, slots: &SlotFile) {
+fn save_and_reopen(disk: &dyn Backend, slots: &SlotFile) {
     for value in [&b"again"[..], b"", &[9; 300]] {
         slots.save(value).expect("memory takes it");
         let (_, found) = SlotFile::open(disk, KIND)

@@ -15,7 +15,7 @@ const PAGE: usize = 512;
 const FRAME: usize = FRAME_HEADER_BYTES + PAGE;
 const LIMIT_BYTES: usize = 12 * FRAME;
 /// Calls in one run at most.
-const MOST_CALLS: usize = 400;
+const MAX_CALLS: usize = 400;
 
 /// A view that is used as an engine and a replica use it, and as they never would, does and shows what its twin says.
 ///
@@ -35,29 +35,29 @@ pub fn wal_view(data: &[u8]) {
 }
 
 fn run(view: &WalView, disk: &Disk, mut tape: Tape<'_>) {
-    let mut twin = Twin::default();
-    for fill in 0..MOST_CALLS {
+    let mut model = Model::default();
+    for fill in 0..MAX_CALLS {
         if tape.is_empty() {
             break;
         }
-        call(view, &mut twin, disk, &mut tape, fill);
-        assert_eq!(view.len(), twin.len() as u64);
-        assert_eq!(view.is_empty(), twin.len() == 0);
-        assert_eq!(view.frame_count(), twin.frames.len() as u64);
-        assert_eq!(view.backfilled(), twin.backfilled as u64);
-        assert_eq!(view.oldest_needed_index(), twin.oldest_needed_index());
+        call(view, &mut model, disk, &mut tape, fill);
+        assert_eq!(view.len(), model.len() as u64);
+        assert_eq!(view.is_empty(), model.len() == 0);
+        assert_eq!(view.frame_count(), model.frames.len() as u64);
+        assert_eq!(view.backfilled(), model.backfilled as u64);
+        assert_eq!(view.oldest_needed_index(), model.oldest_needed_index());
     }
     // Everything is read once more, piece by piece.
-    read(view, &twin, disk, 0, WAL_HEADER_BYTES);
-    for nth in 0..twin.frames.len() {
+    read(view, &model, disk, 0, WAL_HEADER_BYTES);
+    for nth in 0..model.frames.len() {
         let at = WAL_HEADER_BYTES + nth * FRAME;
-        read(view, &twin, disk, at, FRAME_HEADER_BYTES);
-        read(view, &twin, disk, at + FRAME_HEADER_BYTES, PAGE);
+        read(view, &model, disk, at, FRAME_HEADER_BYTES);
+        read(view, &model, disk, at + FRAME_HEADER_BYTES, PAGE);
     }
 }
 
 /// One call of the view, and of the twin.
-fn call(view: &WalView, twin: &mut Twin, disk: &Disk, tape: &mut Tape<'_>, fill: usize) {
+fn call(view: &WalView, model: &mut Model, disk: &Disk, tape: &mut Tape<'_>, fill: usize) {
     match tape.byte() % 16 {
         0 => {
             let len = match tape.byte() {
@@ -65,45 +65,45 @@ fn call(view: &WalView, twin: &mut Twin, disk: &Disk, tape: &mut Tape<'_>, fill:
                 _ => WAL_HEADER_BYTES,
             };
             let header = vec![seed(fill); len];
-            same(view.write_at(0, &header), twin.write(0, &header));
+            same(view.write_at(0, &header), model.write(0, &header));
         }
         // What an engine does: frames at the end of what is taken or staged.
         kind @ 1..=6 => {
             let first = match kind {
-                1 => twin.taken,
-                2 => twin.taken + tape.below(twin.frames.len() - twin.taken + 1),
-                _ => twin.frames.len(),
+                1 => model.taken,
+                2 => model.taken + tape.below(model.frames.len() - model.taken + 1),
+                _ => model.frames.len(),
             };
             let frames = frames(tape, fill);
             let at = WAL_HEADER_BYTES + first * FRAME;
-            same(view.write_at(at as u64, &frames), twin.write(at, &frames));
+            same(view.write_at(at as u64, &frames), model.write(at, &frames));
         }
         // What it never does: anything anywhere.
         7 => {
-            let at = tape.below(twin.len() + 2 * FRAME);
+            let at = tape.below(model.len() + 2 * FRAME);
             let mut bytes = frames(tape, fill);
             bytes.truncate(tape.below(bytes.len() + 1));
-            same(view.write_at(at as u64, &bytes), twin.write(at, &bytes));
+            same(view.write_at(at as u64, &bytes), model.write(at, &bytes));
             let far = u64::MAX - u64::from(tape.byte());
             assert!(view.write_at(far, &bytes).is_err());
         }
-        8 | 9 => take(view, twin),
+        8 | 9 => take(view, model),
         10 => {
-            let last = tape.below(twin.frames.len() + 3);
-            bind(view, twin, disk, last, tape.byte());
+            let last = tape.below(model.frames.len() + 3);
+            bind(view, model, disk, last, tape.byte());
         }
         11 => {
-            let to = tape.below(twin.frames.len() + 3);
-            disk.write_pages(&twin.backfill(to));
+            let to = tape.below(model.frames.len() + 3);
+            disk.write_pages(&model.backfill(to));
             view.set_backfilled(to as u64);
         }
         12 => {
             let len = usize::from(tape.byte()) % (2 * WAL_HEADER_BYTES);
-            same(view.truncate(len as u64), twin.truncate(len));
+            same(view.truncate(len as u64), model.truncate(len));
         }
         13 | 14 => {
-            let at = tape.below(twin.len() + FRAME);
-            read(view, twin, disk, at, tape.below(3 * FRAME));
+            let at = tape.below(model.len() + FRAME);
+            read(view, model, disk, at, tape.below(3 * FRAME));
             let mut byte = [0];
             let far = u64::MAX - u64::from(tape.byte());
             assert!(matches!(
@@ -114,9 +114,9 @@ fn call(view: &WalView, twin: &mut Twin, disk: &Disk, tape: &mut Tape<'_>, fill:
         _ => {
             if tape.byte() == 0xff {
                 view.close();
-                *twin = Twin {
+                *model = Model {
                     closed: true,
-                    ..Twin::default()
+                    ..Model::default()
                 };
             }
         }
@@ -155,11 +155,11 @@ fn same(found: Result<(), ViewError>, expected: Answer) {
     assert_eq!(found, expected);
 }
 
-fn read(view: &WalView, twin: &Twin, disk: &Disk, at: usize, len: usize) {
+fn read(view: &WalView, model: &Model, disk: &Disk, at: usize, len: usize) {
     let mut found = vec![0; len];
     match (
         view.read_at(at as u64, &mut found),
-        twin.read(disk, at, len),
+        model.read(disk, at, len),
     ) {
         (Ok(n), Ok(expected)) => assert!(found[..n] == expected, "{len} bytes at {at}"),
         (Err(ViewError::Closed), Err(Answer::Closed)) => {}
@@ -169,9 +169,9 @@ fn read(view: &WalView, twin: &Twin, disk: &Disk, at: usize, len: usize) {
 }
 
 /// The transaction that is handed out is the one that was staged: the last image of each page, in order.
-fn take(view: &WalView, twin: &mut Twin) {
+fn take(view: &WalView, model: &mut Model) {
     let found = view.take();
-    let expected = twin.take();
+    let expected = model.take();
     let Some(found) = found else {
         assert!(expected.is_none(), "a transaction is kept back");
         return;
@@ -192,7 +192,7 @@ fn take(view: &WalView, twin: &mut Twin) {
 }
 
 /// Frames up to `last` are in the log, each with the image that it had.
-fn bind(view: &WalView, twin: &mut Twin, disk: &Disk, last: usize, index: u8) {
+fn bind(view: &WalView, model: &mut Model, disk: &Disk, last: usize, index: u8) {
     let mut places = Vec::new();
     for nth in 1..=last {
         let place = FramePlace {
@@ -202,8 +202,8 @@ fn bind(view: &WalView, twin: &mut Twin, disk: &Disk, last: usize, index: u8) {
             encoding: 0,
         };
         places.push((nth as u64, place));
-        if let Some(frame) = twin.frames.get_mut(nth - 1)
-            && (twin.backfilled..twin.taken).contains(&(nth - 1))
+        if let Some(frame) = model.frames.get_mut(nth - 1)
+            && (model.backfilled..model.taken).contains(&(nth - 1))
             && !frame.dead
         {
             disk.keep(place, &frame.page);
@@ -281,7 +281,7 @@ enum Answer {
 
 /// A frame as it was written.
 #[derive(Debug, Clone)]
-struct TwinFrame {
+struct ModelFrame {
     header: Vec<u8>,
     page: Vec<u8>,
     /// A later frame of its transaction replaced it.
@@ -290,7 +290,7 @@ struct TwinFrame {
     index: Option<u64>,
 }
 
-impl TwinFrame {
+impl ModelFrame {
     fn page_no(&self) -> u32 {
         u32::from_be_bytes(self.header[..4].try_into().expect("four bytes"))
     }
@@ -302,17 +302,17 @@ impl TwinFrame {
 
 /// The view, in the simplest way: all frames in memory, for ever.
 #[derive(Debug, Default)]
-struct Twin {
+struct Model {
     closed: bool,
     header: Option<Vec<u8>>,
-    frames: Vec<TwinFrame>,
+    frames: Vec<ModelFrame>,
     taken: usize,
     backfilled: usize,
     /// After the last frame that commits.
     open_from: usize,
 }
 
-impl Twin {
+impl Model {
     fn len(&self) -> usize {
         match self.header {
             Some(_) => WAL_HEADER_BYTES + self.frames.len() * FRAME,
@@ -350,14 +350,14 @@ impl Twin {
         }
         self.drop_from(first);
         for frame in bytes.chunks(FRAME) {
-            let frame = TwinFrame {
+            let frame = ModelFrame {
                 header: frame[..FRAME_HEADER_BYTES].to_vec(),
                 page: frame[FRAME_HEADER_BYTES..].to_vec(),
                 dead: false,
                 index: None,
             };
             let open = &mut self.frames[self.open_from..];
-            let mut pages: Vec<_> = open.iter().map(TwinFrame::page_no).collect();
+            let mut pages: Vec<_> = open.iter().map(ModelFrame::page_no).collect();
             pages.push(frame.page_no());
             pages.sort_unstable();
             pages.dedup();
@@ -385,7 +385,7 @@ impl Twin {
                 return;
             };
             let before = &self.frames[self.taken..];
-            let began = before.iter().rposition(TwinFrame::commits);
+            let began = before.iter().rposition(ModelFrame::commits);
             self.open_from = self.taken + began.map_or(0, |commit| commit + 1);
             let open = &mut self.frames[self.open_from..];
             let mut earlier = open.iter_mut().rev();
@@ -424,7 +424,7 @@ impl Twin {
         let last = self
             .frames
             .iter()
-            .rposition(TwinFrame::commits)
+            .rposition(ModelFrame::commits)
             .filter(|last| *last >= first)?;
         let mut pages = Vec::new();
         for nth in first..=last {

@@ -10,14 +10,14 @@ use tempfile::NamedTempFile;
 use crate::mutant::SWITCH;
 
 /// How often it is looked at whether a program has ended.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How a run ended.
 pub enum End {
     /// By itself.
     Exited(ExitStatus),
     /// It was not waited for any longer.
-    Late,
+    TimedOut,
     /// It was ended because more of it would have told nothing.
     Stopped,
 }
@@ -31,12 +31,12 @@ pub struct Ended {
     pub complained: String,
 }
 
-/// Runs a program until it ends, `patience` does, or `is_enough` of the file that it has written to.
+/// Runs a program until it ends, `timeout` does, or `is_enough` of the file that it has written to.
 pub fn run(
     program: &Path,
     prepare: impl FnOnce(&mut Command),
     mutant: Option<&str>,
-    patience: Duration,
+    timeout: Duration,
     is_enough: impl Fn(&Path) -> bool,
 ) -> Result<Ended, String> {
     let unable = |error: Error| format!("{}: {error}", program.display());
@@ -57,12 +57,16 @@ pub fn run(
             break End::Exited(status);
         }
         let is_enough = is_enough(said.path());
-        if is_enough || begun.elapsed() > patience {
+        if is_enough || begun.elapsed() > timeout {
             let killed = running.kill().and_then(|()| running.wait());
             killed.map_err(unable)?;
-            break if is_enough { End::Stopped } else { End::Late };
+            break if is_enough {
+                End::Stopped
+            } else {
+                End::TimedOut
+            };
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     };
     Ok(Ended {
         end,

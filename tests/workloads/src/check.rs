@@ -16,11 +16,11 @@ pub mod bank;
 mod growing;
 pub mod linearizable;
 pub mod long_fork;
-#[cfg(test)]
-mod made;
 pub mod monotonic;
 pub mod serializable;
 pub mod set;
+#[cfg(test)]
+mod test_histories;
 
 use std::error::Error;
 use std::fmt;

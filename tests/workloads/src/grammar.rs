@@ -39,10 +39,11 @@
 //! }
 //! ```
 
-mod change;
+mod builder;
 mod derived;
-mod draft;
+mod dml;
 mod expression;
+mod failing;
 mod generator;
 pub mod json;
 mod layers;
@@ -51,7 +52,6 @@ mod production;
 mod profile;
 mod query;
 mod schema;
-mod slip;
 mod statement;
 mod values;
 

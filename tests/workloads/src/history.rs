@@ -39,7 +39,7 @@ pub struct Operation<Q, A> {
     /// Who.
     pub client: u64,
     /// What.
-    pub question: Q,
+    pub request: Q,
     /// What became of it.
     pub outcome: Outcome<A>,
     /// When it was asked for.
@@ -92,12 +92,7 @@ impl<Q: fmt::Display, A: fmt::Display> fmt::Display for Operation<Q, A> {
         }
         let when = |moment: Moment| format!("{} at {:.3?}", moment.position, moment.time);
         let completed = self.completed.map_or_else(|| "-".to_owned(), when);
-        write!(
-            f,
-            "[{}, {completed}] {} ",
-            when(self.invoked),
-            self.question
-        )?;
+        write!(f, "[{}, {completed}] {} ", when(self.invoked), self.request)?;
         match &self.outcome {
             Outcome::Ok(answer) => write!(f, "-> {answer}"),
             Outcome::Failed(why) => write!(f, "-> failed ({why})"),
@@ -119,7 +114,7 @@ struct Shared<Q, A> {
     /// In the order of invocations.
     operations: Vec<Operation<Q, A>>,
     /// What was answered that cannot be understood.
-    oddities: Vec<String>,
+    malformed_responses: Vec<String>,
     /// Whether all that is left in the end was read.
     closed: bool,
 }
@@ -143,7 +138,7 @@ impl<Q, A> Default for History<Q, A> {
         let shared = Shared {
             next: 0,
             operations: Vec::new(),
-            oddities: Vec::new(),
+            malformed_responses: Vec::new(),
             closed: false,
         };
         Self {
@@ -162,13 +157,13 @@ impl<Q, A> Shared<Q, A> {
 
 impl<Q, A> History<Q, A> {
     /// A client is about to ask for something.
-    pub fn invoke(&self, client: u64, question: Q, now: Duration) -> Invocation {
+    pub fn invoke(&self, client: u64, request: Q, now: Duration) -> Invocation {
         let mut shared = self.shared.borrow_mut();
         let invoked = shared.moment(now);
         let index = shared.operations.len();
         shared.operations.push(Operation {
             client,
-            question,
+            request,
             outcome: Outcome::Unknown("not answered".to_owned()),
             invoked,
             completed: None,
@@ -177,31 +172,25 @@ impl<Q, A> History<Q, A> {
     }
 
     /// A client has learned what became of what it asked for. The question may have become more exact meanwhile.
-    pub fn complete(
-        &self,
-        invocation: Invocation,
-        question: Q,
-        outcome: Outcome<A>,
-        now: Duration,
-    ) {
+    pub fn complete(&self, invocation: Invocation, request: Q, outcome: Outcome<A>, now: Duration) {
         let mut shared = self.shared.borrow_mut();
         let known = !matches!(outcome, Outcome::Unknown(_));
         let completed = known.then(|| shared.moment(now));
         if let Some(operation) = shared.operations.get_mut(invocation.index) {
-            operation.question = question;
+            operation.request = request;
             operation.outcome = outcome;
             operation.completed = completed;
         }
     }
 
     /// Something was answered that no database may answer, whatever was done to it.
-    pub fn oddity(&self, what: String) {
-        self.shared.borrow_mut().oddities.push(what);
+    pub fn malformed(&self, what: String) {
+        self.shared.borrow_mut().malformed_responses.push(what);
     }
 
     /// What was answered that no database may answer.
-    pub fn oddities(&self) -> Vec<String> {
-        self.shared.borrow().oddities.clone()
+    pub fn malformed_responses(&self) -> Vec<String> {
+        self.shared.borrow().malformed_responses.clone()
     }
 
     /// All clients have ended, and all that is left was read.
@@ -236,7 +225,7 @@ impl<Q: fmt::Display, A: fmt::Display> fmt::Display for History<Q, A> {
         let shared = self.shared.borrow();
         let mut operations = shared.operations.iter();
         operations.try_for_each(|operation| writeln!(f, "{operation}"))?;
-        let mut oddities = shared.oddities.iter();
-        oddities.try_for_each(|oddity| writeln!(f, "odd: {oddity}"))
+        let mut malformed_responses = shared.malformed_responses.iter();
+        malformed_responses.try_for_each(|malformed| writeln!(f, "odd: {malformed}"))
     }
 }

@@ -159,7 +159,7 @@ fn refused(why: &str) -> Failure {
     Failure::new(FailureKind::Refused, why)
 }
 
-async fn step_aside() {
+async fn yield_now() {
     let mut first = true;
     poll_fn(|_| match std::mem::take(&mut first) {
         true => Poll::Pending,
@@ -170,7 +170,7 @@ async fn step_aside() {
 
 impl Wire {
     async fn run(&mut self, sql: &str, params: &[Value]) -> Result<Rows, Failure> {
-        step_aside().await;
+        yield_now().await;
         let server = Rc::clone(&self.server);
         if server.chance(120) {
             return Err(refused("not leader"));
@@ -183,7 +183,7 @@ impl Wire {
         let done = self.run_now(sql, params);
         let delay = server.rng.borrow_mut().u8(..3);
         for _ in 0..delay {
-            step_aside().await;
+            yield_now().await;
         }
         if server.chance(120) {
             self.close();
@@ -297,12 +297,12 @@ impl World for Toy {
     async fn pause(&self, time: Duration) {
         let end = self.now() + time;
         while self.now() < end {
-            step_aside().await;
+            yield_now().await;
         }
     }
 
     async fn connect(&self, _: u64) -> Result<Wire, Failure> {
-        step_aside().await;
+        yield_now().await;
         if self.0.chance(20) {
             return Err(refused("no leader"));
         }

@@ -49,23 +49,23 @@ pub(crate) use failing_at_last;
 
 /// How something is done, apart from what.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Manner {
+pub struct TransactionMode {
     /// How statements are held together.
     pub begin: Begin,
     /// Whether all is undone in the end.
     pub rollback: bool,
     /// What is sent in between that fails.
-    pub slip: Option<&'static str>,
+    pub failing_statement: Option<&'static str>,
 }
 
-impl Manner {
+impl TransactionMode {
     /// Any manner, for what needs no transaction: one statement does all of it.
     pub fn any(rng: &mut fastrand::Rng) -> Self {
         if rng.bool() {
             return Self {
                 begin: Begin::Autocommit,
                 rollback: false,
-                slip: None,
+                failing_statement: None,
             };
         }
         Self::together(rng)
@@ -81,21 +81,28 @@ impl Manner {
         Self {
             begin,
             rollback,
-            slip: None,
+            failing_statement: None,
         }
     }
 
     /// The same, with something that fails in between now and then: a query, or `half_done`, which fails when it has changed
     /// something. It draws nothing from `rng`.
-    pub(crate) fn slipping(self, half_done: &'static str, rng: &fastrand::Rng) -> Self {
+    pub(crate) fn with_failing_statement(
+        self,
+        half_done: &'static str,
+        rng: &fastrand::Rng,
+    ) -> Self {
         let chance = rng.clone().u64(..).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 61;
-        let slip = match (chance, self.begin) {
+        let failing_statement = match (chance, self.begin) {
             // A transaction that has only read might not be let write.
             (0, Begin::Autocommit | Begin::Immediate) => Some(half_done),
             (0 | 1, _) => Some(FAILING_QUERY),
             _ => None,
         };
-        Self { slip, ..self }
+        Self {
+            failing_statement,
+            ..self
+        }
     }
 
     /// For the last reads: together, and to the end.
@@ -103,14 +110,14 @@ impl Manner {
         Self {
             begin: Begin::Deferred,
             rollback: false,
-            slip: None,
+            failing_statement: None,
         }
     }
 }
 
 /// Why something was not done to its end.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stop {
+pub struct Abort {
     /// Whether it certainly had no effect.
     pub undone: bool,
     /// Whether the connection may be used again.
@@ -118,24 +125,24 @@ pub struct Stop {
     /// What happened.
     pub why: String,
     /// What cannot be understood of an answer, if that is what happened.
-    pub oddity: bool,
+    pub malformed: bool,
 }
 
-impl Stop {
+impl Abort {
     fn new(undone: bool, usable: bool, why: impl ToString) -> Self {
         let why = why.to_string();
         Self {
             undone,
             usable,
             why,
-            oddity: false,
+            malformed: false,
         }
     }
 
     /// An answer is not of the shape that its statement asks for. What the operation did is left open.
-    pub fn odd(why: impl ToString) -> Self {
+    pub fn unexpected(why: impl ToString) -> Self {
         Self {
-            oddity: true,
+            malformed: true,
             ..Self::new(false, false, why)
         }
     }
@@ -149,8 +156,8 @@ impl Stop {
     }
 }
 
-impl From<Stop> for Failure {
-    fn from(stop: Stop) -> Self {
+impl From<Abort> for Failure {
+    fn from(stop: Abort) -> Self {
         let kind = match (stop.undone, stop.usable) {
             (true, true) => FailureKind::Statement,
             (true, false) => FailureKind::Refused,
@@ -164,7 +171,7 @@ impl From<Stop> for Failure {
 #[derive(Debug)]
 pub struct Transaction<'c, C> {
     connection: &'c mut C,
-    manner: Manner,
+    mode: TransactionMode,
 }
 
 impl<'c, C: Connection> Transaction<'c, C> {
@@ -172,35 +179,35 @@ impl<'c, C: Connection> Transaction<'c, C> {
     ///
     /// # Errors
     /// When it does not come to that.
-    pub async fn begin(connection: &'c mut C, manner: Manner) -> Result<Self, Stop> {
-        let sql = match manner.begin {
-            Begin::Autocommit => return Ok(Self { connection, manner }),
+    pub async fn begin(connection: &'c mut C, mode: TransactionMode) -> Result<Self, Abort> {
+        let sql = match mode.begin {
+            Begin::Autocommit => return Ok(Self { connection, mode }),
             Begin::Deferred => "BEGIN",
             Begin::Immediate => "BEGIN IMMEDIATE",
         };
         match connection.execute(sql, &[]).await {
-            Ok(_) => Ok(Self { connection, manner }),
+            Ok(_) => Ok(Self { connection, mode }),
             Err(failure) => {
                 let usable = failure.kind == FailureKind::Statement;
-                Err(Stop::new(true, usable, format!("{sql}: {failure}")))
+                Err(Abort::new(true, usable, format!("{sql}: {failure}")))
             }
         }
     }
 
     /// How it is done.
-    pub fn manner(&self) -> Manner {
-        self.manner
+    pub fn mode(&self) -> TransactionMode {
+        self.mode
     }
 
     /// Runs a statement that returns no rows, and says how many rows it changed.
     ///
     /// # Errors
     /// The transaction is over.
-    pub async fn execute(&mut self, sql: &str, params: &[Value]) -> Result<u64, Stop> {
-        self.slip(true).await?;
+    pub async fn execute(&mut self, sql: &str, params: &[Value]) -> Result<u64, Abort> {
+        self.failing_statement(true).await?;
         match self.connection.execute(sql, params).await {
             Ok(changed) => {
-                self.slip(false).await?;
+                self.failing_statement(false).await?;
                 Ok(changed)
             }
             Err(failure) => Err(self.stopped(failure).await),
@@ -211,11 +218,11 @@ impl<'c, C: Connection> Transaction<'c, C> {
     ///
     /// # Errors
     /// The transaction is over.
-    pub async fn query(&mut self, sql: &str, params: &[Value]) -> Result<Vec<Vec<Value>>, Stop> {
-        self.slip(true).await?;
+    pub async fn query(&mut self, sql: &str, params: &[Value]) -> Result<Vec<Vec<Value>>, Abort> {
+        self.failing_statement(true).await?;
         match self.connection.query(sql, params).await {
             Ok(rows) => {
-                self.slip(false).await?;
+                self.failing_statement(false).await?;
                 Ok(rows)
             }
             Err(failure) => Err(self.stopped(failure).await),
@@ -223,11 +230,11 @@ impl<'c, C: Connection> Transaction<'c, C> {
     }
 
     /// Sends what fails, once: before a statement that is `alone`, or in a transaction in which something has been done.
-    async fn slip(&mut self, alone: bool) -> Result<(), Stop> {
-        if alone != (self.manner.begin == Begin::Autocommit) {
+    async fn failing_statement(&mut self, alone: bool) -> Result<(), Abort> {
+        if alone != (self.mode.begin == Begin::Autocommit) {
             return Ok(());
         }
-        let Some(sql) = self.manner.slip.take() else {
+        let Some(sql) = self.mode.failing_statement.take() else {
             return Ok(());
         };
         let answer = match sql == FAILING_QUERY {
@@ -240,9 +247,11 @@ impl<'c, C: Connection> Transaction<'c, C> {
         match answer {
             // There are no rows yet in which it could fail.
             Ok(0) => Ok(()),
-            Ok(rows) => Err(Stop::odd(format!("{sql} has not failed, in {rows} rows"))),
+            Ok(rows) => Err(Abort::unexpected(format!(
+                "{sql} has not failed, in {rows} rows"
+            ))),
             Err(failure) if failure.kind == FailureKind::Statement => Ok(()),
-            Err(failure) => Err(Stop::new(true, false, format!("{sql}: {failure}"))),
+            Err(failure) => Err(Abort::new(true, false, format!("{sql}: {failure}"))),
         }
     }
 
@@ -250,11 +259,11 @@ impl<'c, C: Connection> Transaction<'c, C> {
     ///
     /// # Errors
     /// It is not committed, or perhaps not.
-    pub async fn end(self) -> Result<(), Stop> {
-        if self.manner.rollback {
+    pub async fn end(self) -> Result<(), Abort> {
+        if self.mode.rollback {
             return Err(self.rollback("rolled back").await);
         }
-        if self.manner.begin == Begin::Autocommit {
+        if self.mode.begin == Begin::Autocommit {
             return Ok(());
         }
         match self.connection.execute("COMMIT", &[]).await {
@@ -263,35 +272,35 @@ impl<'c, C: Connection> Transaction<'c, C> {
                 let why = format!("COMMIT: {failure}");
                 Err(match failure.kind {
                     FailureKind::Statement => self.rollback(why).await,
-                    FailureKind::Refused => Stop::new(true, false, why),
-                    FailureKind::Unknown => Stop::new(false, false, why),
+                    FailureKind::Refused => Abort::new(true, false, why),
+                    FailureKind::Unknown => Abort::new(false, false, why),
                 })
             }
         }
     }
 
     /// Undoes it, and says so. Outside of a transaction there must be nothing to undo.
-    pub async fn rollback(self, why: impl ToString) -> Stop {
-        undo(self.connection, self.manner.begin, why).await
+    pub async fn rollback(self, why: impl ToString) -> Abort {
+        undo(self.connection, self.mode.begin, why).await
     }
 
-    async fn stopped(&mut self, failure: Failure) -> Stop {
-        let alone = self.manner.begin == Begin::Autocommit;
+    async fn stopped(&mut self, failure: Failure) -> Abort {
+        let alone = self.mode.begin == Begin::Autocommit;
         match failure.kind {
-            FailureKind::Statement => undo(self.connection, self.manner.begin, failure).await,
-            FailureKind::Refused => Stop::new(true, false, failure),
-            FailureKind::Unknown => Stop::new(!alone, false, failure),
+            FailureKind::Statement => undo(self.connection, self.mode.begin, failure).await,
+            FailureKind::Refused => Abort::new(true, false, failure),
+            FailureKind::Unknown => Abort::new(!alone, false, failure),
         }
     }
 }
 
-async fn undo<C: Connection>(connection: &mut C, begin: Begin, why: impl ToString) -> Stop {
+async fn undo<C: Connection>(connection: &mut C, begin: Begin, why: impl ToString) -> Abort {
     let usable = match begin {
         Begin::Autocommit => true,
         // What is not answered is undone with the connection.
         Begin::Deferred | Begin::Immediate => connection.execute("ROLLBACK", &[]).await.is_ok(),
     };
-    Stop::new(true, usable, why)
+    Abort::new(true, usable, why)
 }
 
 #[cfg(test)]

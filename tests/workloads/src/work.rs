@@ -34,7 +34,7 @@ pub use set::Set;
 use crate::check::{Anomaly, Violation};
 use crate::connection::{Connection, Failure, World};
 use crate::history::{FINISH, History, Operation, Outcome};
-use crate::transaction::{Manner, Stop};
+use crate::transaction::{Abort, TransactionMode};
 
 /// How long a client waits before it connects again, at most.
 const RECONNECT: Duration = Duration::from_millis(200);
@@ -97,15 +97,15 @@ impl fmt::Display for Summary {
 #[allow(async_fn_in_trait)] // the futures stay on their thread
 pub trait Workload {
     /// What clients ask for.
-    type Question: Clone + fmt::Display;
+    type Request: Clone + fmt::Display;
     /// What they are told.
-    type Answer: Clone + fmt::Display;
+    type Response: Clone + fmt::Display;
 
     /// A statement that changes rows of what clients ask for, in a way that shows, and then fails.
     const HALF_DONE: &'static str;
 
     /// What was asked and told so far.
-    fn history(&self) -> &History<Self::Question, Self::Answer>;
+    fn history(&self) -> &History<Self::Request, Self::Response>;
 
     /// Creates what clients need. It may be done several times, also if it is not known what became of the times before.
     ///
@@ -114,10 +114,10 @@ pub trait Workload {
     async fn setup<C: Connection>(&self, connection: &mut C) -> Result<(), Failure>;
 
     /// What a client asks for next, and in which manner.
-    fn plan(&self, rng: &mut fastrand::Rng) -> (Self::Question, Manner);
+    fn plan(&self, rng: &mut fastrand::Rng) -> (Self::Request, TransactionMode);
 
     /// The reads that are done when all clients have ended.
-    fn last(&self) -> Vec<Self::Question>;
+    fn last(&self) -> Vec<Self::Request>;
 
     /// Does what was asked for. What it learns on the way may be written into the question.
     ///
@@ -126,15 +126,15 @@ pub trait Workload {
     async fn attempt<C: Connection>(
         &self,
         connection: &mut C,
-        question: &mut Self::Question,
-        manner: Manner,
-    ) -> Result<Self::Answer, Stop>;
+        request: &mut Self::Request,
+        mode: TransactionMode,
+    ) -> Result<Self::Response, Abort>;
 
     /// Whether the answers can be.
     ///
     /// # Errors
     /// They cannot, or that could not be found out.
-    fn judge(&self) -> Result<(), Violation>;
+    fn check_history(&self) -> Result<(), Violation>;
 
     /// Asks for one thing after another.
     async fn client<W: World>(
@@ -162,11 +162,11 @@ pub trait Workload {
                     }
                 },
             };
-            let (question, manner) = self.plan(rng);
-            let manner = manner.slipping(Self::HALF_DONE, rng);
-            let usable = ask(self, world, &mut open, number, question, manner).await;
+            let (request, mode) = self.plan(rng);
+            let mode = mode.with_failing_statement(Self::HALF_DONE, rng);
+            let usable = ask(self, world, &mut open, number, request, mode).await;
             let pause = match usable {
-                Ok(()) | Err(Stop { usable: true, .. }) => {
+                Ok(()) | Err(Abort { usable: true, .. }) => {
                     connection = Some(open);
                     THINK
                 }
@@ -188,8 +188,16 @@ pub trait Workload {
         world: &W,
         connection: &mut W::Connection,
     ) -> Result<(), Failure> {
-        for question in self.last() {
-            ask(self, world, connection, FINISH, question, Manner::last()).await?;
+        for request in self.last() {
+            ask(
+                self,
+                world,
+                connection,
+                FINISH,
+                request,
+                TransactionMode::last(),
+            )
+            .await?;
         }
         self.history().close();
         Ok(())
@@ -200,11 +208,11 @@ pub trait Workload {
     /// # Errors
     /// What no database may answer that keeps its promises, or that it could not be found out whether this one does.
     fn check(&self) -> Result<Summary, Violation> {
-        let mut oddities = self.history().oddities().into_iter();
-        if let Some(oddity) = oddities.next() {
-            return Err(Violation::new(Anomaly::Malformed, oddity));
+        let mut malformed_responses = self.history().malformed_responses().into_iter();
+        if let Some(malformed) = malformed_responses.next() {
+            return Err(Violation::new(Anomaly::Malformed, malformed));
         }
-        self.judge()?;
+        self.check_history()?;
         if !self.history().is_closed() {
             let why = "not all was read when all clients had ended";
             return Err(Violation::new(Anomaly::Undecided, why));
@@ -224,22 +232,22 @@ async fn ask<L: Workload + ?Sized, W: World>(
     world: &W,
     connection: &mut W::Connection,
     client: u64,
-    mut question: L::Question,
-    manner: Manner,
-) -> Result<(), Stop> {
+    mut request: L::Request,
+    mode: TransactionMode,
+) -> Result<(), Abort> {
     let history = workload.history();
-    let invocation = history.invoke(client, question.clone(), world.now());
-    let attempt = workload.attempt(connection, &mut question, manner).await;
+    let invocation = history.invoke(client, request.clone(), world.now());
+    let attempt = workload.attempt(connection, &mut request, mode).await;
     let (outcome, result) = match attempt {
         Ok(answer) => (Outcome::Ok(answer), Ok(())),
         Err(stop) => {
-            if stop.oddity {
-                history.oddity(format!("{question}: {}", stop.why));
+            if stop.malformed {
+                history.malformed(format!("{request}: {}", stop.why));
             }
             (stop.clone().outcome(), Err(stop))
         }
     };
-    history.complete(invocation, question, outcome, world.now());
+    history.complete(invocation, request, outcome, world.now());
     result
 }
 

@@ -78,7 +78,7 @@ fn steps_are_well_formed() {
 
 /// What the product refuses is not asked for.
 #[test]
-fn nothing_is_asked_for_that_is_refused() {
+fn no_unsupported_statement_is_generated() {
     let refused = [
         "ATTACH",
         "DETACH",

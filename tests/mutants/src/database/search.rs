@@ -16,7 +16,7 @@ use crate::build::Built;
 use crate::run::{End, run};
 
 /// Of the reason for a failure the table has so many characters.
-const WHY_CHARACTERS: usize = 100;
+const MAX_REASON_CHARS: usize = 100;
 
 /// A simulation that has failed.
 #[derive(Debug, Clone)]
@@ -34,7 +34,7 @@ pub struct Search {
     workload: Option<String>,
     seeds: RangeInclusive<u64>,
     jobs: usize,
-    patience: Duration,
+    timeout: Duration,
     /// Whether a simulation passes without any mutant, where that is known.
     sound: Mutex<BTreeMap<Simulation, bool>>,
     known: PathBuf,
@@ -58,7 +58,7 @@ impl Search {
         workload: Option<String>,
         seeds: RangeInclusive<u64>,
         jobs: usize,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Self, String> {
         let known = format!("seeds-{:08x}", built.sources);
         let known = built.directory.join(known);
@@ -74,7 +74,7 @@ impl Search {
             workload,
             seeds,
             jobs,
-            patience,
+            timeout,
             sound: Mutex::new(sound.collect()),
             known,
         })
@@ -121,11 +121,11 @@ impl Search {
                 scope.spawn(|| {
                     while let Some(seed) = self.take(&state, simulation) {
                         bar.set_message(format!("seed {seed}"));
-                        let is_in_vain = || {
+                        let is_obsolete = || {
                             let caught = &lock(&state).caught;
                             caught.as_ref().is_some_and(|other| other.seed < seed)
                         };
-                        match self.judge(mutant, seed, &asked, is_in_vain) {
+                        match self.judge(mutant, seed, &asked, is_obsolete) {
                             Ok(None) => {}
                             Ok(Some(caught)) => {
                                 let mut state = lock(&state);
@@ -172,9 +172,9 @@ impl Search {
         mutant: &str,
         seed: u64,
         asked: &[String],
-        is_in_vain: impl Fn() -> bool,
+        is_obsolete: impl Fn() -> bool,
     ) -> Result<Option<Caught>, String> {
-        let Some(why) = self.simulate(Some(mutant), seed, asked, is_in_vain)? else {
+        let Some(why) = self.simulate(Some(mutant), seed, asked, is_obsolete)? else {
             return Ok(None);
         };
         Ok(self.passes(seed, asked)?.then_some(Caught { seed, why }))
@@ -198,13 +198,13 @@ impl Search {
         Ok(passes)
     }
 
-    /// Runs a simulation, and says why it failed if it did. It is ended when it `is_in_vain`.
+    /// Runs a simulation, and says why it failed if it did. It is ended when it `is_obsolete`.
     fn simulate(
         &self,
         mutant: Option<&str>,
         seed: u64,
         asked: &[String],
-        is_in_vain: impl Fn() -> bool,
+        is_obsolete: impl Fn() -> bool,
     ) -> Result<Option<String>, String> {
         let seed = seed.to_string();
         let ended = run(
@@ -213,14 +213,14 @@ impl Search {
                 command.args(["--seed", &seed, "--whole"]).args(asked);
             },
             mutant,
-            self.patience,
-            |_| is_in_vain(),
+            self.timeout,
+            |_| is_obsolete(),
         )?;
         Ok(match ended.end {
             End::Exited(status) if status.success() => None,
             End::Exited(status) => Some(why(&ended.said, &ended.complained, status)),
-            End::Late => {
-                let seconds = self.patience.as_secs();
+            End::TimedOut => {
+                let seconds = self.timeout.as_secs();
                 Some(format!("the simulation does not end within {seconds} s"))
             }
             End::Stopped => None,
@@ -239,7 +239,7 @@ fn why(said: &str, complained: &str, status: ExitStatus) -> String {
     };
     let why = failed.map_or_else(crashed, str::to_owned);
     let why = why.replace('|', "\\|");
-    match why.char_indices().nth(WHY_CHARACTERS) {
+    match why.char_indices().nth(MAX_REASON_CHARS) {
         Some((end, _)) => format!("{} …", why.get(..end).unwrap_or_default()),
         None => why,
     }

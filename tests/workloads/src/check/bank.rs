@@ -20,7 +20,7 @@ use crate::history;
 
 /// What is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Question {
+pub enum Request {
     /// To take an amount from one account and put it into another.
     Transfer {
         /// Where it is taken from.
@@ -36,7 +36,7 @@ pub enum Question {
 
 /// What is answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     /// It is transferred.
     Transferred,
     /// The accounts and their balances.
@@ -44,9 +44,9 @@ pub enum Answer {
 }
 
 /// An operation of this kind.
-pub type Operation = history::Operation<Question, Answer>;
+pub type Operation = history::Operation<Request, Response>;
 
-impl fmt::Display for Question {
+impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Transfer { from, to, amount } => {
@@ -57,7 +57,7 @@ impl fmt::Display for Question {
     }
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for Response {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Transferred => f.write_str("done"),
@@ -141,7 +141,7 @@ pub fn check(accounts: Accounts, operations: &[Operation]) -> Result<(), Violati
     let mut incoming: BTreeMap<i64, Flow> = BTreeMap::new();
     let mut outgoing: BTreeMap<i64, Flow> = BTreeMap::new();
     for operation in operations {
-        if let Question::Transfer { from, to, amount } = operation.question {
+        if let Request::Transfer { from, to, amount } = operation.request {
             outgoing.entry(from).or_default().add(operation, amount);
             incoming.entry(to).or_default().add(operation, amount);
         }
@@ -154,7 +154,7 @@ pub fn check(accounts: Accounts, operations: &[Operation]) -> Result<(), Violati
         })
         .collect();
     for operation in operations {
-        let Some(Answer::Balances(balances)) = operation.answer() else {
+        let Some(Response::Balances(balances)) = operation.answer() else {
             continue;
         };
         let violation =

@@ -30,14 +30,14 @@ use super::{Anomaly, Violation, lines};
 use crate::history;
 
 /// How many steps a search may take for one register.
-pub const STEPS: u64 = 1_000_000;
+pub const MAX_STEPS: u64 = 1_000_000;
 
 /// How many operations are shown before the one that cannot be.
 const SHOWN: usize = 24;
 
 /// What is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Question {
+pub enum Request {
     /// The value.
     Read {
         /// Of this register.
@@ -63,7 +63,7 @@ pub enum Question {
 
 /// What is answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     /// A read's value; none if it was never written.
     Value(Option<i64>),
     /// It is written.
@@ -73,9 +73,9 @@ pub enum Answer {
 }
 
 /// An operation of this kind.
-pub type Operation = history::Operation<Question, Answer>;
+pub type Operation = history::Operation<Request, Response>;
 
-impl Question {
+impl Request {
     /// The register.
     pub fn key(&self) -> i64 {
         match self {
@@ -84,7 +84,7 @@ impl Question {
     }
 }
 
-impl fmt::Display for Question {
+impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Read { key } => write!(f, "read {key}"),
@@ -94,7 +94,7 @@ impl fmt::Display for Question {
     }
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for Response {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Value(None) => f.write_str("nothing"),
@@ -125,17 +125,17 @@ enum Effect {
 impl Effect {
     /// None if the operation may be left out.
     fn of(operation: &Operation) -> Result<Option<Self>, Violation> {
-        Ok(match (&operation.question, operation.answer()) {
+        Ok(match (&operation.request, operation.answer()) {
             _ if operation.is_failed() => None,
-            (Question::Read { .. }, None) => None,
-            (Question::Read { .. }, Some(Answer::Value(value))) => Some(Self::Saw(*value)),
-            (Question::Write { value, .. }, None | Some(Answer::Written)) => {
+            (Request::Read { .. }, None) => None,
+            (Request::Read { .. }, Some(Response::Value(value))) => Some(Self::Saw(*value)),
+            (Request::Write { value, .. }, None | Some(Response::Written)) => {
                 Some(Self::Sets(*value))
             }
-            (Question::Swap { old, .. }, Some(Answer::Swapped(false))) => {
+            (Request::Swap { old, .. }, Some(Response::Swapped(false))) => {
                 Some(Self::SawOther(*old))
             }
-            (Question::Swap { old, new, .. }, None | Some(Answer::Swapped(true))) => {
+            (Request::Swap { old, new, .. }, None | Some(Response::Swapped(true))) => {
                 Some(Self::Swaps(*old, *new))
             }
             _ => return Err(Violation::new(Anomaly::Malformed, operation.to_string())),
@@ -201,7 +201,7 @@ struct Completion {
 
 /// How far a search has come, and on which way: also what the memo keeps.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct SearchState {
     /// The next completion.
     next: usize,
     state: State,
@@ -217,7 +217,7 @@ pub fn check(operations: &[Operation], steps: u64) -> Result<(), Violation> {
     let mut registers: BTreeMap<i64, Vec<Candidate>> = BTreeMap::new();
     for operation in operations {
         if let Some(effect) = Effect::of(operation)? {
-            let register = registers.entry(operation.question.key()).or_default();
+            let register = registers.entry(operation.request.key()).or_default();
             register.push(Candidate { operation, effect });
         }
     }
@@ -262,7 +262,7 @@ fn check_register(candidates: &[Candidate<'_>], mut steps: u64) -> Result<(), Vi
     let mut tried = BTreeSet::new();
     // The furthest completion that could not be passed, and the values that there could be before it.
     let mut furthest = (0, BTreeSet::new());
-    let mut places = vec![Place {
+    let mut places = vec![SearchState {
         next: 0,
         state: None,
         effective: BTreeSet::new(),
@@ -294,7 +294,7 @@ fn check_register(candidates: &[Candidate<'_>], mut steps: u64) -> Result<(), Vi
         let Some(left) = steps.checked_sub(1) else {
             let key = candidates
                 .first()
-                .map_or(0, |candidate| candidate.operation.question.key());
+                .map_or(0, |candidate| candidate.operation.request.key());
             let why = format!(
                 "register {key}, after {} of {} completions",
                 furthest.0,
@@ -304,13 +304,17 @@ fn check_register(candidates: &[Candidate<'_>], mut steps: u64) -> Result<(), Vi
         };
         steps = left;
         // The one that completes now is the first in this order, and is tried first.
-        places.extend(ways(candidates, completion, &place).into_iter().rev());
+        places.extend(successors(candidates, completion, &place).into_iter().rev());
     }
     Err(impossible(candidates, &completions, furthest))
 }
 
 /// The places that are reached by giving effect to one of the operations that are open.
-fn ways(candidates: &[Candidate<'_>], completion: &Completion, place: &Place) -> Vec<Place> {
+fn successors(
+    candidates: &[Candidate<'_>],
+    completion: &Completion,
+    place: &SearchState,
+) -> Vec<SearchState> {
     let open: Vec<(usize, &Candidate<'_>)> = completion
         .open
         .iter()
@@ -322,7 +326,7 @@ fn ways(candidates: &[Candidate<'_>], completion: &Completion, place: &Place) ->
         .filter_map(|(_, candidate)| candidate.effect.wants())
         .collect();
     let mut same = BTreeSet::new();
-    let mut ways = Vec::new();
+    let mut successors = Vec::new();
     for (index, candidate) in open {
         if !same.insert(candidate.effect) {
             continue;
@@ -336,9 +340,9 @@ fn ways(candidates: &[Candidate<'_>], completion: &Completion, place: &Place) ->
         let mut way = place.clone();
         way.state = state;
         way.effective.insert(index);
-        ways.push(way);
+        successors.push(way);
     }
-    ways
+    successors
 }
 
 fn impossible(
@@ -354,7 +358,7 @@ fn impossible(
     };
     let states: Vec<String> = states
         .into_iter()
-        .map(|state| Answer::Value(state).to_string())
+        .map(|state| Response::Value(state).to_string())
         .collect();
     let before = candidates.iter().map(|candidate| candidate.operation);
     let before: Vec<_> = before

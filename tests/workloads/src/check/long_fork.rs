@@ -13,7 +13,7 @@ use crate::history;
 
 /// What is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Question {
+pub enum Request {
     /// To write a key that was never written before.
     Write {
         /// The group that it belongs to.
@@ -30,7 +30,7 @@ pub enum Question {
 
 /// What is answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     /// It is written.
     Written,
     /// The keys of the group that have been written.
@@ -38,9 +38,9 @@ pub enum Answer {
 }
 
 /// An operation of this kind.
-pub type Operation = history::Operation<Question, Answer>;
+pub type Operation = history::Operation<Request, Response>;
 
-impl fmt::Display for Question {
+impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Write { group, key } => write!(f, "write {key} in group {group}"),
@@ -49,7 +49,7 @@ impl fmt::Display for Question {
     }
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for Response {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Written => f.write_str("done"),
@@ -65,12 +65,12 @@ impl fmt::Display for Answer {
 pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     let mut groups: BTreeMap<i64, (Vec<Write<'_>>, Vec<Read<'_>>)> = BTreeMap::new();
     for operation in operations {
-        match (&operation.question, operation.answer()) {
-            (Question::Write { group, key }, _) => {
+        match (&operation.request, operation.answer()) {
+            (Request::Write { group, key }, _) => {
                 let write = Write::new(operation, std::slice::from_ref(key));
                 groups.entry(*group).or_default().0.push(write);
             }
-            (Question::Read { group }, Some(Answer::Keys(keys))) => {
+            (Request::Read { group }, Some(Response::Keys(keys))) => {
                 let read = Read::new(operation, keys);
                 groups.entry(*group).or_default().1.push(read);
             }

@@ -15,7 +15,7 @@ use crate::history;
 
 /// What is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Question {
+pub enum Request {
     /// To add one.
     Increment {
         /// To this counter.
@@ -30,7 +30,7 @@ pub enum Question {
 
 /// What is answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     /// One is added; to what was not asked.
     Incremented,
     /// The value that was read, or that there is after the increment.
@@ -38,9 +38,9 @@ pub enum Answer {
 }
 
 /// An operation of this kind.
-pub type Operation = history::Operation<Question, Answer>;
+pub type Operation = history::Operation<Request, Response>;
 
-impl Question {
+impl Request {
     /// The counter.
     pub fn key(&self) -> i64 {
         match self {
@@ -53,7 +53,7 @@ impl Question {
     }
 }
 
-impl fmt::Display for Question {
+impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Increment { key } => write!(f, "increment {key}"),
@@ -62,7 +62,7 @@ impl fmt::Display for Question {
     }
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for Response {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Incremented => f.write_str("done"),
@@ -78,7 +78,7 @@ impl fmt::Display for Answer {
 pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     let mut counters: BTreeMap<i64, Vec<&Operation>> = BTreeMap::new();
     for operation in operations {
-        let counter = counters.entry(operation.question.key()).or_default();
+        let counter = counters.entry(operation.request.key()).or_default();
         counter.push(operation);
     }
     let mut counters = counters.values();
@@ -95,7 +95,7 @@ fn check_counter(operations: &[&Operation]) -> Result<(), Violation> {
     let increments = || {
         operations
             .iter()
-            .filter(|operation| operation.question.is_increment())
+            .filter(|operation| operation.request.is_increment())
     };
     let mut invoked: Vec<u64> = increments()
         .filter(|operation| !operation.is_failed())
@@ -109,13 +109,13 @@ fn check_counter(operations: &[&Operation]) -> Result<(), Violation> {
     acknowledged.sort_unstable();
 
     let mut answered: Vec<(i64, &Operation)> = Vec::new();
-    let mut made: BTreeMap<i64, &Operation> = BTreeMap::new();
+    let mut generate: BTreeMap<i64, &Operation> = BTreeMap::new();
     for operation in operations {
-        let Some(Answer::Value(value)) = operation.answer() else {
+        let Some(Response::Value(value)) = operation.answer() else {
             continue;
         };
         answered.push((*value, operation));
-        let increments = i64::from(operation.question.is_increment());
+        let increments = i64::from(operation.request.is_increment());
         let least = before(&acknowledged, operation.start()) + increments;
         let most = before(&invoked, operation.end());
         let violation =
@@ -134,7 +134,7 @@ fn check_counter(operations: &[&Operation]) -> Result<(), Violation> {
             );
         }
         if increments == 1
-            && let Some(other) = made.insert(*value, operation)
+            && let Some(other) = generate.insert(*value, operation)
         {
             return violation(
                 Anomaly::Duplicate,
@@ -163,7 +163,7 @@ fn check_order(answered: &[(i64, &Operation)]) -> Result<(), Violation> {
         let Some((known, earlier)) = greatest else {
             continue;
         };
-        if value < known || (value == known && operation.question.is_increment()) {
+        if value < known || (value == known && operation.request.is_increment()) {
             let why = format!("{known}, then {value}\n  {earlier}\n  {operation}");
             return Err(Violation::new(Anomaly::Backwards, why));
         }

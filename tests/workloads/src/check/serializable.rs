@@ -47,7 +47,7 @@ use super::Anomaly;
 
 /// A step of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Micro {
+pub enum MicroOp {
     /// An element goes to the end of a list.
     Append {
         /// The list.
@@ -68,7 +68,7 @@ pub enum Micro {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
     /// In their order. What reads were answered counts also if the transaction failed.
-    pub micros: Vec<Micro>,
+    pub ops: Vec<MicroOp>,
 }
 
 /// What an acknowledged transaction is answered: what it read is in the question.
@@ -78,7 +78,7 @@ pub struct Committed;
 /// An operation of this kind.
 pub type Operation = history::Operation<Transaction, Committed>;
 
-impl fmt::Display for Micro {
+impl fmt::Display for MicroOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Append { key, element } => write!(f, "append {element} to {key}"),
@@ -93,11 +93,11 @@ impl fmt::Display for Micro {
 
 impl fmt::Display for Transaction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (nth, micro) in self.micros.iter().enumerate() {
+        for (nth, op) in self.ops.iter().enumerate() {
             if nth > 0 {
                 f.write_str(", ")?;
             }
-            micro.fmt(f)?;
+            op.fmt(f)?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use crate::history;
 
 /// What is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Question {
+pub enum Request {
     /// To add elements together.
     Add {
         /// To this set.
@@ -29,7 +29,7 @@ pub enum Question {
 
 /// What is answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     /// They are added.
     Added,
     /// All elements.
@@ -37,9 +37,9 @@ pub enum Answer {
 }
 
 /// An operation of this kind.
-pub type Operation = history::Operation<Question, Answer>;
+pub type Operation = history::Operation<Request, Response>;
 
-impl fmt::Display for Question {
+impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Add { set, elements } => write!(f, "add {} to {set}", list(elements)),
@@ -48,7 +48,7 @@ impl fmt::Display for Question {
     }
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for Response {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Added => f.write_str("done"),
@@ -66,12 +66,12 @@ impl fmt::Display for Answer {
 pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     let mut sets: BTreeMap<i64, (Vec<Write<'_>>, Vec<Read<'_>>)> = BTreeMap::new();
     for operation in operations {
-        match (&operation.question, operation.answer()) {
-            (Question::Add { set, elements }, _) => {
+        match (&operation.request, operation.answer()) {
+            (Request::Add { set, elements }, _) => {
                 let write = Write::new(operation, elements);
                 sets.entry(*set).or_default().0.push(write);
             }
-            (Question::Read { set }, Some(Answer::Elements(elements))) => {
+            (Request::Read { set }, Some(Response::Elements(elements))) => {
                 let read = Read::new(operation, elements);
                 sets.entry(*set).or_default().1.push(read);
             }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use fastrand::Rng;
 
-use crate::grammar::draft::Draft;
+use crate::grammar::builder::StatementBuilder;
 use crate::grammar::names::{Name, TABLES};
 use crate::grammar::production::Production;
 use crate::grammar::profile::Profile;
@@ -16,7 +16,7 @@ const SAVEPOINTS: u8 = 3;
 /// A client. See the [crate](crate) for what it makes.
 #[derive(Debug, Clone)]
 pub struct Generator {
-    draft: Draft,
+    builder: StatementBuilder,
     /// Steps that are to come first.
     planned: VecDeque<Step>,
 }
@@ -25,10 +25,10 @@ impl Generator {
     /// A client that draws from `rng` all it decides. It begins with the tables, where there are none.
     #[must_use]
     pub fn new(rng: Rng, profile: Profile) -> Self {
-        let mut draft = Draft::new(rng, profile);
-        let tables = (0..TABLES).map(|table| single(draft.create_table(Name('t', table), true)));
+        let mut builder = StatementBuilder::new(rng, profile);
+        let tables = (0..TABLES).map(|table| single(builder.create_table(Name('t', table), true)));
         let planned = tables.collect();
-        Self { draft, planned }
+        Self { builder, planned }
     }
 
     /// What the client does next. It never ends.
@@ -36,7 +36,7 @@ impl Generator {
         if let Some(step) = self.planned.pop_front() {
             return step;
         }
-        let draft = &mut self.draft;
+        let builder = &mut self.builder;
         let Profile {
             reads,
             writes,
@@ -46,15 +46,15 @@ impl Generator {
             large,
             vacuum,
             ..
-        } = draft.profile;
-        match draft.weighted(&[reads, writes, transactions, schema, pragmas, large, vacuum]) {
-            0 => single(draft.query()),
-            1 => single(draft.change()),
-            2 => draft.transaction(),
-            3 => draft.schema_step(),
-            4 => single(draft.pragma()),
-            5 => draft.large_transaction(),
-            _ => single(draft.vacuum()),
+        } = builder.profile;
+        match builder.weighted(&[reads, writes, transactions, schema, pragmas, large, vacuum]) {
+            0 => single(builder.query()),
+            1 => single(builder.change()),
+            2 => builder.transaction(),
+            3 => builder.schema_step(),
+            4 => single(builder.pragma()),
+            5 => builder.large_transaction(),
+            _ => single(builder.vacuum()),
         }
     }
 }
@@ -66,10 +66,10 @@ fn single(statement: Statement) -> Step {
     }
 }
 
-impl Draft {
+impl StatementBuilder {
     fn control(&mut self, sql: &str, production: Production) -> Statement {
         self.note(production);
-        self.say(sql);
+        self.push(sql);
         self.end(Kind::Control, false)
     }
 
@@ -117,7 +117,7 @@ impl Draft {
             inner.push(match self.rng.u8(0..22) {
                 0..=5 => self.query(),
                 6 => self.schema_statement(),
-                7 | 8 => self.slip(),
+                7 | 8 => self.failing_statement(),
                 _ => self.change(),
             });
             if depth > 0 && self.percent(35) {
@@ -233,18 +233,18 @@ impl Draft {
         match self.weighted(&[6, 4, 1, 6]) {
             0 => {
                 self.note(Production::IntegrityCheck);
-                self.say_one(&["PRAGMA integrity_check", "PRAGMA quick_check"]);
+                self.push_one(&["PRAGMA integrity_check", "PRAGMA quick_check"]);
                 self.end(Kind::Read, true)
             }
             1 => {
                 self.note(Production::SetUserVersion);
                 let version = self.rng.u16(..);
-                self.say(format_args!("PRAGMA user_version = {version}"));
+                self.push(format_args!("PRAGMA user_version = {version}"));
                 self.end(Kind::Write, false)
             }
             2 => {
                 self.note(Production::ForeignKeysSetting);
-                self.say_one(&[
+                self.push_one(&[
                     "PRAGMA foreign_keys = ON",
                     "PRAGMA foreign_keys = ON",
                     "PRAGMA foreign_keys = OFF",
@@ -255,14 +255,14 @@ impl Draft {
                 self.note(Production::TellingPragma);
                 let table = self.table();
                 match self.rng.u8(0..6) {
-                    0 => self.say("PRAGMA user_version"),
-                    1 => self.say(format_args!("PRAGMA table_info({table})")),
-                    2 => self.say(format_args!("PRAGMA foreign_key_list({table})")),
-                    3 => self.say("PRAGMA foreign_key_check"),
-                    4 => self.say(format_args!(
+                    0 => self.push("PRAGMA user_version"),
+                    1 => self.push(format_args!("PRAGMA table_info({table})")),
+                    2 => self.push(format_args!("PRAGMA foreign_key_list({table})")),
+                    3 => self.push("PRAGMA foreign_key_check"),
+                    4 => self.push(format_args!(
                         "SELECT name, type, pk FROM pragma_table_xinfo('{table}')"
                     )),
-                    _ => self.say(format_args!("PRAGMA index_list({table})")),
+                    _ => self.push(format_args!("PRAGMA index_list({table})")),
                 }
                 self.end(Kind::Read, false)
             }

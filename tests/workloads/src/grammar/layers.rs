@@ -6,7 +6,7 @@
 
 use fastrand::Rng;
 
-use crate::grammar::draft::Draft;
+use crate::grammar::builder::StatementBuilder;
 use crate::grammar::production::Production;
 use crate::grammar::profile::Profile;
 use crate::grammar::statement::{Kind, Statement};
@@ -40,7 +40,7 @@ struct Layer {
 /// Draws the views of a database, and queries over them.
 #[derive(Debug, Clone)]
 pub struct Layers {
-    draft: Draft,
+    builder: StatementBuilder,
     views: Vec<Layer>,
 }
 
@@ -49,7 +49,7 @@ impl Layers {
     #[must_use]
     pub fn new(rng: Rng) -> Self {
         Self {
-            draft: Draft::new(rng, Profile::mixed()),
+            builder: StatementBuilder::new(rng, Profile::mixed()),
             views: Vec::new(),
         }
     }
@@ -63,46 +63,46 @@ impl Layers {
             ordered: false,
             productions: Vec::new(),
         });
-        let mut made: Vec<Statement> = tables.collect();
-        self.draft.in_schema = true;
+        let mut generate: Vec<Statement> = tables.collect();
+        self.builder.in_schema = true;
         for view in 0..VIEWS {
-            self.draft.say(format_args!("CREATE VIEW v{view} AS "));
+            self.builder.push(format_args!("CREATE VIEW v{view} AS "));
             let layer = self.whole(1);
             self.views.push(layer);
-            made.push(self.draft.end(Kind::Schema, false));
-            self.draft.in_schema = true;
+            generate.push(self.builder.end(Kind::Schema, false));
+            self.builder.in_schema = true;
         }
-        self.draft.in_schema = false;
-        made
+        self.builder.in_schema = false;
+        generate
     }
 
     fn one(&mut self, of: &[&'static str]) -> &'static str {
-        self.draft.one(of).unwrap_or_default()
+        self.builder.one(of).unwrap_or_default()
     }
 
     /// Appends something that a FROM can name. `depth` is how many subqueries may be within each other.
     fn source(&mut self, depth: u8) -> Layer {
-        let draft = &mut self.draft;
-        let at = draft.rng.usize(0..10);
+        let builder = &mut self.builder;
+        let at = builder.rng.usize(0..10);
         match at {
             0..=4 if !self.views.is_empty() => {
-                let view = draft.rng.usize(0..self.views.len());
-                draft.note(Production::SelectView);
-                draft.say(format_args!("v{view}"));
+                let view = builder.rng.usize(0..self.views.len());
+                builder.note(Production::SelectView);
+                builder.push(format_args!("v{view}"));
                 self.views
                     .get(view)
                     .copied()
                     .unwrap_or(Layer { keyed: false })
             }
             5..=7 if depth > 0 => {
-                draft.note(Production::Derived);
-                draft.say('(');
+                builder.note(Production::Derived);
+                builder.push('(');
                 let layer = self.whole(depth - 1);
-                self.draft.say(')');
+                self.builder.push(')');
                 layer
             }
             _ => {
-                draft.say_one(&TABLES);
+                builder.push_one(&TABLES);
                 Layer { keyed: true }
             }
         }
@@ -111,69 +111,70 @@ impl Layers {
     /// Appends a whole query with the four columns.
     fn whole(&mut self, depth: u8) -> Layer {
         let columns = COLUMNS.join(", ");
-        match self.draft.rng.u8(0..16) {
+        match self.builder.rng.u8(0..16) {
             0..=3 => {
-                self.draft.say(format_args!("SELECT {columns} FROM "));
+                self.builder.push(format_args!("SELECT {columns} FROM "));
                 let layer = self.source(depth);
                 self.condition(50, "");
                 layer
             }
             4 => {
-                self.draft.say("SELECT * FROM ");
+                self.builder.push("SELECT * FROM ");
                 self.source(depth)
             }
             5 => {
-                self.draft
-                    .say("SELECT id, up, upper(name) AS name, size + 1 AS size FROM ");
+                self.builder
+                    .push("SELECT id, up, upper(name) AS name, size + 1 AS size FROM ");
                 let layer = self.source(depth);
                 self.condition(50, "");
                 layer
             }
             6..=8 => self.joined(depth),
             9 => {
-                self.draft.note(Production::GroupBy);
-                self.draft.say("SELECT up AS id, min(id) AS up, upper(max(name)) AS name, count(*) AS size FROM ");
+                self.builder.note(Production::GroupBy);
+                self.builder.push("SELECT up AS id, min(id) AS up, upper(max(name)) AS name, count(*) AS size FROM ");
                 self.source(depth);
-                self.draft.say(" WHERE up IS NOT NULL GROUP BY up");
+                self.builder.push(" WHERE up IS NOT NULL GROUP BY up");
                 Layer { keyed: true }
             }
             10 => {
-                self.draft.note(Production::Distinct);
-                self.draft
-                    .say("SELECT DISTINCT up AS id, up, 'x' AS name, size FROM ");
+                self.builder.note(Production::Distinct);
+                self.builder
+                    .push("SELECT DISTINCT up AS id, up, 'x' AS name, size FROM ");
                 self.source(depth);
                 Layer { keyed: false }
             }
             11 | 12 => {
-                self.draft.note(Production::Compound);
+                self.builder.note(Production::Compound);
                 let all = self.one(&["UNION ALL", "UNION ALL", "UNION"]);
-                self.draft.say(format_args!("SELECT {columns} FROM "));
+                self.builder.push(format_args!("SELECT {columns} FROM "));
                 self.source(depth);
                 self.condition(50, "");
-                self.draft
-                    .say(format_args!(" {all} SELECT {columns} FROM "));
+                self.builder
+                    .push(format_args!(" {all} SELECT {columns} FROM "));
                 self.source(0);
                 self.condition(50, "");
                 Layer { keyed: false }
             }
             13 => {
-                self.draft.note(Production::Window);
-                self.draft
-                    .say("SELECT id, up, name, count(*) OVER (PARTITION BY up) AS size FROM ");
+                self.builder.note(Production::Window);
+                self.builder
+                    .push("SELECT id, up, name, count(*) OVER (PARTITION BY up) AS size FROM ");
                 self.source(depth)
             }
             14 => {
-                self.draft.say("SELECT id, up, name, (SELECT count(*) FROM note WHERE note.up = x.id) AS size FROM ");
+                self.builder.push("SELECT id, up, name, (SELECT count(*) FROM note WHERE note.up = x.id) AS size FROM ");
                 let layer = self.source(depth);
-                self.draft.say(" AS x");
+                self.builder.push(" AS x");
                 self.condition(50, "x.");
                 layer
             }
             _ => {
-                self.draft.note(Production::CommonTable);
-                self.draft.say("WITH near AS (");
+                self.builder.note(Production::CommonTable);
+                self.builder.push("WITH near AS (");
                 let layer = self.whole(0);
-                self.draft.say(format_args!(") SELECT {columns} FROM near"));
+                self.builder
+                    .push(format_args!(") SELECT {columns} FROM near"));
                 self.condition(50, "");
                 layer
             }
@@ -181,17 +182,17 @@ impl Layers {
     }
 
     fn joined(&mut self, depth: u8) -> Layer {
-        self.draft.note(Production::Join);
+        self.builder.note(Production::Join);
         let size = self.one(&["a.size", "b.size", "b.id"]);
-        self.draft.say(format_args!(
+        self.builder.push(format_args!(
             "SELECT a.id, a.up, b.name, {size} AS size FROM "
         ));
         let first = self.source(depth);
-        self.draft.say(" AS a");
+        self.builder.push(" AS a");
         let join = self.one(&[" JOIN ", " JOIN ", " LEFT JOIN "]);
-        self.draft.say(join);
+        self.builder.push(join);
         let second = self.source(0);
-        self.draft.say(" AS b ON b.id = a.up");
+        self.builder.push(" AS b ON b.id = a.up");
         self.condition(30, "a.");
         Layer {
             keyed: first.keyed && second.keyed,
@@ -200,130 +201,133 @@ impl Layers {
 
     /// Appends a condition in so many cases of a hundred. `of` is what columns have in front.
     fn condition(&mut self, percent: u32, of: &str) {
-        if self.draft.percent(percent) {
-            self.draft.say(" WHERE ");
-            self.say_condition(of);
+        if self.builder.percent(percent) {
+            self.builder.push(" WHERE ");
+            self.push_condition(of);
         }
     }
 
-    fn say_condition(&mut self, of: &str) {
-        let draft = &mut self.draft;
-        let number = draft.rng.u16(1..60);
-        match draft.rng.u8(0..9) {
-            0 => draft.say(format_args!("{of}size > {number}")),
-            1 => draft.say(format_args!("{of}name <> 'n{number}'")),
-            2 => draft.say(format_args!("{of}up = {number}")),
-            3 => draft.say(format_args!("{of}up IS NOT NULL")),
-            4 => draft.say(format_args!("{of}id > {number}")),
-            5 => draft.say(format_args!("({of}size < {number} OR {of}id = {number})")),
-            6 => draft.say(format_args!("{of}name LIKE '%{}%'", number % 10)),
-            7 => draft.say(format_args!("{of}up IN ({number}, {}, 3)", number + 1)),
-            _ => draft.say(format_args!("{of}id BETWEEN {number} AND {}", number * 9)),
+    fn push_condition(&mut self, of: &str) {
+        let builder = &mut self.builder;
+        let number = builder.rng.u16(1..60);
+        match builder.rng.u8(0..9) {
+            0 => builder.push(format_args!("{of}size > {number}")),
+            1 => builder.push(format_args!("{of}name <> 'n{number}'")),
+            2 => builder.push(format_args!("{of}up = {number}")),
+            3 => builder.push(format_args!("{of}up IS NOT NULL")),
+            4 => builder.push(format_args!("{of}id > {number}")),
+            5 => builder.push(format_args!("({of}size < {number} OR {of}id = {number})")),
+            6 => builder.push(format_args!("{of}name LIKE '%{}%'", number % 10)),
+            7 => builder.push(format_args!("{of}up IN ({number}, {}, 3)", number + 1)),
+            _ => builder.push(format_args!("{of}id BETWEEN {number} AND {}", number * 9)),
         }
     }
 
     /// Appends a condition that leaves few rows.
-    fn say_few(&mut self, of: &str) {
-        let draft = &mut self.draft;
-        let number = draft.rng.u16(1..40);
-        match draft.rng.u8(0..6) {
-            0..=2 => draft.say(format_args!("{of}id = {number}")),
-            3 => draft.say(format_args!("{of}up = {number}")),
-            4 => draft.say(format_args!("{of}name = 'n{number}'")),
-            _ => draft.say(format_args!("{of}id IN ({number}, {}, 7)", number * 3)),
+    fn push_few(&mut self, of: &str) {
+        let builder = &mut self.builder;
+        let number = builder.rng.u16(1..40);
+        match builder.rng.u8(0..6) {
+            0..=2 => builder.push(format_args!("{of}id = {number}")),
+            3 => builder.push(format_args!("{of}up = {number}")),
+            4 => builder.push(format_args!("{of}name = 'n{number}'")),
+            _ => builder.push(format_args!("{of}id IN ({number}, {}, 7)", number * 3)),
         }
     }
 
     /// A query over the views.
     pub fn query(&mut self) -> Statement {
-        match self.draft.rng.u8(0..16) {
+        match self.builder.rng.u8(0..16) {
             0..=3 => {
-                self.draft.say("SELECT * FROM ");
+                self.builder.push("SELECT * FROM ");
                 self.source(1);
-                self.draft.say(" WHERE ");
-                self.say_few("");
-                if self.draft.percent(30) {
+                self.builder.push(" WHERE ");
+                self.push_few("");
+                if self.builder.percent(30) {
                     // None that is about the same column: SQLite would see that no row can be both.
-                    self.draft
-                        .say_one(&[" AND size > 9", " AND size IS NOT NULL"]);
+                    self.builder
+                        .push_one(&[" AND size > 9", " AND size IS NOT NULL"]);
                 }
             }
             4 | 5 => return self.first_rows(),
             6..=8 => {
-                self.draft.note(Production::Join);
-                self.draft.say("SELECT a.id, a.name, b.size, b.name FROM ");
+                self.builder.note(Production::Join);
+                self.builder
+                    .push("SELECT a.id, a.name, b.size, b.name FROM ");
                 self.source(1);
                 let join = self.one(&[" JOIN ", " JOIN ", " LEFT JOIN "]);
-                self.draft.say(format_args!(" AS a{join}"));
+                self.builder.push(format_args!(" AS a{join}"));
                 self.source(0);
                 let on = self.one(&["b.id = a.up", "b.up = a.id", "a.id = b.id"]);
-                self.draft.say(format_args!(" AS b ON {on} WHERE "));
-                self.say_few("a.");
+                self.builder.push(format_args!(" AS b ON {on} WHERE "));
+                self.push_few("a.");
             }
             9 => {
-                self.draft.note(Production::GroupBy);
-                self.draft
-                    .say("SELECT up, count(*), min(id), max(size) FROM ");
+                self.builder.note(Production::GroupBy);
+                self.builder
+                    .push("SELECT up, count(*), min(id), max(size) FROM ");
                 self.source(1);
-                self.draft.say(" WHERE ");
-                self.say_few("");
-                self.draft.say(" GROUP BY up");
+                self.builder.push(" WHERE ");
+                self.push_few("");
+                self.builder.push(" GROUP BY up");
             }
             10 => {
-                self.draft.say("SELECT count(*), sum(id) FROM ");
+                self.builder.push("SELECT count(*), sum(id) FROM ");
                 self.source(1);
                 self.condition(70, "");
             }
             11 | 12 => {
-                self.draft.note(Production::Subquery);
-                self.draft.say("SELECT id, name FROM ");
-                self.draft.say_one(&TABLES);
-                self.draft.say(" AS a WHERE ");
-                self.say_few("a.");
+                self.builder.note(Production::Subquery);
+                self.builder.push("SELECT id, name FROM ");
+                self.builder.push_one(&TABLES);
+                self.builder.push(" AS a WHERE ");
+                self.push_few("a.");
                 let column = self.one(&["id", "up"]);
-                match self.draft.percent(50) {
+                match self.builder.percent(50) {
                     true => self
-                        .draft
-                        .say(format_args!(" AND a.id IN (SELECT {column} FROM ")),
-                    false => self.draft.say(format_args!(" AND EXISTS (SELECT 1 FROM ")),
+                        .builder
+                        .push(format_args!(" AND a.id IN (SELECT {column} FROM ")),
+                    false => self
+                        .builder
+                        .push(format_args!(" AND EXISTS (SELECT 1 FROM ")),
                 }
-                let is_in = !self.draft.ends_with("(SELECT 1 FROM ");
+                let is_in = !self.builder.ends_with("(SELECT 1 FROM ");
                 self.source(0);
-                self.draft.say(if is_in {
+                self.builder.push(if is_in {
                     ")"
                 } else {
                     " AS b WHERE b.up = a.id)"
                 });
             }
             13 => {
-                self.draft.note(Production::Distinct);
-                self.draft.say("SELECT DISTINCT up, size FROM ");
+                self.builder.note(Production::Distinct);
+                self.builder.push("SELECT DISTINCT up, size FROM ");
                 self.source(1);
-                self.draft.say(" WHERE ");
-                self.say_few("");
+                self.builder.push(" WHERE ");
+                self.push_few("");
             }
             14 => {
-                self.draft.note(Production::Window);
-                self.draft
-                    .say("SELECT id, rank() OVER (PARTITION BY up ORDER BY id) FROM ");
+                self.builder.note(Production::Window);
+                self.builder
+                    .push("SELECT id, rank() OVER (PARTITION BY up ORDER BY id) FROM ");
                 self.source(1);
-                self.draft.say(" WHERE ");
-                self.say_few("");
+                self.builder.push(" WHERE ");
+                self.push_few("");
             }
             _ => {
-                self.draft.note(Production::CommonTable);
-                self.draft.say("WITH far AS (");
+                self.builder.note(Production::CommonTable);
+                self.builder.push("WITH far AS (");
                 self.whole(1);
-                self.draft.say(") SELECT a.id, a.size, b.name FROM far AS a JOIN item AS b ON b.id = a.id WHERE ");
-                self.say_few("b.");
+                self.builder.push(") SELECT a.id, a.size, b.name FROM far AS a JOIN item AS b ON b.id = a.id WHERE ");
+                self.push_few("b.");
             }
         }
-        self.draft.end(Kind::Read, false)
+        self.builder.end(Kind::Read, false)
     }
 
     fn first_rows(&mut self) -> Statement {
-        self.draft.note(Production::Limit);
-        self.draft.say("SELECT id, up, name, size FROM ");
+        self.builder.note(Production::Limit);
+        self.builder.push("SELECT id, up, name, size FROM ");
         let layer = self.source(1);
         self.condition(40, "");
         let descending = self.one(&["", "", " DESC"]);
@@ -333,9 +337,9 @@ impl Layers {
         } else {
             ", up, name COLLATE BINARY, size"
         };
-        let limit = self.draft.rng.u8(1..9);
-        self.draft
-            .say(format_args!(" ORDER BY id{descending}{rest} LIMIT {limit}"));
-        self.draft.end(Kind::Read, true)
+        let limit = self.builder.rng.u8(1..9);
+        self.builder
+            .push(format_args!(" ORDER BY id{descending}{rest} LIMIT {limit}"));
+        self.builder.end(Kind::Read, true)
     }
 }

@@ -3,12 +3,12 @@
 //! Each says whether its rows come in a defined order. They do where the order is by `rowid`, by what they are grouped by, or
 //! where there is only one of them. (A table without rowid answers with an error there.)
 
-use crate::grammar::draft::Draft;
+use crate::grammar::builder::StatementBuilder;
 use crate::grammar::names;
 use crate::grammar::production::Production;
 use crate::grammar::statement::{Kind, Statement};
 
-impl Draft {
+impl StatementBuilder {
     fn read(&mut self, ordered: bool) -> Statement {
         self.end(Kind::Read, ordered)
     }
@@ -33,31 +33,31 @@ impl Draft {
         }
     }
 
-    fn say_results(&mut self, of: &str) {
+    fn push_results(&mut self, of: &str) {
         if of.is_empty() && self.percent(20) {
-            return self.say('*');
+            return self.push('*');
         }
         for place in 0..self.rng.u8(1..4) {
             if place > 0 {
-                self.say(", ");
+                self.push(", ");
             }
-            self.say_expression(of);
+            self.push_expression(of);
         }
     }
 
     /// Appends an order that leaves nothing open, and perhaps a LIMIT. Returns whether it has.
-    fn say_order(&mut self, by: &str) -> bool {
+    fn push_order(&mut self, by: &str) -> bool {
         if self.percent(30) {
             return false;
         }
-        self.say(format_args!(" ORDER BY {by}"));
+        self.push(format_args!(" ORDER BY {by}"));
         if self.percent(60) {
             self.note(Production::Limit);
             let limit = self.rng.u8(0..40);
-            self.say(format_args!(" LIMIT {limit}"));
+            self.push(format_args!(" LIMIT {limit}"));
             if self.percent(30) {
                 let offset = self.rng.u8(0..30);
-                self.say(format_args!(" OFFSET {offset}"));
+                self.push(format_args!(" OFFSET {offset}"));
             }
         }
         true
@@ -66,12 +66,12 @@ impl Draft {
     fn select(&mut self) -> Statement {
         self.note(Production::Select);
         let table = self.table();
-        self.say("SELECT ");
-        self.say_results("");
-        self.say(format_args!(" FROM {table}"));
+        self.push("SELECT ");
+        self.push_results("");
+        self.push(format_args!(" FROM {table}"));
         if self.percent(70) {
-            self.say(" WHERE ");
-            self.say_condition("");
+            self.push(" WHERE ");
+            self.push_condition("");
         }
         let by = self.one(&[
             "rowid",
@@ -81,34 +81,34 @@ impl Draft {
             "c3 DESC, rowid",
             "c5, rowid",
         ]);
-        let ordered = self.say_order(by.unwrap_or("rowid"));
+        let ordered = self.push_order(by.unwrap_or("rowid"));
         self.read(ordered)
     }
 
     fn select_key(&mut self) -> Statement {
         self.note(Production::SelectKey);
         let table = self.table();
-        self.say("SELECT ");
-        self.say_one(&["*", "c1", "c0, c2, c4", "count(*)", "length(c4), c5"]);
-        self.say(format_args!(" FROM {table} WHERE "));
-        self.say_key_condition("");
+        self.push("SELECT ");
+        self.push_one(&["*", "c1", "c0, c2, c4", "count(*)", "length(c4), c5"]);
+        self.push(format_args!(" FROM {table} WHERE "));
+        self.push_key_condition("");
         self.read(false)
     }
 
     fn join(&mut self) -> Statement {
         self.note(Production::Join);
         let (left, right) = (self.table(), self.table());
-        self.say("SELECT ");
-        self.say_results("a");
-        self.say(", ");
-        self.say_expression("b");
-        self.say(format_args!(" FROM {left} AS a"));
+        self.push("SELECT ");
+        self.push_results("a");
+        self.push(", ");
+        self.push_expression("b");
+        self.push(format_args!(" FROM {left} AS a"));
         if self.percent(40) {
             self.note(Production::LeftJoin);
-            self.say(" LEFT");
+            self.push(" LEFT");
         }
-        self.say(format_args!(" JOIN {right} AS b ON "));
-        self.say_one(&[
+        self.push(format_args!(" JOIN {right} AS b ON "));
+        self.push_one(&[
             "a.c0 = b.c0",
             "a.c1 = b.c0",
             "b.c0 = a.c1 AND b.c2 IS NOT NULL",
@@ -118,7 +118,7 @@ impl Draft {
         ]);
         if self.percent(25) {
             let third = self.table();
-            self.say(format_args!(" JOIN {third} AS c ON c.c0 = b.c0"));
+            self.push(format_args!(" JOIN {third} AS c ON c.c0 = b.c0"));
             return self.joined("a.rowid, b.rowid, c.rowid");
         }
         self.joined("a.rowid, b.rowid")
@@ -126,18 +126,18 @@ impl Draft {
 
     fn joined(&mut self, by: &str) -> Statement {
         if self.percent(60) {
-            self.say(" WHERE ");
-            self.say_condition("a");
+            self.push(" WHERE ");
+            self.push_condition("a");
         }
-        let ordered = self.say_order(by);
+        let ordered = self.push_order(by);
         self.read(ordered)
     }
 
     fn aggregate(&mut self) -> Statement {
         self.note(Production::Aggregate);
         let table = self.table();
-        self.say("SELECT ");
-        self.say_one(&[
+        self.push("SELECT ");
+        self.push_one(&[
             "count(*)",
             "count(c1), count(DISTINCT c1)",
             "min(c1), max(c1)",
@@ -148,10 +148,10 @@ impl Draft {
             "min(c3), max(rowid)",
             "sum(CASE WHEN c1 > 5 THEN 1 ELSE 0 END)",
         ]);
-        self.say(format_args!(" FROM {table}"));
+        self.push(format_args!(" FROM {table}"));
         if self.percent(60) {
-            self.say(" WHERE ");
-            self.say_condition("");
+            self.push(" WHERE ");
+            self.push_condition("");
         }
         self.read(true)
     }
@@ -162,28 +162,28 @@ impl Draft {
         let by = self
             .one(&["c1", "typeof(c5)", "c1 % 7", "length(c2)"])
             .unwrap_or("c1");
-        self.say(format_args!("SELECT {by} AS grouped, "));
-        self.say_one(&[
+        self.push(format_args!("SELECT {by} AS grouped, "));
+        self.push_one(&[
             "count(*)",
             "max(c3)",
             "min(c2), count(c4)",
             "sum(c1 % 1000)",
         ]);
-        self.say(format_args!(" FROM {table}"));
+        self.push(format_args!(" FROM {table}"));
         if self.percent(40) {
-            self.say(" WHERE ");
-            self.say_condition("");
+            self.push(" WHERE ");
+            self.push_condition("");
         }
-        self.say(format_args!(" GROUP BY {by}"));
+        self.push(format_args!(" GROUP BY {by}"));
         if self.percent(30) {
             self.note(Production::Having);
-            self.say_one(&[
+            self.push_one(&[
                 " HAVING count(*) > 1",
                 " HAVING max(c1) > 3",
                 " HAVING count(c2) < 10",
             ]);
         }
-        let ordered = self.say_order("grouped");
+        let ordered = self.push_order("grouped");
         self.read(ordered)
     }
 
@@ -193,8 +193,8 @@ impl Draft {
         let of = self
             .one(&["c1", "length(c2)", "typeof(c4)", "c1 > 10"])
             .unwrap_or("c1");
-        self.say(format_args!("SELECT DISTINCT {of} AS chosen FROM {table}"));
-        let ordered = self.say_order("chosen");
+        self.push(format_args!("SELECT DISTINCT {of} AS chosen FROM {table}"));
+        let ordered = self.push_order("chosen");
         self.read(ordered)
     }
 
@@ -203,16 +203,16 @@ impl Draft {
         let (one, other) = (self.table(), self.table());
         let column = self.one(&["c0", "c1", "c3"]).unwrap_or("c1");
         let set = self.weighted(&[4, 2, 2, 3]);
-        self.say(format_args!("SELECT {column} AS chosen FROM {one}"));
-        self.say(
+        self.push(format_args!("SELECT {column} AS chosen FROM {one}"));
+        self.push(
             [" UNION ", " EXCEPT ", " INTERSECT ", " UNION ALL "]
                 .get(set)
                 .copied()
                 .unwrap_or_default(),
         );
-        self.say(format_args!("SELECT {column} FROM {other} WHERE "));
-        self.say_condition("");
-        let ordered = set < 3 && self.say_order("1");
+        self.push(format_args!("SELECT {column} FROM {other} WHERE "));
+        self.push_condition("");
+        let ordered = set < 3 && self.push_order("1");
         self.read(ordered)
     }
 
@@ -222,32 +222,32 @@ impl Draft {
         if self.percent(40) {
             self.note(Production::Recursive);
             let to = self.rng.u8(1..50);
-            self.say(format_args!(
+            self.push(format_args!(
                 "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < {to}) \
                  SELECT x, (SELECT count(*) FROM {table} WHERE c1 = x) FROM n ORDER BY x"
             ));
             return self.read(true);
         }
-        self.say(format_args!(
+        self.push(format_args!(
             "WITH few AS (SELECT rowid AS r, c1, c2 FROM {table} WHERE "
         ));
-        self.say_condition("");
-        self.say(") SELECT r, c1, length(c2) FROM few");
-        let ordered = self.say_order("r");
+        self.push_condition("");
+        self.push(") SELECT r, c1, length(c2) FROM few");
+        let ordered = self.push_order("r");
         self.read(ordered)
     }
 
     fn window(&mut self) -> Statement {
         self.note(Production::Window);
         let table = self.table();
-        self.say("SELECT rowid, ");
-        self.say_one(&[
+        self.push("SELECT rowid, ");
+        self.push_one(&[
             "row_number() OVER (ORDER BY rowid)",
             "sum(c1 % 100) OVER (ORDER BY rowid)",
             "count(*) OVER (PARTITION BY c1)",
             "max(c1) OVER (PARTITION BY typeof(c5) ORDER BY rowid)",
         ]);
-        self.say(format_args!(" FROM {table} ORDER BY rowid LIMIT 50"));
+        self.push(format_args!(" FROM {table} ORDER BY rowid LIMIT 50"));
         self.read(true)
     }
 
@@ -255,8 +255,8 @@ impl Draft {
         self.note(Production::SelectView);
         let view = names::view(&mut self.rng);
         match self.percent(50) {
-            true => self.say(format_args!("SELECT count(*), max(k), min(a) FROM {view}")),
-            false => self.say(format_args!("SELECT k, a, b FROM {view} WHERE a > 3")),
+            true => self.push(format_args!("SELECT count(*), max(k), min(a) FROM {view}")),
+            false => self.push(format_args!("SELECT k, a, b FROM {view} WHERE a > 3")),
         }
         self.read(false)
     }
@@ -265,11 +265,11 @@ impl Draft {
         self.note(Production::SelectSchema);
         match self.percent(60) {
             true => {
-                self.say("SELECT type, name, tbl_name FROM sqlite_schema WHERE name NOT LIKE 'sqlite_%' ORDER BY type, name");
+                self.push("SELECT type, name, tbl_name FROM sqlite_schema WHERE name NOT LIKE 'sqlite_%' ORDER BY type, name");
                 self.read(true)
             }
             false => {
-                self.say("SELECT count(*) FROM sqlite_schema");
+                self.push("SELECT count(*) FROM sqlite_schema");
                 self.read(true)
             }
         }

@@ -1,6 +1,6 @@
 //! Changes of the schema: tables, indexes, triggers, views.
 
-use crate::grammar::draft::Draft;
+use crate::grammar::builder::StatementBuilder;
 use crate::grammar::names::{self, Name, SPARE_COLUMN, SPARE_TABLE, TABLES};
 use crate::grammar::production::Production;
 use crate::grammar::statement::{Kind, Statement};
@@ -15,14 +15,14 @@ const ACTIONS: [&str; 5] = [
     "",
 ];
 
-impl Draft {
+impl StatementBuilder {
     fn schema(&mut self) -> Statement {
         self.end(Kind::Schema, false)
     }
 
-    fn say_if(&mut self, percent: u32, clause: &str) {
+    fn push_if(&mut self, percent: u32, clause: &str) {
         if self.percent(percent) {
-            self.say(clause);
+            self.push(clause);
         }
     }
 
@@ -30,9 +30,9 @@ impl Draft {
     pub(crate) fn create_table(&mut self, table: Name, careful: bool) -> Statement {
         self.in_schema = true;
         self.note(Production::CreateTable);
-        self.say("CREATE TABLE ");
-        self.say_if(if careful { 100 } else { 40 }, "IF NOT EXISTS ");
-        self.say(format_args!("{table} ("));
+        self.push("CREATE TABLE ");
+        self.push_if(if careful { 100 } else { 40 }, "IF NOT EXISTS ");
+        self.push(format_args!("{table} ("));
         let without_rowid = self.percent(5);
         self.key_column(without_rowid);
         // Some lack columns, so that there is something to add and to rename.
@@ -42,54 +42,54 @@ impl Draft {
             6
         };
         for column in 1..columns {
-            self.say(", ");
+            self.push(", ");
             self.column(column);
         }
         if self.percent(8) {
             self.note(Production::Unique);
-            self.say_one(&[", UNIQUE (c0, c1)", ", UNIQUE (c2, c0)"]);
+            self.push_one(&[", UNIQUE (c0, c1)", ", UNIQUE (c2, c0)"]);
         }
         if self.percent(8) {
             self.note(Production::Check);
-            self.say_one(&[
+            self.push_one(&[
                 ", CHECK (length(c2) <= 20000)",
                 ", CHECK (c0 <> 13)",
                 ", CONSTRAINT sane CHECK (c1 IS NULL OR c2 IS NULL OR c1 <> 17)",
             ]);
         }
-        self.say(')');
+        self.push(')');
         if without_rowid {
             self.note(Production::WithoutRowid);
-            self.say(" WITHOUT ROWID");
+            self.push(" WITHOUT ROWID");
         }
         self.schema()
     }
 
     fn key_column(&mut self, without_rowid: bool) {
         match self.rng.u8(0..20) {
-            _ if without_rowid => self.say("c0 INTEGER NOT NULL PRIMARY KEY"),
+            _ if without_rowid => self.push("c0 INTEGER NOT NULL PRIMARY KEY"),
             0 | 1 => {
                 self.note(Production::Autoincrement);
-                self.say("c0 INTEGER PRIMARY KEY AUTOINCREMENT");
+                self.push("c0 INTEGER PRIMARY KEY AUTOINCREMENT");
             }
-            2 => self.say("c0 INTEGER"),
+            2 => self.push("c0 INTEGER"),
             3 => {
                 self.note(Production::Unique);
-                self.say("c0 INTEGER UNIQUE");
+                self.push("c0 INTEGER UNIQUE");
             }
-            4 => self.say("c0 INT PRIMARY KEY"),
-            _ => self.say("c0 INTEGER PRIMARY KEY"),
+            4 => self.push("c0 INT PRIMARY KEY"),
+            _ => self.push("c0 INTEGER PRIMARY KEY"),
         }
     }
 
     fn column(&mut self, column: u8) {
         let declared = TYPES.get(usize::from(column)).copied().unwrap_or_default();
-        self.say(format_args!("c{column} {declared}"));
+        self.push(format_args!("c{column} {declared}"));
         if self.percent(15) {
             self.note(Production::NotNull);
             self.note(Production::Default);
-            self.say(" NOT NULL DEFAULT ");
-            self.say_one(match column {
+            self.push(" NOT NULL DEFAULT ");
+            self.push_one(match column {
                 1 => &["0", "(1 + 2)"],
                 2 => &["''", "'none'"],
                 3 => &["0.0", "1.5"],
@@ -98,30 +98,30 @@ impl Draft {
             });
         } else if self.percent(10) {
             self.note(Production::Default);
-            self.say(" DEFAULT ");
+            self.push(" DEFAULT ");
             match column {
-                5 => self.say("'any'"),
-                _ => self.say_literal(column),
+                5 => self.push("'any'"),
+                _ => self.push_literal(column),
             }
         }
         match (column, self.rng.u8(0..100)) {
             (1, 0..12) => self.reference(),
             (1, 12..20) => {
                 self.note(Production::Check);
-                self.say(" CHECK (c1 IS NULL OR c1 <> -3)");
+                self.push(" CHECK (c1 IS NULL OR c1 <> -3)");
             }
             (2, 0..4) => {
                 self.note(Production::Unique);
-                self.say(" UNIQUE");
+                self.push(" UNIQUE");
             }
-            (2, 4..14) => self.say(" COLLATE NOCASE"),
+            (2, 4..14) => self.push(" COLLATE NOCASE"),
             (2, 14..17) | (5, 0..4) => {
                 self.note(Production::OtherTypeKey);
                 self.reference();
             }
             (3, 0..8) => {
                 self.note(Production::Check);
-                self.say(" CHECK (c3 IS NULL OR c3 > -1e18)");
+                self.push(" CHECK (c3 IS NULL OR c3 > -1e18)");
             }
             _ => {}
         }
@@ -130,20 +130,20 @@ impl Draft {
     fn reference(&mut self) {
         self.note(Production::ForeignKey);
         let parent = self.table();
-        self.say(format_args!(" REFERENCES {parent}(c0)"));
-        self.say_one(&ACTIONS);
+        self.push(format_args!(" REFERENCES {parent}(c0)"));
+        self.push_one(&ACTIONS);
         if self.percent(30) {
             self.note(Production::Deferred);
-            self.say(" DEFERRABLE INITIALLY DEFERRED");
+            self.push(" DEFERRABLE INITIALLY DEFERRED");
         }
     }
 
     /// `DROP TABLE`.
     pub(crate) fn drop_table(&mut self, table: Name) -> Statement {
         self.note(Production::DropTable);
-        self.say("DROP TABLE ");
-        self.say_if(60, "IF EXISTS ");
-        self.say(table);
+        self.push("DROP TABLE ");
+        self.push_if(60, "IF EXISTS ");
+        self.push(table);
         self.schema()
     }
 
@@ -151,13 +151,13 @@ impl Draft {
     pub(crate) fn add_column(&mut self, table: Name, column: u8) -> Statement {
         self.in_schema = true;
         self.note(Production::AddColumn);
-        self.say(format_args!("ALTER TABLE {table} ADD COLUMN c{column} "));
+        self.push(format_args!("ALTER TABLE {table} ADD COLUMN c{column} "));
         let declared = TYPES.get(usize::from(column)).copied().unwrap_or_default();
-        self.say(declared);
+        self.push(declared);
         if self.percent(40) {
             self.note(Production::Default);
-            self.say(" DEFAULT ");
-            self.say_literal(if column == 5 { 2 } else { column });
+            self.push(" DEFAULT ");
+            self.push_literal(if column == 5 { 2 } else { column });
         }
         self.schema()
     }
@@ -165,7 +165,7 @@ impl Draft {
     /// `ALTER TABLE … DROP COLUMN`.
     pub(crate) fn drop_column(&mut self, table: Name, column: u8) -> Statement {
         self.note(Production::DropColumn);
-        self.say(format_args!("ALTER TABLE {table} DROP COLUMN c{column}"));
+        self.push(format_args!("ALTER TABLE {table} DROP COLUMN c{column}"));
         self.schema()
     }
 
@@ -176,7 +176,7 @@ impl Draft {
             (false, column) => (column, SPARE_COLUMN),
             (true, column) => (SPARE_COLUMN, column),
         };
-        self.say(format_args!(
+        self.push(format_args!(
             "ALTER TABLE {table} RENAME COLUMN {from} TO {to}"
         ));
         self.schema()
@@ -190,7 +190,7 @@ impl Draft {
         } else {
             (table, SPARE_TABLE)
         };
-        self.say(format_args!("ALTER TABLE {from} RENAME TO {to}"));
+        self.push(format_args!("ALTER TABLE {from} RENAME TO {to}"));
         self.schema()
     }
 
@@ -200,19 +200,19 @@ impl Draft {
         self.note(Production::CreateIndex);
         let (index, table) = (names::index(&mut self.rng), self.table());
         let unique = self.percent(15);
-        self.say("CREATE ");
+        self.push("CREATE ");
         if unique {
             self.note(Production::UniqueIndex);
-            self.say("UNIQUE ");
+            self.push("UNIQUE ");
         }
-        self.say("INDEX ");
-        self.say_if(50, "IF NOT EXISTS ");
-        self.say(format_args!("{index} ON {table} ("));
+        self.push("INDEX ");
+        self.push_if(50, "IF NOT EXISTS ");
+        self.push(format_args!("{index} ON {table} ("));
         match self.rng.u8(0..10) {
-            _ if unique => self.say_one(&["c0", "c0, c1", "c0 DESC, c2"]),
+            _ if unique => self.push_one(&["c0", "c0, c1", "c0 DESC, c2"]),
             0..=2 => {
                 self.note(Production::ExpressionIndex);
-                self.say_one(&[
+                self.push_one(&[
                     "lower(c2)",
                     "c1 + 1",
                     "length(c4)",
@@ -220,7 +220,7 @@ impl Draft {
                     "c2 || 'x'",
                 ]);
             }
-            _ => self.say_one(&[
+            _ => self.push_one(&[
                 "c1",
                 "c2",
                 "c1, c2",
@@ -231,11 +231,11 @@ impl Draft {
                 "c1 DESC, c0",
             ]),
         }
-        self.say(')');
+        self.push(')');
         if self.percent(20) {
             self.note(Production::PartialIndex);
-            self.say(" WHERE ");
-            self.say_one(&[
+            self.push(" WHERE ");
+            self.push_one(&[
                 "c1 > 5",
                 "c2 IS NOT NULL",
                 "c1 IS NOT NULL AND c3 > 0",
@@ -249,9 +249,9 @@ impl Draft {
     pub(crate) fn drop_index(&mut self) -> Statement {
         self.note(Production::DropIndex);
         let index = names::index(&mut self.rng);
-        self.say("DROP INDEX ");
-        self.say_if(60, "IF EXISTS ");
-        self.say(index);
+        self.push("DROP INDEX ");
+        self.push_if(60, "IF EXISTS ");
+        self.push(index);
         self.schema()
     }
 
@@ -260,16 +260,16 @@ impl Draft {
         match self.percent(50) {
             true => {
                 self.note(Production::Analyze);
-                self.say("ANALYZE");
+                self.push("ANALYZE");
             }
             false => {
                 self.note(Production::Reindex);
-                self.say("REINDEX");
+                self.push("REINDEX");
             }
         }
         if self.percent(40) {
             let table = self.table();
-            self.say(format_args!(" {table}"));
+            self.push(format_args!(" {table}"));
         }
         self.schema()
     }
@@ -281,48 +281,48 @@ impl Draft {
         let trigger = names::trigger(&mut self.rng);
         let on = self.rng.u8(0..TABLES - 1);
         let to = Name('t', self.rng.u8(on + 1..TABLES));
-        self.say("CREATE TRIGGER ");
-        self.say_if(50, "IF NOT EXISTS ");
-        self.say(format_args!("{trigger} "));
-        self.say_if(80, "AFTER ");
+        self.push("CREATE TRIGGER ");
+        self.push_if(50, "IF NOT EXISTS ");
+        self.push(format_args!("{trigger} "));
+        self.push_if(80, "AFTER ");
         let (event, row) = match self.rng.u8(0..4) {
             0 => ("DELETE", "OLD"),
             1 => ("UPDATE OF c1, c2", "NEW"),
             _ => ("INSERT", "NEW"),
         };
-        self.say(format_args!("{event} ON {}", Name('t', on)));
-        self.say_if(20, " FOR EACH ROW");
+        self.push(format_args!("{event} ON {}", Name('t', on)));
+        self.push_if(20, " FOR EACH ROW");
         if self.percent(40) {
             let remainder = self.rng.u8(0..4);
-            self.say(format_args!(" WHEN {row}.c1 % 4 = {remainder}"));
+            self.push(format_args!(" WHEN {row}.c1 % 4 = {remainder}"));
         }
-        self.say(" BEGIN ");
+        self.push(" BEGIN ");
         match self.rng.u8(0..6) {
             // If that key is being replaced, there must not be two of them in the end.
             5 if row == "OLD" => {
                 self.note(Production::PutsBack);
-                self.say_one(&["INSERT", "INSERT OR IGNORE", "REPLACE"]);
-                self.say(format_args!(" INTO {to} (c0, c2) VALUES (OLD.c1, 'back');"));
+                self.push_one(&["INSERT", "INSERT OR IGNORE", "REPLACE"]);
+                self.push(format_args!(" INTO {to} (c0, c2) VALUES (OLD.c1, 'back');"));
             }
             0 => {
                 self.note(Production::Raise);
-                self.say(format_args!(
+                self.push(format_args!(
                     "SELECT RAISE(ABORT, 'not this one') WHERE {row}.c1 = 19;"
                 ));
             }
-            1 => self.say(format_args!(
+            1 => self.push(format_args!(
                 "UPDATE {to} SET c1 = coalesce(c1, 0) + 1 WHERE c0 = {row}.c0;"
             )),
-            2 => self.say(format_args!("DELETE FROM {to} WHERE c0 = {row}.c1;")),
-            3 => self.say(format_args!(
+            2 => self.push(format_args!("DELETE FROM {to} WHERE c0 = {row}.c1;")),
+            3 => self.push(format_args!(
                 "INSERT OR IGNORE INTO {to} (c0, c2) VALUES ({row}.c0, 'by {trigger}'); \
                  UPDATE {to} SET c3 = c3 + 1 WHERE c0 = {row}.c1;"
             )),
-            _ => self.say(format_args!(
+            _ => self.push(format_args!(
                 "INSERT INTO {to} (c1, c2) VALUES ({row}.c1, substr({row}.c2, 1, 10));"
             )),
         }
-        self.say(" END");
+        self.push(" END");
         self.schema()
     }
 
@@ -330,9 +330,9 @@ impl Draft {
     pub(crate) fn drop_trigger(&mut self) -> Statement {
         self.note(Production::DropTrigger);
         let trigger = names::trigger(&mut self.rng);
-        self.say("DROP TRIGGER ");
-        self.say_if(70, "IF EXISTS ");
-        self.say(trigger);
+        self.push("DROP TRIGGER ");
+        self.push_if(70, "IF EXISTS ");
+        self.push(trigger);
         self.schema()
     }
 
@@ -341,16 +341,16 @@ impl Draft {
         self.in_schema = true;
         self.note(Production::CreateView);
         let (view, table, other) = (names::view(&mut self.rng), self.table(), self.table());
-        self.say("CREATE VIEW ");
-        self.say_if(60, "IF NOT EXISTS ");
-        self.say(format_args!("{view} AS "));
+        self.push("CREATE VIEW ");
+        self.push_if(60, "IF NOT EXISTS ");
+        self.push(format_args!("{view} AS "));
         match self.rng.u8(0..3) {
             0 => {
-                self.say(format_args!("SELECT c0 AS k, c1 AS a, c2 AS b FROM {table} WHERE "));
-                self.say_condition("");
+                self.push(format_args!("SELECT c0 AS k, c1 AS a, c2 AS b FROM {table} WHERE "));
+                self.push_condition("");
             }
-            1 => self.say(format_args!("SELECT c1 AS k, count(*) AS a, max(c3) AS b FROM {table} GROUP BY c1")),
-            _ => self.say(format_args!(
+            1 => self.push(format_args!("SELECT c1 AS k, count(*) AS a, max(c3) AS b FROM {table} GROUP BY c1")),
+            _ => self.push(format_args!(
                 "SELECT x.c0 AS k, y.c1 AS a, y.c2 AS b FROM {table} AS x JOIN {other} AS y ON x.c1 = y.c0"
             )),
         }
@@ -364,16 +364,16 @@ impl Draft {
             (true, Name(_, number)) => Name('w', number),
             (false, view) => view,
         };
-        self.say("DROP VIEW ");
-        self.say_if(70, "IF EXISTS ");
-        self.say(view);
+        self.push("DROP VIEW ");
+        self.push_if(70, "IF EXISTS ");
+        self.push(view);
         self.schema()
     }
 
     /// `VACUUM`.
     pub(crate) fn vacuum(&mut self) -> Statement {
         self.note(Production::Vacuum);
-        self.say("VACUUM");
+        self.push("VACUUM");
         self.schema()
     }
 }

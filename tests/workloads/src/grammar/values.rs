@@ -1,6 +1,6 @@
 //! Values: parameters and literals, by the kind of the column that they are for.
 
-use crate::grammar::draft::Draft;
+use crate::grammar::builder::StatementBuilder;
 use crate::grammar::production::Production;
 use crate::grammar::statement::Value;
 
@@ -21,7 +21,7 @@ const LITERALS: [&str; 12] = [
     "0", "1", "-1", "7", "0.5", "1e3", "NULL", "''", "'abc'", "'it''s'", "x''", "x'00ff'",
 ];
 
-impl Draft {
+impl StatementBuilder {
     /// How many bytes a text or a blob has.
     fn length(&mut self) -> usize {
         if self.rng.u32(0..1000) < self.profile.big_values_per_mille {
@@ -124,23 +124,23 @@ impl Draft {
     }
 
     /// Appends a value that suits a column: mostly a parameter.
-    pub(crate) fn say_value(&mut self, column: u8) {
+    pub(crate) fn push_value(&mut self, column: u8) {
         match self.rng.u8(0..40) {
             0 if column == 1 && !self.in_schema => {
                 self.note(Production::Random);
-                self.say("random()");
+                self.push("random()");
             }
             0 | 1 if column == 4 && !self.in_schema => {
                 self.note(Production::Random);
                 let bytes = self.length();
-                self.say(format_args!("randomblob({bytes})"));
+                self.push(format_args!("randomblob({bytes})"));
             }
             2 | 3 if column == 4 => {
                 self.note(Production::Zeroblob);
                 let bytes = self.length();
-                self.say(format_args!("zeroblob({bytes})"));
+                self.push(format_args!("zeroblob({bytes})"));
             }
-            4 => self.say_literal(column),
+            4 => self.push_literal(column),
             _ => {
                 let value = self.value(column);
                 let bytes = match &value {
@@ -149,7 +149,7 @@ impl Draft {
                     _ => 0,
                 };
                 if self.in_schema {
-                    self.say_literal(column);
+                    self.push_literal(column);
                 } else {
                     if bytes > PAGE_BYTES {
                         self.note(Production::BigValue);
@@ -161,20 +161,20 @@ impl Draft {
     }
 
     /// Appends a literal that suits a column.
-    pub(crate) fn say_literal(&mut self, column: u8) {
+    pub(crate) fn push_literal(&mut self, column: u8) {
         match column {
             0 => {
                 let key = self.key();
-                self.say(key);
+                self.push(key);
             }
             1 => {
                 let number = self.rng.i64(-5..CONTENDED_KEYS);
-                self.say(number);
+                self.push(number);
             }
-            2 => self.say_one(&["'abc'", "'it''s'", "''", "'zz'"]),
-            3 => self.say_one(&["0.5", "-1.25", "1e10", "3"]),
-            4 => self.say_one(&["x''", "x'00'", "x'c0ffee'"]),
-            _ => self.say_one(&LITERALS),
+            2 => self.push_one(&["'abc'", "'it''s'", "''", "'zz'"]),
+            3 => self.push_one(&["0.5", "-1.25", "1e10", "3"]),
+            4 => self.push_one(&["x''", "x'00'", "x'c0ffee'"]),
+            _ => self.push_one(&LITERALS),
         }
     }
 }

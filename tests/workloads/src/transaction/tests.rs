@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use super::{Begin, Manner, Stop, Transaction};
+use super::{Abort, Begin, Transaction, TransactionMode};
 use crate::connection::FailureKind::{Refused, Statement, Unknown};
 use crate::connection::{Connection, Failure, FailureKind};
 use crate::history::Outcome;
@@ -50,33 +50,33 @@ fn now<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
-fn manner(begin: Begin) -> Manner {
-    Manner {
+fn mode(begin: Begin) -> TransactionMode {
+    TransactionMode {
         begin,
         rollback: false,
-        slip: None,
+        failing_statement: None,
     }
 }
 
 /// A transaction of one write and one read.
-async fn run(connection: &mut Script, manner: Manner) -> Result<(), Stop> {
-    let mut transaction = Transaction::begin(connection, manner).await?;
+async fn run(connection: &mut Script, mode: TransactionMode) -> Result<(), Abort> {
+    let mut transaction = Transaction::begin(connection, mode).await?;
     transaction.execute("WRITE", &[]).await?;
     transaction.query("READ", &[]).await?;
     transaction.end().await
 }
 
 /// What it is known to have done, whether the connection may be used again, and what was sent.
-fn attempt(manner: Manner, answers: &[Option<FailureKind>]) -> (&'static str, bool, String) {
+fn attempt(mode: TransactionMode, answers: &[Option<FailureKind>]) -> (&'static str, bool, String) {
     let mut script = Script::new(answers);
-    let (effect, usable) = match now(run(&mut script, manner)) {
+    let (effect, usable) = match now(run(&mut script, mode)) {
         Ok(()) => ("done", true),
-        Err(Stop {
+        Err(Abort {
             undone: true,
             usable,
             ..
         }) => ("none", usable),
-        Err(Stop { usable, .. }) => ("unknown", usable),
+        Err(Abort { usable, .. }) => ("unknown", usable),
     };
     (effect, usable, script.sent.join(", "))
 }
@@ -87,7 +87,7 @@ fn is(effect: &'static str, usable: bool, sent: &str) -> (&'static str, bool, St
 
 #[test]
 fn a_statement_alone() {
-    let alone = manner(Begin::Autocommit);
+    let alone = mode(Begin::Autocommit);
     assert_eq!(attempt(alone, &[]), is("done", true, "WRITE, READ"));
     assert_eq!(
         attempt(alone, &[Some(Statement)]),
@@ -106,16 +106,16 @@ fn begin() {
         (Begin::Deferred, "BEGIN"),
         (Begin::Immediate, "BEGIN IMMEDIATE"),
     ] {
-        let manner = manner(begin);
-        assert_eq!(attempt(manner, &[Some(Statement)]), is("none", true, sql));
-        assert_eq!(attempt(manner, &[Some(Refused)]), is("none", false, sql));
-        assert_eq!(attempt(manner, &[Some(Unknown)]), is("none", false, sql));
+        let mode = mode(begin);
+        assert_eq!(attempt(mode, &[Some(Statement)]), is("none", true, sql));
+        assert_eq!(attempt(mode, &[Some(Refused)]), is("none", false, sql));
+        assert_eq!(attempt(mode, &[Some(Unknown)]), is("none", false, sql));
     }
 }
 
 #[test]
 fn a_statement_in_a_transaction() {
-    let deferred = manner(Begin::Deferred);
+    let deferred = mode(Begin::Deferred);
     let undone = "BEGIN, WRITE, ROLLBACK";
     assert_eq!(
         attempt(deferred, &[None, Some(Statement)]),
@@ -142,12 +142,15 @@ fn a_statement_in_a_transaction() {
 
 /// What is bound to fail is sent once, and changes nothing of what is known.
 #[test]
-fn a_slip() {
-    let slipping = |begin| Manner {
-        slip: Some("SLIP"),
-        ..manner(begin)
+fn a_failing_statement() {
+    let with_failing_statement = |begin| TransactionMode {
+        failing_statement: Some("SLIP"),
+        ..mode(begin)
     };
-    let (alone, together) = (slipping(Begin::Autocommit), slipping(Begin::Immediate));
+    let (alone, together) = (
+        with_failing_statement(Begin::Autocommit),
+        with_failing_statement(Begin::Immediate),
+    );
     let all = "BEGIN IMMEDIATE, WRITE, SLIP, READ, COMMIT";
     assert_eq!(
         attempt(alone, &[Some(Statement)]),
@@ -165,12 +168,12 @@ fn a_slip() {
         );
     }
     let succeeded = now(run(&mut Script::new(&[]), alone)).unwrap_err();
-    assert!(succeeded.oddity);
+    assert!(succeeded.malformed);
 }
 
 #[test]
 fn commit() {
-    let deferred = manner(Begin::Deferred);
+    let deferred = mode(Begin::Deferred);
     let all = "BEGIN, WRITE, READ, COMMIT";
     let commit = |kind| [None, None, None, Some(kind)];
     assert_eq!(attempt(deferred, &[]), is("done", true, all));
@@ -187,14 +190,14 @@ fn commit() {
 
 #[test]
 fn rollback() {
-    let manner = Manner {
+    let mode = TransactionMode {
         rollback: true,
-        ..manner(Begin::Immediate)
+        ..mode(Begin::Immediate)
     };
     let all = "BEGIN IMMEDIATE, WRITE, READ, ROLLBACK";
-    assert_eq!(attempt(manner, &[]), is("none", true, all));
+    assert_eq!(attempt(mode, &[]), is("none", true, all));
     assert_eq!(
-        attempt(manner, &[None, None, None, Some(Unknown)]),
+        attempt(mode, &[None, None, None, Some(Unknown)]),
         is("none", false, all)
     );
 }
@@ -202,8 +205,8 @@ fn rollback() {
 #[test]
 fn a_stop_says_the_same_as_outcome_and_as_failure() {
     let stopped =
-        |begin, answers: &[_]| now(run(&mut Script::new(answers), manner(begin))).unwrap_err();
-    let kind = |stop: Stop| Failure::from(stop).kind;
+        |begin, answers: &[_]| now(run(&mut Script::new(answers), mode(begin))).unwrap_err();
+    let kind = |stop: Abort| Failure::from(stop).kind;
     let statement = stopped(Begin::Autocommit, &[Some(Statement)]);
     let refused = stopped(Begin::Autocommit, &[Some(Refused)]);
     let unknown = stopped(Begin::Autocommit, &[Some(Unknown)]);

@@ -11,10 +11,10 @@ use std::cell::RefCell;
 
 use super::Workload;
 use crate::check::Violation;
-use crate::check::serializable::{Committed, Micro, Transaction as Question, check};
+use crate::check::serializable::{Committed, MicroOp, Transaction as Request, check};
 use crate::connection::{Connection, Failure};
 use crate::history::History;
-use crate::transaction::{Manner, Stop, Transaction, failing_at_last};
+use crate::transaction::{Abort, Transaction, TransactionMode, failing_at_last};
 use crate::value::Value;
 
 pub(crate) const CREATE_TEXT: &str =
@@ -42,7 +42,7 @@ const LAST: usize = 64;
 pub struct Append {
     /// Keys of the lists in use, and how many appends to each were tried.
     lists: RefCell<Vec<(i64, i64)>>,
-    history: History<Question, Committed>,
+    history: History<Request, Committed>,
 }
 
 impl Default for Append {
@@ -57,27 +57,27 @@ impl Default for Append {
 
 impl Append {
     /// A step on a list that is in use. The elements of a list count upwards from 1.
-    fn step(&self, rng: &mut fastrand::Rng) -> Option<Micro> {
+    fn step(&self, rng: &mut fastrand::Rng) -> Option<MicroOp> {
         let mut lists = self.lists.borrow_mut();
         let unused = lists.iter().map(|(key, _)| key + 1).max()?;
         let list = rng.choice(lists.iter_mut())?;
         let key = list.0;
         if rng.bool() {
-            return Some(Micro::Read { key, list: None });
+            return Some(MicroOp::Read { key, list: None });
         }
         list.1 += 1;
         let element = list.1;
         if element >= APPENDS {
             *list = (unused, 0);
         }
-        Some(Micro::Append { key, element })
+        Some(MicroOp::Append { key, element })
     }
 
     async fn append<C: Connection>(
         transaction: &mut Transaction<'_, C>,
         key: i64,
         element: i64,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), Abort> {
         let changed = if is_text(key) {
             let params = [key.into(), element.to_string().into()];
             transaction.execute(APPEND_TEXT, &params).await?
@@ -87,17 +87,17 @@ impl Append {
         };
         match changed {
             1 => Ok(()),
-            other => Err(Stop::odd(format!("an append changed {other} rows"))),
+            other => Err(Abort::unexpected(format!("an append changed {other} rows"))),
         }
     }
 
     async fn read<C: Connection>(
         transaction: &mut Transaction<'_, C>,
         key: i64,
-    ) -> Result<Vec<i64>, Stop> {
+    ) -> Result<Vec<i64>, Abort> {
         let sql = if is_text(key) { READ_TEXT } else { READ_ROWS };
         let rows = transaction.query(sql, &[key.into()]).await?;
-        let odd = || Stop::odd(format!("list {key} is {rows:?}"));
+        let odd = || Abort::unexpected(format!("list {key} is {rows:?}"));
         let mut list = Vec::new();
         for row in &rows {
             match row.as_slice() {
@@ -120,14 +120,14 @@ fn is_text(key: i64) -> bool {
 }
 
 impl Workload for Append {
-    type Question = Question;
-    type Answer = Committed;
+    type Request = Request;
+    type Response = Committed;
     const HALF_DONE: &'static str = concat!(
         "UPDATE append_text SET list = list || ",
         failing_at_last!("key" of "append_text")
     );
 
-    fn history(&self) -> &History<Question, Committed> {
+    fn history(&self) -> &History<Request, Committed> {
         &self.history
     }
 
@@ -138,24 +138,24 @@ impl Workload for Append {
         Ok(())
     }
 
-    fn plan(&self, rng: &mut fastrand::Rng) -> (Question, Manner) {
+    fn plan(&self, rng: &mut fastrand::Rng) -> (Request, TransactionMode) {
         let steps = 0..rng.usize(1..=MICROS);
-        let micros: Vec<Micro> = steps.filter_map(|_| self.step(rng)).collect();
-        let manner = match micros.len() {
-            1 => Manner::any(rng),
-            _ => Manner::together(rng),
+        let ops: Vec<MicroOp> = steps.filter_map(|_| self.step(rng)).collect();
+        let mode = match ops.len() {
+            1 => TransactionMode::any(rng),
+            _ => TransactionMode::together(rng),
         };
-        (Question { micros }, manner)
+        (Request { ops }, mode)
     }
 
-    fn last(&self) -> Vec<Question> {
+    fn last(&self) -> Vec<Request> {
         let lists = self.lists.borrow();
         let last = lists.iter().map(|(key, _)| *key).max().unwrap_or(0);
         let keys: Vec<i64> = (0..=last).collect();
-        let reads = keys.chunks(LAST).map(|keys| Question {
-            micros: keys
+        let reads = keys.chunks(LAST).map(|keys| Request {
+            ops: keys
                 .iter()
-                .map(|key| Micro::Read {
+                .map(|key| MicroOp::Read {
                     key: *key,
                     list: None,
                 })
@@ -167,16 +167,16 @@ impl Workload for Append {
     async fn attempt<C: Connection>(
         &self,
         connection: &mut C,
-        question: &mut Question,
-        manner: Manner,
-    ) -> Result<Committed, Stop> {
-        let mut transaction = Transaction::begin(connection, manner).await?;
-        for micro in &mut question.micros {
-            match micro {
-                Micro::Append { key, element } => {
+        request: &mut Request,
+        mode: TransactionMode,
+    ) -> Result<Committed, Abort> {
+        let mut transaction = Transaction::begin(connection, mode).await?;
+        for op in &mut request.ops {
+            match op {
+                MicroOp::Append { key, element } => {
                     Self::append(&mut transaction, *key, *element).await?;
                 }
-                Micro::Read { key, list } => {
+                MicroOp::Read { key, list } => {
                     *list = Some(Self::read(&mut transaction, *key).await?);
                 }
             }
@@ -185,7 +185,7 @@ impl Workload for Append {
         Ok(Committed)
     }
 
-    fn judge(&self) -> Result<(), Violation> {
+    fn check_history(&self) -> Result<(), Violation> {
         self.history.with(check)
     }
 }

@@ -6,10 +6,10 @@
 
 use super::Workload;
 use crate::check::Violation;
-use crate::check::bank::{Accounts, Answer, Question, check};
+use crate::check::bank::{Accounts, Request, Response, check};
 use crate::connection::{Connection, Failure};
 use crate::history::History;
-use crate::transaction::{Begin, Manner, Stop, Transaction, failing_at_last};
+use crate::transaction::{Abort, Begin, Transaction, TransactionMode, failing_at_last};
 use crate::value::Value;
 
 pub(crate) const CREATE: &str = "CREATE TABLE IF NOT EXISTS bank_account\
@@ -22,13 +22,13 @@ pub(crate) const TRANSFER: &str = "UPDATE bank_account SET balance = balance + C
     WHERE id IN (?, ?)";
 
 /// The most that is transferred at once.
-const MOST: i64 = 5;
+const MAX_AMOUNT: i64 = 5;
 
 /// Transfers between accounts.
 #[derive(Debug)]
 pub struct Bank {
     accounts: Accounts,
-    history: History<Question, Answer>,
+    history: History<Request, Response>,
 }
 
 impl Default for Bank {
@@ -48,17 +48,19 @@ impl Bank {
     async fn transfer<C: Connection>(
         connection: &mut C,
         (from, to, amount): (i64, i64, i64),
-        manner: Manner,
-    ) -> Result<Answer, Stop> {
-        let mut transaction = Transaction::begin(connection, manner).await?;
-        if manner.begin == Begin::Autocommit {
+        mode: TransactionMode,
+    ) -> Result<Response, Abort> {
+        let mut transaction = Transaction::begin(connection, mode).await?;
+        if mode.begin == Begin::Autocommit {
             let params = [from, -amount, amount, from, to].map(Value::from);
             let changed = transaction.execute(TRANSFER, &params).await?;
             if changed != 2 {
-                return Err(Stop::odd(format!("{changed} accounts were changed")));
+                return Err(Abort::unexpected(format!(
+                    "{changed} accounts were changed"
+                )));
             }
             transaction.end().await?;
-            return Ok(Answer::Transferred);
+            return Ok(Response::Transferred);
         }
         for (account, change) in [(from, -amount), (to, amount)] {
             let balance = balance(transaction.query(READ, &[account.into()]).await?)?;
@@ -68,25 +70,29 @@ impl Bank {
             let params = [balance + change, account].map(Value::from);
             let changed = transaction.execute(WRITE, &params).await?;
             if changed != 1 {
-                return Err(Stop::odd(format!("{changed} accounts were changed")));
+                return Err(Abort::unexpected(format!(
+                    "{changed} accounts were changed"
+                )));
             }
         }
         transaction.end().await?;
-        Ok(Answer::Transferred)
+        Ok(Response::Transferred)
     }
 
     async fn read<C: Connection>(
         &self,
         connection: &mut C,
-        manner: Manner,
-    ) -> Result<Answer, Stop> {
-        let mut transaction = Transaction::begin(connection, manner).await?;
+        mode: TransactionMode,
+    ) -> Result<Response, Abort> {
+        let mut transaction = Transaction::begin(connection, mode).await?;
         let mut balances = Vec::new();
-        if manner.begin == Begin::Autocommit {
+        if mode.begin == Begin::Autocommit {
             for row in transaction.query(READ_ALL, &[]).await? {
                 match row.as_slice() {
                     [Value::Integer(id), Value::Integer(balance)] => balances.push((*id, *balance)),
-                    other => return Err(Stop::odd(format!("a row of accounts is {other:?}"))),
+                    other => {
+                        return Err(Abort::unexpected(format!("a row of accounts is {other:?}")));
+                    }
                 }
             }
         } else {
@@ -95,11 +101,11 @@ impl Bank {
             }
         }
         transaction.end().await?;
-        Ok(Answer::Balances(balances))
+        Ok(Response::Balances(balances))
     }
 }
 
-fn balance(rows: Vec<Vec<Value>>) -> Result<i64, Stop> {
+fn balance(rows: Vec<Vec<Value>>) -> Result<i64, Abort> {
     match rows
         .iter()
         .map(Vec::as_slice)
@@ -107,19 +113,21 @@ fn balance(rows: Vec<Vec<Value>>) -> Result<i64, Stop> {
         .as_slice()
     {
         [[Value::Integer(balance)]] => Ok(*balance),
-        other => Err(Stop::odd(format!("an account's balance is {other:?}"))),
+        other => Err(Abort::unexpected(format!(
+            "an account's balance is {other:?}"
+        ))),
     }
 }
 
 impl Workload for Bank {
-    type Question = Question;
-    type Answer = Answer;
+    type Request = Request;
+    type Response = Response;
     const HALF_DONE: &'static str = concat!(
         "UPDATE bank_account SET balance = balance + ",
         failing_at_last!("id" of "bank_account")
     );
 
-    fn history(&self) -> &History<Question, Answer> {
+    fn history(&self) -> &History<Request, Response> {
         &self.history
     }
 
@@ -132,37 +140,37 @@ impl Workload for Bank {
         Ok(())
     }
 
-    fn plan(&self, rng: &mut fastrand::Rng) -> (Question, Manner) {
-        let manner = Manner::any(rng);
+    fn plan(&self, rng: &mut fastrand::Rng) -> (Request, TransactionMode) {
+        let mode = TransactionMode::any(rng);
         if rng.u8(..3) == 0 {
-            return (Question::Read, manner);
+            return (Request::Read, mode);
         }
         let count = self.accounts.count;
         let from = rng.i64(0..count);
         let to = (from + rng.i64(1..count)) % count;
-        let amount = rng.i64(1..=MOST);
-        (Question::Transfer { from, to, amount }, manner)
+        let amount = rng.i64(1..=MAX_AMOUNT);
+        (Request::Transfer { from, to, amount }, mode)
     }
 
-    fn last(&self) -> Vec<Question> {
-        vec![Question::Read]
+    fn last(&self) -> Vec<Request> {
+        vec![Request::Read]
     }
 
     async fn attempt<C: Connection>(
         &self,
         connection: &mut C,
-        question: &mut Question,
-        manner: Manner,
-    ) -> Result<Answer, Stop> {
-        match *question {
-            Question::Transfer { from, to, amount } => {
-                Self::transfer(connection, (from, to, amount), manner).await
+        request: &mut Request,
+        mode: TransactionMode,
+    ) -> Result<Response, Abort> {
+        match *request {
+            Request::Transfer { from, to, amount } => {
+                Self::transfer(connection, (from, to, amount), mode).await
             }
-            Question::Read => self.read(connection, manner).await,
+            Request::Read => self.read(connection, mode).await,
         }
     }
 
-    fn judge(&self) -> Result<(), Violation> {
+    fn check_history(&self) -> Result<(), Violation> {
         self.history
             .with(|operations| check(self.accounts, operations))
     }

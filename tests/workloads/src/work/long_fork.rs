@@ -7,10 +7,10 @@ use std::cell::RefCell;
 
 use super::Workload;
 use crate::check::Violation;
-use crate::check::long_fork::{Answer, Question, check};
+use crate::check::long_fork::{Request, Response, check};
 use crate::connection::{Connection, Failure};
 use crate::history::History;
-use crate::transaction::{Begin, Manner, Stop, Transaction, failing_at_last};
+use crate::transaction::{Abort, Begin, Transaction, TransactionMode, failing_at_last};
 use crate::value::Value;
 
 pub(crate) const CREATE: &str =
@@ -41,7 +41,7 @@ struct Group {
 #[derive(Debug)]
 pub struct LongFork {
     groups: RefCell<Vec<Group>>,
-    history: History<Question, Answer>,
+    history: History<Request, Response>,
 }
 
 impl Group {
@@ -68,17 +68,17 @@ impl LongFork {
     async fn read<C: Connection>(
         transaction: &mut Transaction<'_, C>,
         group: i64,
-    ) -> Result<Vec<i64>, Stop> {
+    ) -> Result<Vec<i64>, Abort> {
         let (first, end) = (group * KEYS, (group + 1) * KEYS);
         let mut keys = Vec::new();
-        if transaction.manner().begin == Begin::Autocommit {
+        if transaction.mode().begin == Begin::Autocommit {
             for row in transaction
                 .query(READ_GROUP, &[first, end].map(Value::from))
                 .await?
             {
                 match row.as_slice() {
                     [Value::Integer(key), Value::Integer(1)] => keys.push(*key),
-                    other => return Err(Stop::odd(format!("a row of keys is {other:?}"))),
+                    other => return Err(Abort::unexpected(format!("a row of keys is {other:?}"))),
                 }
             }
             return Ok(keys);
@@ -88,7 +88,7 @@ impl LongFork {
             match rows.first().map(Vec::as_slice) {
                 None => {}
                 Some([Value::Integer(1)]) if rows.len() == 1 => keys.push(key),
-                Some(_) => return Err(Stop::odd(format!("key {key} is {rows:?}"))),
+                Some(_) => return Err(Abort::unexpected(format!("key {key} is {rows:?}"))),
             }
         }
         Ok(keys)
@@ -96,14 +96,14 @@ impl LongFork {
 }
 
 impl Workload for LongFork {
-    type Question = Question;
-    type Answer = Answer;
+    type Request = Request;
+    type Response = Response;
     const HALF_DONE: &'static str = concat!(
         "DELETE FROM long_fork WHERE key > (SELECT max(key) FROM long_fork) - 8 AND ",
         failing_at_last!("key" of "long_fork")
     );
 
-    fn history(&self) -> &History<Question, Answer> {
+    fn history(&self) -> &History<Request, Response> {
         &self.history
     }
 
@@ -112,8 +112,8 @@ impl Workload for LongFork {
         Ok(())
     }
 
-    fn plan(&self, rng: &mut fastrand::Rng) -> (Question, Manner) {
-        let manner = Manner::any(rng);
+    fn plan(&self, rng: &mut fastrand::Rng) -> (Request, TransactionMode) {
+        let mode = TransactionMode::any(rng);
         let mut groups = self.groups.borrow_mut();
         let unused = groups
             .iter()
@@ -121,51 +121,55 @@ impl Workload for LongFork {
             .max()
             .unwrap_or(0);
         let Some(group) = rng.choice(groups.iter_mut()) else {
-            return (Question::Read { group: unused }, manner);
+            return (Request::Read { group: unused }, mode);
         };
         let number = group.number;
         group.operations += 1;
         // A write on the average after as many operations as leaves some for reads of all keys.
         let writes = group.written < KEYS && rng.i64(0..OPERATIONS) < KEYS * 2;
-        let question = match writes {
+        let request = match writes {
             true => {
                 let key = number * KEYS + group.written;
                 group.written += 1;
-                Question::Write { group: number, key }
+                Request::Write { group: number, key }
             }
-            false => Question::Read { group: number },
+            false => Request::Read { group: number },
         };
         if group.operations >= OPERATIONS {
             *group = Group::new(unused);
         }
-        (question, manner)
+        (request, mode)
     }
 
-    fn last(&self) -> Vec<Question> {
+    fn last(&self) -> Vec<Request> {
         let groups = self.groups.borrow();
         let last = groups.iter().map(|group| group.number).max().unwrap_or(0);
-        (0..=last).map(|group| Question::Read { group }).collect()
+        (0..=last).map(|group| Request::Read { group }).collect()
     }
 
     async fn attempt<C: Connection>(
         &self,
         connection: &mut C,
-        question: &mut Question,
-        manner: Manner,
-    ) -> Result<Answer, Stop> {
-        let mut transaction = Transaction::begin(connection, manner).await?;
-        let answer = match *question {
-            Question::Write { key, .. } => match transaction.execute(WRITE, &[key.into()]).await? {
-                1 => Answer::Written,
-                changed => return Err(Stop::odd(format!("an insert changed {changed} rows"))),
+        request: &mut Request,
+        mode: TransactionMode,
+    ) -> Result<Response, Abort> {
+        let mut transaction = Transaction::begin(connection, mode).await?;
+        let answer = match *request {
+            Request::Write { key, .. } => match transaction.execute(WRITE, &[key.into()]).await? {
+                1 => Response::Written,
+                changed => {
+                    return Err(Abort::unexpected(format!(
+                        "an insert changed {changed} rows"
+                    )));
+                }
             },
-            Question::Read { group } => Answer::Keys(Self::read(&mut transaction, group).await?),
+            Request::Read { group } => Response::Keys(Self::read(&mut transaction, group).await?),
         };
         transaction.end().await?;
         Ok(answer)
     }
 
-    fn judge(&self) -> Result<(), Violation> {
+    fn check_history(&self) -> Result<(), Violation> {
         self.history.with(check)
     }
 }

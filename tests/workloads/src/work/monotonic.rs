@@ -4,10 +4,10 @@
 
 use super::Workload;
 use crate::check::Violation;
-use crate::check::monotonic::{Answer, Question, check};
+use crate::check::monotonic::{Request, Response, check};
 use crate::connection::{Connection, Failure};
 use crate::history::History;
-use crate::transaction::{Begin, Manner, Stop, Transaction, failing_at_last};
+use crate::transaction::{Abort, Begin, Transaction, TransactionMode, failing_at_last};
 use crate::value::Value;
 
 pub(crate) const CREATE: &str =
@@ -23,52 +23,54 @@ const COUNTERS: i64 = 3;
 /// Counters that only increase.
 #[derive(Debug, Default)]
 pub struct Monotonic {
-    history: History<Question, Answer>,
+    history: History<Request, Response>,
 }
 
 impl Monotonic {
     async fn read<C: Connection>(
         transaction: &mut Transaction<'_, C>,
         key: i64,
-    ) -> Result<i64, Stop> {
+    ) -> Result<i64, Abort> {
         let rows = transaction.query(READ, &[key.into()]).await?;
         match rows.first().map(Vec::as_slice) {
             Some([Value::Integer(value)]) if rows.len() == 1 => Ok(*value),
-            _ => Err(Stop::odd(format!("counter {key} is {rows:?}"))),
+            _ => Err(Abort::unexpected(format!("counter {key} is {rows:?}"))),
         }
     }
 
     async fn increment<C: Connection>(
         transaction: &mut Transaction<'_, C>,
         key: i64,
-    ) -> Result<Answer, Stop> {
-        let (changed, answer) = if transaction.manner().begin == Begin::Autocommit {
+    ) -> Result<Response, Abort> {
+        let (changed, answer) = if transaction.mode().begin == Begin::Autocommit {
             let changed = transaction.execute(INCREMENT, &[key.into()]).await?;
-            (changed, Answer::Incremented)
+            (changed, Response::Incremented)
         } else {
             let value = Self::read(transaction, key).await? + 1;
             let params = [value, key].map(Value::from);
             (
                 transaction.execute(WRITE, &params).await?,
-                Answer::Value(value),
+                Response::Value(value),
             )
         };
         match changed {
             1 => Ok(answer),
-            _ => Err(Stop::odd(format!("an increment changed {changed} rows"))),
+            _ => Err(Abort::unexpected(format!(
+                "an increment changed {changed} rows"
+            ))),
         }
     }
 }
 
 impl Workload for Monotonic {
-    type Question = Question;
-    type Answer = Answer;
+    type Request = Request;
+    type Response = Response;
     const HALF_DONE: &'static str = concat!(
         "UPDATE monotonic SET value = value - ",
         failing_at_last!("key" of "monotonic")
     );
 
-    fn history(&self) -> &History<Question, Answer> {
+    fn history(&self) -> &History<Request, Response> {
         &self.history
     }
 
@@ -80,35 +82,35 @@ impl Workload for Monotonic {
         Ok(())
     }
 
-    fn plan(&self, rng: &mut fastrand::Rng) -> (Question, Manner) {
+    fn plan(&self, rng: &mut fastrand::Rng) -> (Request, TransactionMode) {
         let key = rng.i64(0..COUNTERS);
-        let question = match rng.bool() {
-            true => Question::Increment { key },
-            false => Question::Read { key },
+        let request = match rng.bool() {
+            true => Request::Increment { key },
+            false => Request::Read { key },
         };
-        (question, Manner::any(rng))
+        (request, TransactionMode::any(rng))
     }
 
-    fn last(&self) -> Vec<Question> {
-        (0..COUNTERS).map(|key| Question::Read { key }).collect()
+    fn last(&self) -> Vec<Request> {
+        (0..COUNTERS).map(|key| Request::Read { key }).collect()
     }
 
     async fn attempt<C: Connection>(
         &self,
         connection: &mut C,
-        question: &mut Question,
-        manner: Manner,
-    ) -> Result<Answer, Stop> {
-        let mut transaction = Transaction::begin(connection, manner).await?;
-        let answer = match *question {
-            Question::Increment { key } => Self::increment(&mut transaction, key).await?,
-            Question::Read { key } => Answer::Value(Self::read(&mut transaction, key).await?),
+        request: &mut Request,
+        mode: TransactionMode,
+    ) -> Result<Response, Abort> {
+        let mut transaction = Transaction::begin(connection, mode).await?;
+        let answer = match *request {
+            Request::Increment { key } => Self::increment(&mut transaction, key).await?,
+            Request::Read { key } => Response::Value(Self::read(&mut transaction, key).await?),
         };
         transaction.end().await?;
         Ok(answer)
     }
 
-    fn judge(&self) -> Result<(), Violation> {
+    fn check_history(&self) -> Result<(), Violation> {
         self.history.with(check)
     }
 }

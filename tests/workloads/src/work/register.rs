@@ -8,10 +8,10 @@ use std::cell::RefCell;
 
 use super::Workload;
 use crate::check::Violation;
-use crate::check::linearizable::{Answer, Question, STEPS, check};
+use crate::check::linearizable::{MAX_STEPS, Request, Response, check};
 use crate::connection::{Connection, Failure};
 use crate::history::History;
-use crate::transaction::{Begin, Manner, Stop, Transaction, failing_at_last};
+use crate::transaction::{Abort, Begin, Transaction, TransactionMode, failing_at_last};
 use crate::value::Value;
 
 pub(crate) const CREATE: &str =
@@ -33,7 +33,7 @@ const VALUES: i64 = 5;
 pub struct Register {
     /// Keys of the registers in use, and how many operations on each were tried.
     registers: RefCell<Vec<(i64, u32)>>,
-    history: History<Question, Answer>,
+    history: History<Request, Response>,
 }
 
 impl Default for Register {
@@ -65,25 +65,25 @@ impl Register {
     async fn read<C: Connection>(
         transaction: &mut Transaction<'_, C>,
         key: i64,
-    ) -> Result<Option<i64>, Stop> {
+    ) -> Result<Option<i64>, Abort> {
         let rows = transaction.query(READ, &[key.into()]).await?;
         match rows.first().map(Vec::as_slice) {
             None => Ok(None),
             Some([Value::Integer(value)]) if rows.len() == 1 => Ok(Some(*value)),
-            Some(_) => Err(Stop::odd(format!("register {key} is {rows:?}"))),
+            Some(_) => Err(Abort::unexpected(format!("register {key} is {rows:?}"))),
         }
     }
 
     async fn swap<C: Connection>(
         mut transaction: Transaction<'_, C>,
         (key, old, new): (i64, i64, i64),
-    ) -> Result<Answer, Stop> {
-        let together = transaction.manner().begin != Begin::Autocommit;
+    ) -> Result<Response, Abort> {
+        let together = transaction.mode().begin != Begin::Autocommit;
         if together && Self::read(&mut transaction, key).await? != Some(old) {
             // That is the answer, unless the connection is gone, which must be said instead.
             let stop = transaction.rollback("another value").await;
             return match stop.usable {
-                true => Ok(Answer::Swapped(false)),
+                true => Ok(Response::Swapped(false)),
                 false => Err(stop),
             };
         }
@@ -92,27 +92,27 @@ impl Register {
         let swapped = match changed {
             0 => false,
             1 => true,
-            _ => return Err(Stop::odd(format!("a swap changed {changed} rows"))),
+            _ => return Err(Abort::unexpected(format!("a swap changed {changed} rows"))),
         };
         if together && !swapped {
-            return Err(Stop::odd(
+            return Err(Abort::unexpected(
                 "the value that the transaction read is another at its next statement",
             ));
         }
         transaction.end().await?;
-        Ok(Answer::Swapped(swapped))
+        Ok(Response::Swapped(swapped))
     }
 }
 
 impl Workload for Register {
-    type Question = Question;
-    type Answer = Answer;
+    type Request = Request;
+    type Response = Response;
     const HALF_DONE: &'static str = concat!(
         "UPDATE register SET value = -",
         failing_at_last!("key" of "register")
     );
 
-    fn history(&self) -> &History<Question, Answer> {
+    fn history(&self) -> &History<Request, Response> {
         &self.history
     }
 
@@ -121,44 +121,46 @@ impl Workload for Register {
         Ok(())
     }
 
-    fn plan(&self, rng: &mut fastrand::Rng) -> (Question, Manner) {
+    fn plan(&self, rng: &mut fastrand::Rng) -> (Request, TransactionMode) {
         let key = self.pick(rng);
         let value = rng.i64(0..VALUES);
-        let question = match rng.u8(..3) {
-            0 => Question::Read { key },
-            1 => Question::Write { key, value },
-            _ => Question::Swap {
+        let request = match rng.u8(..3) {
+            0 => Request::Read { key },
+            1 => Request::Write { key, value },
+            _ => Request::Swap {
                 key,
                 old: rng.i64(0..VALUES),
                 new: value,
             },
         };
-        (question, Manner::any(rng))
+        (request, TransactionMode::any(rng))
     }
 
-    fn last(&self) -> Vec<Question> {
+    fn last(&self) -> Vec<Request> {
         let registers = self.registers.borrow();
         let last = registers.iter().map(|(key, _)| *key).max().unwrap_or(0);
-        (0..=last).map(|key| Question::Read { key }).collect()
+        (0..=last).map(|key| Request::Read { key }).collect()
     }
 
     async fn attempt<C: Connection>(
         &self,
         connection: &mut C,
-        question: &mut Question,
-        manner: Manner,
-    ) -> Result<Answer, Stop> {
-        let mut transaction = Transaction::begin(connection, manner).await?;
-        let answer = match *question {
-            Question::Read { key } => Answer::Value(Self::read(&mut transaction, key).await?),
-            Question::Write { key, value } => {
+        request: &mut Request,
+        mode: TransactionMode,
+    ) -> Result<Response, Abort> {
+        let mut transaction = Transaction::begin(connection, mode).await?;
+        let answer = match *request {
+            Request::Read { key } => Response::Value(Self::read(&mut transaction, key).await?),
+            Request::Write { key, value } => {
                 let params = [key, value].map(Value::from);
                 match transaction.execute(WRITE, &params).await? {
-                    1 => Answer::Written,
-                    changed => return Err(Stop::odd(format!("a write changed {changed} rows"))),
+                    1 => Response::Written,
+                    changed => {
+                        return Err(Abort::unexpected(format!("a write changed {changed} rows")));
+                    }
                 }
             }
-            Question::Swap { key, old, new } => {
+            Request::Swap { key, old, new } => {
                 return Self::swap(transaction, (key, old, new)).await;
             }
         };
@@ -166,7 +168,7 @@ impl Workload for Register {
         Ok(answer)
     }
 
-    fn judge(&self) -> Result<(), Violation> {
-        self.history.with(|operations| check(operations, STEPS))
+    fn check_history(&self) -> Result<(), Violation> {
+        self.history.with(|operations| check(operations, MAX_STEPS))
     }
 }

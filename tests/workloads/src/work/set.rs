@@ -8,10 +8,10 @@ use std::cell::Cell;
 
 use super::Workload;
 use crate::check::Violation;
-use crate::check::set::{Answer, Question, check};
+use crate::check::set::{Request, Response, check};
 use crate::connection::{Connection, Failure};
 use crate::history::History;
-use crate::transaction::{Manner, Stop, Transaction, failing_at_last};
+use crate::transaction::{Abort, Transaction, TransactionMode, failing_at_last};
 use crate::value::Value;
 
 pub(crate) const CREATE: &str = "CREATE TABLE IF NOT EXISTS set_element\
@@ -33,7 +33,7 @@ const FILLING: usize = 300;
 pub struct Set {
     /// The next element.
     next: Cell<i64>,
-    history: History<Question, Answer>,
+    history: History<Request, Response>,
 }
 
 /// What is beside an element.
@@ -44,15 +44,15 @@ fn filling(element: i64) -> String {
 }
 
 impl Workload for Set {
-    type Question = Question;
-    type Answer = Answer;
+    type Request = Request;
+    type Response = Response;
     const HALF_DONE: &'static str = concat!(
         "UPDATE set_element SET element = -",
         failing_at_last!("id" of "set_element"),
         " WHERE id > (SELECT max(id) FROM set_element) - 8"
     );
 
-    fn history(&self) -> &History<Question, Answer> {
+    fn history(&self) -> &History<Request, Response> {
         &self.history
     }
 
@@ -63,37 +63,37 @@ impl Workload for Set {
         Ok(())
     }
 
-    fn plan(&self, rng: &mut fastrand::Rng) -> (Question, Manner) {
+    fn plan(&self, rng: &mut fastrand::Rng) -> (Request, TransactionMode) {
         // Reads are long, so there are fewer of them.
         let first = self.next.get();
         let set = first / ELEMENTS;
         if rng.u8(..6) == 0 {
-            return (Question::Read { set }, Manner::any(rng));
+            return (Request::Read { set }, TransactionMode::any(rng));
         }
         let next = first + rng.i64(1..=TOGETHER);
         self.next.set(next);
-        let manner = match next - first {
-            1 => Manner::any(rng),
-            _ => Manner::together(rng),
+        let mode = match next - first {
+            1 => TransactionMode::any(rng),
+            _ => TransactionMode::together(rng),
         };
         let elements = (first..next).collect();
-        (Question::Add { set, elements }, manner)
+        (Request::Add { set, elements }, mode)
     }
 
-    fn last(&self) -> Vec<Question> {
+    fn last(&self) -> Vec<Request> {
         let sets = 0..=self.next.get() / ELEMENTS;
-        sets.map(|set| Question::Read { set }).collect()
+        sets.map(|set| Request::Read { set }).collect()
     }
 
     async fn attempt<C: Connection>(
         &self,
         connection: &mut C,
-        question: &mut Question,
-        manner: Manner,
-    ) -> Result<Answer, Stop> {
-        let mut transaction = Transaction::begin(connection, manner).await?;
-        let answer = match question {
-            Question::Add { set, elements } => {
+        request: &mut Request,
+        mode: TransactionMode,
+    ) -> Result<Response, Abort> {
+        let mut transaction = Transaction::begin(connection, mode).await?;
+        let answer = match request {
+            Request::Add { set, elements } => {
                 for element in elements {
                     let params = [
                         Value::from(*set),
@@ -103,28 +103,34 @@ impl Workload for Set {
                     match transaction.execute(ADD, &params).await? {
                         1 => {}
                         changed => {
-                            return Err(Stop::odd(format!("an insert changed {changed} rows")));
+                            return Err(Abort::unexpected(format!(
+                                "an insert changed {changed} rows"
+                            )));
                         }
                     }
                 }
-                Answer::Added
+                Response::Added
             }
-            Question::Read { set } => {
+            Request::Read { set } => {
                 let mut elements = Vec::new();
                 for row in transaction.query(READ, &[Value::from(*set)]).await? {
                     match row.as_slice() {
                         [Value::Integer(element)] => elements.push(*element),
-                        other => return Err(Stop::odd(format!("a row of elements is {other:?}"))),
+                        other => {
+                            return Err(Abort::unexpected(format!(
+                                "a row of elements is {other:?}"
+                            )));
+                        }
                     }
                 }
-                Answer::Elements(elements)
+                Response::Elements(elements)
             }
         };
         transaction.end().await?;
         Ok(answer)
     }
 
-    fn judge(&self) -> Result<(), Violation> {
+    fn check_history(&self) -> Result<(), Violation> {
         self.history.with(check)
     }
 }

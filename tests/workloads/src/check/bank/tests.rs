@@ -4,9 +4,9 @@
 
 use proptest::prelude::*;
 
-use super::{Accounts, Answer, Operation, Question, check};
+use super::{Accounts, Operation, Request, Response, check};
 use crate::check::Anomaly;
-use crate::check::made::{Shape, anomaly, failed, history, ok, unknown};
+use crate::check::test_histories::{Shape, anomaly, failed, history, ok, unknown};
 use crate::history::Outcome;
 
 const ACCOUNTS: Accounts = Accounts {
@@ -15,21 +15,26 @@ const ACCOUNTS: Accounts = Accounts {
     overdraft: false,
 };
 
-fn transfers(from: i64, to: i64, amount: i64) -> Question {
-    Question::Transfer { from, to, amount }
+fn transfers(from: i64, to: i64, amount: i64) -> Request {
+    Request::Transfer { from, to, amount }
 }
 
 fn transfer(start: u64, end: u64, from: i64, to: i64, amount: i64) -> Operation {
-    ok(start, end, transfers(from, to, amount), Answer::Transferred)
+    ok(
+        start,
+        end,
+        transfers(from, to, amount),
+        Response::Transferred,
+    )
 }
 
 fn read(start: u64, end: u64, balances: [i64; 3]) -> Operation {
     let balances = (0..).zip(balances).collect();
-    ok(start, end, Question::Read, Answer::Balances(balances))
+    ok(start, end, Request::Read, Response::Balances(balances))
 }
 
 #[test]
-fn what_can_be_passes() {
+fn valid_histories_pass() {
     let good: &[&[Operation]] = &[
         &[read(0, 1, [10, 10, 10])],
         &[transfer(0, 1, 0, 1, 4), read(2, 3, [6, 14, 10])],
@@ -51,7 +56,7 @@ fn what_can_be_passes() {
 }
 
 #[test]
-fn what_cannot_be_is_found() {
+fn anomalies_are_detected() {
     let bad: &[(Anomaly, &[Operation])] = &[
         // Half a transfer.
         (
@@ -95,8 +100,8 @@ fn what_cannot_be_is_found() {
     let missing = ok(
         0,
         1,
-        Question::Read,
-        Answer::Balances(vec![(0, 10), (1, 20)]),
+        Request::Read,
+        Response::Balances(vec![(0, 10), (1, 20)]),
     );
     assert_eq!(
         anomaly(check(ACCOUNTS, &[missing])),
@@ -114,20 +119,20 @@ fn an_overdraft_may_be_allowed() {
     assert_eq!(check(accounts, &operations), Ok(()));
 }
 
-fn made(shape: Shape, count: usize) -> Vec<Operation> {
+fn generate(shape: Shape, count: usize) -> Vec<Operation> {
     let mut rng = fastrand::Rng::with_seed(!shape.seed);
     let mut balances = [ACCOUNTS.balance; 3];
-    let mut questions = Vec::new();
+    let mut requests = Vec::new();
     // Too little money is no failure here: such a transfer is not asked for.
     for _ in 0..count {
         let from = rng.i64(0..3);
-        questions.push(match rng.bool() {
+        requests.push(match rng.bool() {
             true => transfers(from, (from + rng.i64(1..3)) % 3, rng.i64(1..3)),
-            false => Question::Read,
+            false => Request::Read,
         });
     }
-    history(shape, questions, |question, done| {
-        if let Question::Transfer { from, to, amount } = question {
+    history(shape, requests, |request, done| {
+        if let Request::Transfer { from, to, amount } = request {
             let [from, to] = [*from, *to].map(|account| usize::try_from(account).unwrap());
             // An amount of nothing is what a transfer becomes for which there is no money.
             *amount = balances[from].min(*amount);
@@ -135,26 +140,26 @@ fn made(shape: Shape, count: usize) -> Vec<Operation> {
                 balances[from] -= *amount;
                 balances[to] += *amount;
             }
-            return Answer::Transferred;
+            return Response::Transferred;
         }
-        Answer::Balances((0..).zip(balances).collect())
+        Response::Balances((0..).zip(balances).collect())
     })
 }
 
 proptest! {
     /// What a bank did is never found wrong.
     #[test]
-    fn histories_of_a_bank_pass(seed: u64, spread in 1..9_u64, trouble in 0..30_u64, count in 0..200_usize) {
-        let operations = made(Shape { seed, spread, trouble }, count);
+    fn histories_of_a_bank_pass(seed: u64, spread in 1..9_u64, failure_percent in 0..30_u64, count in 0..200_usize) {
+        let operations = generate(Shape { seed, spread, failure_percent }, count);
         prop_assert_eq!(check(ACCOUNTS, &operations), Ok(()));
     }
 
     /// Money from nowhere is found, and so is more of it than anybody can have.
     #[test]
-    fn wrong_reads_are_found(seed: u64, spread in 1..6_u64, trouble in 0..20_u64, count in 20..100_usize, changed in 0..3_usize) {
-        let mut operations = made(Shape { seed, spread, trouble }, count);
+    fn wrong_reads_are_found(seed: u64, spread in 1..6_u64, failure_percent in 0..20_u64, count in 20..100_usize, changed in 0..3_usize) {
+        let mut operations = generate(Shape { seed, spread, failure_percent }, count);
         let mut reads = operations.iter_mut().filter_map(|operation| match &mut operation.outcome {
-            Outcome::Ok(Answer::Balances(balances)) => Some(balances),
+            Outcome::Ok(Response::Balances(balances)) => Some(balances),
             _ => None,
         });
         let Some(balances) = reads.next() else { return Ok(()) };

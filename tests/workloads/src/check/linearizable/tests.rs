@@ -4,9 +4,11 @@
 
 use proptest::prelude::*;
 
-use super::{Answer, Operation, Question, STEPS, check};
+use super::{MAX_STEPS, Operation, Request, Response, check};
 use crate::check::Anomaly;
-use crate::check::made::{Shape, Twin, anomaly, failed, history, is_explained, ok, unknown};
+use crate::check::test_histories::{
+    OracleOperation, Shape, anomaly, failed, history, is_explained, ok, unknown,
+};
 use crate::history::Outcome;
 
 const KEY: i64 = 3;
@@ -15,33 +17,33 @@ fn read(start: u64, end: u64, value: impl Into<Option<i64>>) -> Operation {
     ok(
         start,
         end,
-        Question::Read { key: KEY },
-        Answer::Value(value.into()),
+        Request::Read { key: KEY },
+        Response::Value(value.into()),
     )
 }
 
-fn writes(value: i64) -> Question {
-    Question::Write { key: KEY, value }
+fn writes(value: i64) -> Request {
+    Request::Write { key: KEY, value }
 }
 
 fn write(start: u64, end: u64, value: i64) -> Operation {
-    ok(start, end, writes(value), Answer::Written)
+    ok(start, end, writes(value), Response::Written)
 }
 
-fn swaps(old: i64, new: i64) -> Question {
-    Question::Swap { key: KEY, old, new }
+fn swaps(old: i64, new: i64) -> Request {
+    Request::Swap { key: KEY, old, new }
 }
 
 fn swap(start: u64, end: u64, old: i64, new: i64, swapped: bool) -> Operation {
-    ok(start, end, swaps(old, new), Answer::Swapped(swapped))
+    ok(start, end, swaps(old, new), Response::Swapped(swapped))
 }
 
 fn verdict(operations: &[Operation]) -> Option<Anomaly> {
-    anomaly(check(operations, STEPS))
+    anomaly(check(operations, MAX_STEPS))
 }
 
 #[test]
-fn what_can_be_passes() {
+fn valid_histories_pass() {
     let good: &[&[Operation]] = &[
         &[],
         &[read(0, 1, None), write(2, 3, 1), read(4, 5, 1)],
@@ -83,7 +85,7 @@ fn what_can_be_passes() {
             read(5, 6, 2),
         ],
         &[write(0, 1, 1), unknown(2, swaps(5, 2)), read(3, 4, 1)],
-        &[unknown(0, Question::Read { key: KEY }), write(1, 2, 1)],
+        &[unknown(0, Request::Read { key: KEY }), write(1, 2, 1)],
         // What failed is not seen.
         &[write(0, 1, 1), failed(2, 3, writes(2)), read(4, 5, 1)],
         // Observers that see a value between two others.
@@ -101,7 +103,7 @@ fn what_can_be_passes() {
 }
 
 #[test]
-fn what_cannot_be_is_found() {
+fn anomalies_are_detected() {
     let bad: &[&[Operation]] = &[
         // Read from nowhere.
         &[read(0, 1, 7)],
@@ -149,8 +151,8 @@ fn what_cannot_be_is_found() {
 #[test]
 fn registers_are_independent() {
     let other = |start, end, value| {
-        let question = Question::Read { key: KEY + 1 };
-        ok(start, end, question, Answer::Value(value))
+        let request = Request::Read { key: KEY + 1 };
+        ok(start, end, request, Response::Value(value))
     };
     assert_eq!(verdict(&[write(0, 1, 1), other(2, 3, None)]), None);
     assert!(verdict(&[write(0, 1, 1), other(2, 3, Some(1))]).is_some());
@@ -158,7 +160,7 @@ fn registers_are_independent() {
 
 #[test]
 fn an_explanation_names_the_culprit() {
-    let violation = check(&[write(0, 1, 1), write(2, 3, 2), read(4, 5, 1)], STEPS).unwrap_err();
+    let violation = check(&[write(0, 1, 1), write(2, 3, 2), read(4, 5, 1)], MAX_STEPS).unwrap_err();
     for part in ["read 3 -> 1", "the register is 2 until then"] {
         assert!(
             violation.explanation.contains(part),
@@ -182,7 +184,7 @@ fn a_search_that_is_given_up_decides_nothing() {
 
 /// Many that are unknown do not make the search long.
 #[test]
-fn doubts_that_are_alike_are_cheap() {
+fn equal_unknown_operations_are_cheap() {
     let mut operations = vec![write(0, 1, 0)];
     operations
         .extend((2..202).map(|start| unknown(start, writes(i64::try_from(start % 5).unwrap()))));
@@ -193,24 +195,24 @@ fn doubts_that_are_alike_are_cheap() {
     assert_eq!(anomaly(check(&operations, 10_000)), None);
 }
 
-fn questions(rng: &mut fastrand::Rng, count: usize, values: i64) -> Vec<Question> {
-    let question = |rng: &mut fastrand::Rng| match rng.u8(0..4) {
-        0 | 1 => Question::Read { key: KEY },
+fn requests(rng: &mut fastrand::Rng, count: usize, values: i64) -> Vec<Request> {
+    let request = |rng: &mut fastrand::Rng| match rng.u8(0..4) {
+        0 | 1 => Request::Read { key: KEY },
         2 => writes(rng.i64(0..values)),
         _ => swaps(rng.i64(0..values), rng.i64(0..values)),
     };
-    (0..count).map(|_| question(rng)).collect()
+    (0..count).map(|_| request(rng)).collect()
 }
 
 /// What a register does.
-fn apply(state: &mut Option<i64>, question: &Question, done: bool) -> Answer {
+fn apply(state: &mut Option<i64>, request: &Request, done: bool) -> Response {
     let before = *state;
-    let (after, answer) = match question {
-        Question::Read { .. } => (before, Answer::Value(before)),
-        Question::Write { value, .. } => (Some(*value), Answer::Written),
-        Question::Swap { old, new, .. } => match before == Some(*old) {
-            true => (Some(*new), Answer::Swapped(true)),
-            false => (before, Answer::Swapped(false)),
+    let (after, answer) = match request {
+        Request::Read { .. } => (before, Response::Value(before)),
+        Request::Write { value, .. } => (Some(*value), Response::Written),
+        Request::Swap { old, new, .. } => match before == Some(*old) {
+            true => (Some(*new), Response::Swapped(true)),
+            false => (before, Response::Swapped(false)),
         },
     };
     if done {
@@ -219,20 +221,20 @@ fn apply(state: &mut Option<i64>, question: &Question, done: bool) -> Answer {
     answer
 }
 
-fn made(shape: Shape, count: usize, values: i64) -> Vec<Operation> {
+fn generate(shape: Shape, count: usize, values: i64) -> Vec<Operation> {
     let mut rng = fastrand::Rng::with_seed(!shape.seed);
     let mut state = None;
-    let questions = questions(&mut rng, count, values);
-    history(shape, questions, |question, done| {
-        apply(&mut state, question, done)
+    let requests = requests(&mut rng, count, values);
+    history(shape, requests, |request, done| {
+        apply(&mut state, request, done)
     })
 }
 
 /// Whether any order explains a history.
-fn twin(operations: &[Operation]) -> bool {
+fn oracle(operations: &[Operation]) -> bool {
     let considered = operations.iter().filter(|operation| !operation.is_failed());
-    let twins: Vec<Twin<&Operation>> = considered
-        .map(|operation| Twin {
+    let candidates: Vec<OracleOperation<&Operation>> = considered
+        .map(|operation| OracleOperation {
             start: operation.start(),
             end: operation.end(),
             must: operation.is_ok(),
@@ -240,11 +242,11 @@ fn twin(operations: &[Operation]) -> bool {
         })
         .collect();
     is_explained(
-        &twins.iter().collect::<Vec<_>>(),
+        &candidates.iter().collect::<Vec<_>>(),
         &None,
         &|state, operation| {
             let mut after = *state;
-            let answer = apply(&mut after, &operation.question, true);
+            let answer = apply(&mut after, &operation.request, true);
             let fits = operation.answer().is_none_or(|seen| *seen == answer);
             fits.then_some(after).into_iter().collect()
         },
@@ -254,55 +256,55 @@ fn twin(operations: &[Operation]) -> bool {
 proptest! {
     /// What a register did is never found wrong.
     #[test]
-    fn histories_of_a_register_pass(seed: u64, spread in 1..9_u64, trouble in 0..30_u64, count in 0..200_usize, values in 1..7_i64) {
-        let operations = made(Shape { seed, spread, trouble }, count, values);
-        prop_assert_eq!(check(&operations, STEPS), Ok(()));
+    fn histories_of_a_register_pass(seed: u64, spread in 1..9_u64, failure_percent in 0..30_u64, count in 0..200_usize, values in 1..7_i64) {
+        let operations = generate(Shape { seed, spread, failure_percent }, count, values);
+        prop_assert_eq!(check(&operations, MAX_STEPS), Ok(()));
     }
 
     /// With an answer that may be wrong, it finds just what the twin does that tries every order.
     #[test]
-    fn it_is_right_about_short_histories(seed: u64, spread in 1..6_u64, trouble in 0..30_u64, count in 1..8_usize) {
-        let mut operations = made(Shape { seed, spread, trouble }, count, 3);
+    fn agrees_with_the_oracle(seed: u64, spread in 1..6_u64, failure_percent in 0..30_u64, count in 1..8_usize) {
+        let mut operations = generate(Shape { seed, spread, failure_percent }, count, 3);
         let mut rng = fastrand::Rng::with_seed(seed);
         for _ in 0..rng.u8(1..3) {
             let changed = rng.usize(0..operations.len());
             match &mut operations[changed].outcome {
-                Outcome::Ok(Answer::Value(value)) => *value = Some(rng.i64(0..3)),
-                Outcome::Ok(Answer::Swapped(swapped)) => *swapped = !*swapped,
+                Outcome::Ok(Response::Value(value)) => *value = Some(rng.i64(0..3)),
+                Outcome::Ok(Response::Swapped(swapped)) => *swapped = !*swapped,
                 _ => {}
             }
         }
-        prop_assert_eq!(check(&operations, STEPS).is_ok(), twin(&operations), "{:?}", operations);
+        prop_assert_eq!(check(&operations, MAX_STEPS).is_ok(), oracle(&operations), "{:?}", operations);
     }
 
     /// A read of a value that was overwritten before is found in any history.
     #[test]
-    fn stale_reads_are_found(seed: u64, spread in 1..6_u64, trouble in 0..20_u64, count in 30..120_usize) {
-        let shape = Shape { seed, spread, trouble };
+    fn stale_reads_are_found(seed: u64, spread in 1..6_u64, failure_percent in 0..20_u64, count in 30..120_usize) {
+        let shape = Shape { seed, spread, failure_percent };
         let mut value = 0;
         let mut rng = fastrand::Rng::with_seed(!seed);
         // Every value is written once.
-        let questions = (0..count).map(|_| {
+        let requests = (0..count).map(|_| {
             value += 1;
-            if rng.bool() { Question::Read { key: KEY } } else { writes(value) }
+            if rng.bool() { Request::Read { key: KEY } } else { writes(value) }
         });
         let mut state = None;
-        let mut operations = history(shape, questions.collect(), |question, done| apply(&mut state, question, done));
-        prop_assert_eq!(check(&operations, STEPS), Ok(()));
-        let written = |operation: &Operation| match operation.question {
-            Question::Write { value, .. } if operation.is_ok() => Some(value),
+        let mut operations = history(shape, requests.collect(), |request, done| apply(&mut state, request, done));
+        prop_assert_eq!(check(&operations, MAX_STEPS), Ok(()));
+        let written = |operation: &Operation| match operation.request {
+            Request::Write { value, .. } if operation.is_ok() => Some(value),
             _ => None,
         };
         let stale = operations.iter().find_map(|first| {
             let value = written(first)?;
             let second = operations.iter().find(|second| written(second).is_some() && first.end() < second.start())?;
             let read = operations.iter().position(|read| {
-                matches!(read.answer(), Some(Answer::Value(_))) && second.end() < read.start()
+                matches!(read.answer(), Some(Response::Value(_))) && second.end() < read.start()
             })?;
             Some((read, value))
         });
         if let Some((read, value)) = stale {
-            operations[read].outcome = Outcome::Ok(Answer::Value(Some(value)));
+            operations[read].outcome = Outcome::Ok(Response::Value(Some(value)));
             prop_assert_eq!(verdict(&operations), Some(Anomaly::NotLinearizable));
         }
     }

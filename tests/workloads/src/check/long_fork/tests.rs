@@ -2,25 +2,25 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
-use super::{Answer, Operation, Question, check};
+use super::{Operation, Request, Response, check};
 use crate::check::Anomaly;
-use crate::check::made::{anomaly, at_last, failed, ok, unknown};
+use crate::check::test_histories::{anomaly, at_last, failed, ok, unknown};
 
-fn writes(group: i64, key: i64) -> Question {
-    Question::Write { group, key }
+fn writes(group: i64, key: i64) -> Request {
+    Request::Write { group, key }
 }
 
 fn write(start: u64, end: u64, key: i64) -> Operation {
-    ok(start, end, writes(0, key), Answer::Written)
+    ok(start, end, writes(0, key), Response::Written)
 }
 
 fn read(start: u64, end: u64, keys: &[i64]) -> Operation {
-    let question = Question::Read { group: 0 };
-    ok(start, end, question, Answer::Keys(keys.to_vec()))
+    let request = Request::Read { group: 0 };
+    ok(start, end, request, Response::Keys(keys.to_vec()))
 }
 
 #[test]
-fn what_can_be_passes() {
+fn valid_histories_pass() {
     let good: &[&[Operation]] = &[
         &[write(0, 1, 1), write(2, 3, 2), read(4, 5, &[1, 2])],
         &[
@@ -36,7 +36,7 @@ fn what_can_be_passes() {
             read(3, 6, &[1]),
         ],
         // Another group's keys say nothing of this one's.
-        &[ok(0, 1, writes(1, 7), Answer::Written), read(2, 3, &[])],
+        &[ok(0, 1, writes(1, 7), Response::Written), read(2, 3, &[])],
     ];
     for operations in good {
         assert_eq!(check(operations), Ok(()), "{operations:?}");
@@ -44,7 +44,7 @@ fn what_can_be_passes() {
 }
 
 #[test]
-fn what_cannot_be_is_found() {
+fn anomalies_are_detected() {
     let bad: &[(Anomaly, &[Operation])] = &[
         (
             Anomaly::LongFork,

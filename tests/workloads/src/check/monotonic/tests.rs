@@ -4,35 +4,35 @@
 
 use proptest::prelude::*;
 
-use super::{Answer, Operation, Question, check};
+use super::{Operation, Request, Response, check};
 use crate::check::Anomaly;
-use crate::check::made::{
-    Shape, Twin, anomaly, at_last, failed, history, is_explained, ok, unknown,
+use crate::check::test_histories::{
+    OracleOperation, Shape, anomaly, at_last, failed, history, is_explained, ok, unknown,
 };
 use crate::history::Outcome;
 
 const KEY: i64 = 2;
-const INCREMENT: Question = Question::Increment { key: KEY };
+const INCREMENT: Request = Request::Increment { key: KEY };
 
 fn increment(start: u64, end: u64) -> Operation {
-    ok(start, end, INCREMENT, Answer::Incremented)
+    ok(start, end, INCREMENT, Response::Incremented)
 }
 
 fn made_it(start: u64, end: u64, value: i64) -> Operation {
-    ok(start, end, INCREMENT, Answer::Value(value))
+    ok(start, end, INCREMENT, Response::Value(value))
 }
 
 fn read(start: u64, end: u64, value: i64) -> Operation {
     ok(
         start,
         end,
-        Question::Read { key: KEY },
-        Answer::Value(value),
+        Request::Read { key: KEY },
+        Response::Value(value),
     )
 }
 
 #[test]
-fn what_can_be_passes() {
+fn valid_histories_pass() {
     let good: &[&[Operation]] = &[
         &[
             read(0, 1, 0),
@@ -51,7 +51,7 @@ fn what_can_be_passes() {
 }
 
 #[test]
-fn what_cannot_be_is_found() {
+fn anomalies_are_detected() {
     let bad: &[(Anomaly, &[Operation])] = &[
         (Anomaly::StaleRead, &[increment(0, 1), read(2, 3, 0)]),
         (Anomaly::Lost, &[increment(0, 1), at_last(read(2, 3, 0))]),
@@ -87,34 +87,34 @@ fn what_cannot_be_is_found() {
     }
 }
 
-fn made(shape: Shape, count: usize) -> Vec<Operation> {
+fn generate(shape: Shape, count: usize) -> Vec<Operation> {
     let mut rng = fastrand::Rng::with_seed(!shape.seed);
-    let mut questions = Vec::new();
+    let mut requests = Vec::new();
     for _ in 0..count {
-        questions.push(match rng.bool() {
+        requests.push(match rng.bool() {
             true => INCREMENT,
-            false => Question::Read { key: KEY },
+            false => Request::Read { key: KEY },
         });
     }
     let mut value = 0;
-    history(shape, questions, |question, done| {
-        let increments = i64::from(*question == INCREMENT);
+    history(shape, requests, |request, done| {
+        let increments = i64::from(*request == INCREMENT);
         let answer = value + increments;
         if done {
             value = answer;
         }
         match increments == 1 && rng.bool() {
-            true => Answer::Incremented,
-            false => Answer::Value(answer),
+            true => Response::Incremented,
+            false => Response::Value(answer),
         }
     })
 }
 
 /// Whether any order explains a history.
-fn twin(operations: &[Operation]) -> bool {
+fn oracle(operations: &[Operation]) -> bool {
     let considered = operations.iter().filter(|operation| !operation.is_failed());
-    let twins: Vec<Twin<&Operation>> = considered
-        .map(|operation| Twin {
+    let candidates: Vec<OracleOperation<&Operation>> = considered
+        .map(|operation| OracleOperation {
             start: operation.start(),
             end: operation.end(),
             must: operation.is_ok(),
@@ -122,44 +122,44 @@ fn twin(operations: &[Operation]) -> bool {
         })
         .collect();
     let step = |state: &i64, operation: &&Operation| {
-        let after = state + i64::from(operation.question == INCREMENT);
+        let after = state + i64::from(operation.request == INCREMENT);
         let fits = match operation.answer() {
-            Some(Answer::Value(seen)) => *seen == after,
+            Some(Response::Value(seen)) => *seen == after,
             _ => true,
         };
         fits.then_some(after).into_iter().collect()
     };
-    is_explained(&twins.iter().collect::<Vec<_>>(), &0, &step)
+    is_explained(&candidates.iter().collect::<Vec<_>>(), &0, &step)
 }
 
 proptest! {
     /// What a counter did is never found wrong.
     #[test]
-    fn histories_of_a_counter_pass(seed: u64, spread in 1..9_u64, trouble in 0..30_u64, count in 0..200_usize) {
-        let operations = made(Shape { seed, spread, trouble }, count);
+    fn histories_of_a_counter_pass(seed: u64, spread in 1..9_u64, failure_percent in 0..30_u64, count in 0..200_usize) {
+        let operations = generate(Shape { seed, spread, failure_percent }, count);
         prop_assert_eq!(check(&operations), Ok(()));
     }
 
     /// What it finds wrong is in no order.
     #[test]
-    fn what_it_finds_is_wrong(seed: u64, spread in 1..6_u64, trouble in 0..30_u64, count in 1..8_usize) {
-        let mut operations = made(Shape { seed, spread, trouble }, count);
+    fn violations_are_confirmed_by_the_oracle(seed: u64, spread in 1..6_u64, failure_percent in 0..30_u64, count in 1..8_usize) {
+        let mut operations = generate(Shape { seed, spread, failure_percent }, count);
         let mut rng = fastrand::Rng::with_seed(seed);
         let changed = rng.usize(0..operations.len());
-        if let Outcome::Ok(Answer::Value(value)) = &mut operations[changed].outcome {
+        if let Outcome::Ok(Response::Value(value)) = &mut operations[changed].outcome {
             *value += rng.i64(-1..2);
         }
         if check(&operations).is_err() {
-            prop_assert!(!twin(&operations), "{:?}", operations);
+            prop_assert!(!oracle(&operations), "{:?}", operations);
         }
     }
 
     /// A value less than one that was seen before is found.
     #[test]
-    fn going_back_is_found(seed: u64, spread in 1..6_u64, trouble in 0..20_u64, count in 20..100_usize) {
-        let mut operations = made(Shape { seed, spread, trouble }, count);
+    fn going_back_is_found(seed: u64, spread in 1..6_u64, failure_percent in 0..20_u64, count in 20..100_usize) {
+        let mut operations = generate(Shape { seed, spread, failure_percent }, count);
         let seen = |operation: &Operation| match operation.answer() {
-            Some(Answer::Value(value)) => Some(*value),
+            Some(Response::Value(value)) => Some(*value),
             _ => None,
         };
         let back = operations.iter().find_map(|first| {
@@ -168,7 +168,7 @@ proptest! {
             Some((later, value - 1))
         });
         if let Some((later, value)) = back {
-            operations[later].outcome = Outcome::Ok(Answer::Value(value));
+            operations[later].outcome = Outcome::Ok(Response::Value(value));
             prop_assert!(check(&operations).is_err());
         }
     }

@@ -19,9 +19,9 @@ use super::lists::Index;
 use crate::check::{Anomaly, Violation, lines};
 
 /// How many ways around are looked at to find a short cycle, at most.
-const WAYS: usize = 256;
+const MAX_PATHS: usize = 256;
 /// How many nodes are looked at on all these ways, about. A few ways are looked at however many nodes there are.
-const NODES: usize = 1_000_000;
+const MAX_NODES: usize = 1_000_000;
 
 /// Searches for a cycle.
 ///
@@ -101,13 +101,17 @@ fn cycle(graph: &Graph, component: &BTreeSet<Index>, kinds: Kinds) -> Option<Vec
             Reverse(edge.from.saturating_sub(edge.to)),
         )
     });
-    let ways = (NODES / component.len().max(1)).clamp(4, WAYS);
+    let successors = (MAX_NODES / component.len().max(1)).clamp(4, MAX_PATHS);
     if kinds.rw {
         let without = Kinds { rw: false, ..kinds };
         let missing = edges
             .iter()
             .filter(|edge| matches!(edge.why, Why::Rw { .. }));
-        let single = shortest(&mut missing.take(ways).filter_map(|edge| around(edge, without)));
+        let single = shortest(
+            &mut missing
+                .take(successors)
+                .filter_map(|edge| around(edge, without)),
+        );
         if single.is_some() {
             return single;
         }
@@ -115,7 +119,7 @@ fn cycle(graph: &Graph, component: &BTreeSet<Index>, kinds: Kinds) -> Option<Vec
     shortest(
         &mut edges
             .iter()
-            .take(ways)
+            .take(successors)
             .filter_map(|edge| around(edge, kinds)),
     )
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::own::{self, Own};
-use super::{Micro, Operation};
+use super::{MicroOp, Operation};
 use crate::check::{Anomaly, Violation, list};
 
 /// The operation with this index in the history.
@@ -95,11 +95,11 @@ impl<'o> Lists<'o> {
     }
 
     fn note_writers(&mut self, operations: &[Operation], index: Index) -> Result<(), Violation> {
-        let micros = operations
+        let ops = operations
             .get(index)
-            .map(|operation| operation.question.micros.as_slice());
-        for micro in micros.unwrap_or_default() {
-            let Micro::Append { key, element } = micro else {
+            .map(|operation| operation.request.ops.as_slice());
+        for op in ops.unwrap_or_default() {
+            let MicroOp::Append { key, element } = op else {
                 continue;
             };
             let writers = &mut self.keys.entry(*key).or_default().writers;
@@ -166,11 +166,11 @@ impl Key<'_> {
             return Ok(());
         };
         let writer = operations.get(writer);
-        let micros = writer
-            .map(|writer| writer.question.micros.as_slice())
+        let ops = writer
+            .map(|writer| writer.request.ops.as_slice())
             .unwrap_or_default();
-        let final_append = micros.iter().rev().find_map(|micro| match micro {
-            Micro::Append { key, element } if *key == name => Some(element),
+        let final_append = ops.iter().rev().find_map(|op| match op {
+            MicroOp::Append { key, element } if *key == name => Some(element),
             _ => None,
         });
         if final_append != last {

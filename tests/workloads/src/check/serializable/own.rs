@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::lists::violation;
-use super::{Micro, Operation};
+use super::{MicroOp, Operation};
 use crate::check::{Anomaly, Violation, list};
 
 /// A list as one transaction knows it.
@@ -25,11 +25,13 @@ pub(super) struct Own<'o> {
 /// Its reads contradict each other, or what it appended.
 pub(super) fn of(operation: &Operation) -> Result<BTreeMap<i64, Own<'_>>, Violation> {
     let mut keys: BTreeMap<i64, Own<'_>> = BTreeMap::new();
-    for micro in &operation.question.micros {
-        match micro {
-            Micro::Append { key, element } => keys.entry(*key).or_default().appended.push(*element),
-            Micro::Read { list: None, .. } => {}
-            Micro::Read {
+    for op in &operation.request.ops {
+        match op {
+            MicroOp::Append { key, element } => {
+                keys.entry(*key).or_default().appended.push(*element)
+            }
+            MicroOp::Read { list: None, .. } => {}
+            MicroOp::Read {
                 key,
                 list: Some(read),
             } => keys

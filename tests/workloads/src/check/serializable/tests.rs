@@ -6,30 +6,30 @@ mod random;
 
 use std::collections::BTreeMap;
 
-use super::{Committed, Micro, Operation, Transaction, check};
+use super::{Committed, MicroOp, Operation, Transaction, check};
 use crate::check::Anomaly;
-use crate::check::made::{anomaly, at_last, failed, ok, unknown};
+use crate::check::test_histories::{anomaly, at_last, failed, ok, unknown};
 
-fn a(key: i64, element: i64) -> Micro {
-    Micro::Append { key, element }
+fn a(key: i64, element: i64) -> MicroOp {
+    MicroOp::Append { key, element }
 }
 
-fn r(key: i64, list: &[i64]) -> Micro {
+fn r(key: i64, list: &[i64]) -> MicroOp {
     let list = Some(list.to_vec());
-    Micro::Read { key, list }
+    MicroOp::Read { key, list }
 }
 
-fn t(start: u64, end: u64, micros: &[Micro]) -> Operation {
-    ok(start, end, of(micros), Committed)
+fn t(start: u64, end: u64, ops: &[MicroOp]) -> Operation {
+    ok(start, end, of(ops), Committed)
 }
 
-fn of(micros: &[Micro]) -> Transaction {
-    let micros = micros.to_vec();
-    Transaction { micros }
+fn of(ops: &[MicroOp]) -> Transaction {
+    let ops = ops.to_vec();
+    Transaction { ops }
 }
 
 #[test]
-fn what_can_be_passes() {
+fn valid_histories_pass() {
     let good: &[&[Operation]] = &[
         &[],
         &[
@@ -73,7 +73,7 @@ fn what_can_be_passes() {
 }
 
 #[test]
-fn lists_that_cannot_be_are_found() {
+fn invalid_lists_are_detected() {
     let bad: &[(Anomaly, &[Operation])] = &[
         (Anomaly::Phantom, &[t(0, 1, &[r(1, &[7])])]),
         (
@@ -390,6 +390,6 @@ fn long_histories_are_judged() {
     }
     assert_eq!(check(&operations), Ok(()));
     // One that sees the beginning at the end makes one component of nearly all.
-    operations[19_990].question.micros.push(r(1, &[]));
+    operations[19_990].request.ops.push(r(1, &[]));
     assert_eq!(anomaly(check(&operations)), Some(Anomaly::RealTime));
 }

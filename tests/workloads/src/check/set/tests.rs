@@ -4,37 +4,37 @@
 
 use proptest::prelude::*;
 
-use super::{Answer, Operation, Question, check};
+use super::{Operation, Request, Response, check};
 use crate::check::Anomaly;
-use crate::check::made::{
-    Shape, Twin, anomaly, at_last, failed, history, is_explained, ok, unknown,
+use crate::check::test_histories::{
+    OracleOperation, Shape, anomaly, at_last, failed, history, is_explained, ok, unknown,
 };
 use crate::history::Outcome;
 
 const SET: i64 = 1;
 
-fn adds(elements: &[i64]) -> Question {
-    Question::Add {
+fn adds(elements: &[i64]) -> Request {
+    Request::Add {
         set: SET,
         elements: elements.to_vec(),
     }
 }
 
 fn add(start: u64, end: u64, elements: &[i64]) -> Operation {
-    ok(start, end, adds(elements), Answer::Added)
+    ok(start, end, adds(elements), Response::Added)
 }
 
 fn read(start: u64, end: u64, elements: &[i64]) -> Operation {
     ok(
         start,
         end,
-        Question::Read { set: SET },
-        Answer::Elements(elements.to_vec()),
+        Request::Read { set: SET },
+        Response::Elements(elements.to_vec()),
     )
 }
 
 #[test]
-fn what_can_be_passes() {
+fn valid_histories_pass() {
     let good: &[&[Operation]] = &[
         &[],
         &[read(0, 1, &[]), add(2, 3, &[1, 2]), read(4, 5, &[1, 2])],
@@ -55,7 +55,7 @@ fn what_can_be_passes() {
 }
 
 #[test]
-fn what_cannot_be_is_found() {
+fn anomalies_are_detected() {
     let bad: &[(Anomaly, &[Operation])] = &[
         (Anomaly::Lost, &[add(0, 1, &[1]), at_last(read(2, 3, &[]))]),
         (
@@ -126,44 +126,40 @@ fn sets_are_independent() {
     let other = ok(
         2,
         3,
-        Question::Read { set: SET + 1 },
-        Answer::Elements(Vec::new()),
+        Request::Read { set: SET + 1 },
+        Response::Elements(Vec::new()),
     );
     assert_eq!(check(&[add(0, 1, &[1]), other]), Ok(()));
 }
 
-fn made(shape: Shape, count: usize) -> Vec<Operation> {
+fn generate(shape: Shape, count: usize) -> Vec<Operation> {
     let mut rng = fastrand::Rng::with_seed(!shape.seed);
     let mut next = 0;
-    let questions = (0..count).map(|_| {
+    let requests = (0..count).map(|_| {
         if rng.bool() {
-            return Question::Read { set: SET };
+            return Request::Read { set: SET };
         }
         let first = next;
         next += rng.i64(1..3);
         adds(&(first..next).collect::<Vec<_>>())
     });
     let mut state = Vec::new();
-    history(
-        shape,
-        questions.collect(),
-        |question, done| match question {
-            Question::Read { .. } => Answer::Elements(state.clone()),
-            Question::Add { elements, .. } => {
-                if done {
-                    state.extend(elements.iter());
-                }
-                Answer::Added
+    history(shape, requests.collect(), |request, done| match request {
+        Request::Read { .. } => Response::Elements(state.clone()),
+        Request::Add { elements, .. } => {
+            if done {
+                state.extend(elements.iter());
             }
-        },
-    )
+            Response::Added
+        }
+    })
 }
 
 /// Whether any order explains a history.
-fn twin(operations: &[Operation]) -> bool {
+fn oracle(operations: &[Operation]) -> bool {
     let considered = operations.iter().filter(|operation| !operation.is_failed());
-    let twins: Vec<Twin<&Operation>> = considered
-        .map(|operation| Twin {
+    let candidates: Vec<OracleOperation<&Operation>> = considered
+        .map(|operation| OracleOperation {
             start: operation.start(),
             end: operation.end(),
             must: operation.is_ok(),
@@ -172,12 +168,12 @@ fn twin(operations: &[Operation]) -> bool {
         .collect();
     let step = |state: &Vec<i64>, operation: &&Operation| {
         let mut after = state.clone();
-        if let Question::Add { elements, .. } = &operation.question {
+        if let Request::Add { elements, .. } = &operation.request {
             after.extend(elements);
             after.sort_unstable();
         }
         let fits = match operation.answer() {
-            Some(Answer::Elements(seen)) => {
+            Some(Response::Elements(seen)) => {
                 let mut seen = seen.clone();
                 seen.sort_unstable();
                 seen == *state
@@ -186,31 +182,31 @@ fn twin(operations: &[Operation]) -> bool {
         };
         fits.then_some(after).into_iter().collect()
     };
-    is_explained(&twins.iter().collect::<Vec<_>>(), &Vec::new(), &step)
+    is_explained(&candidates.iter().collect::<Vec<_>>(), &Vec::new(), &step)
 }
 
 proptest! {
     /// What a set did is never found wrong.
     #[test]
-    fn histories_of_a_set_pass(seed: u64, spread in 1..9_u64, trouble in 0..30_u64, count in 0..120_usize) {
-        let operations = made(Shape { seed, spread, trouble }, count);
+    fn histories_of_a_set_pass(seed: u64, spread in 1..9_u64, failure_percent in 0..30_u64, count in 0..120_usize) {
+        let operations = generate(Shape { seed, spread, failure_percent }, count);
         prop_assert_eq!(check(&operations), Ok(()));
     }
 
     /// With reads that may be wrong, it finds just what the twin does that tries every order.
     #[test]
-    fn it_is_right_about_short_histories(seed: u64, spread in 1..6_u64, trouble in 0..30_u64, count in 1..8_usize) {
-        let mut operations = made(Shape { seed, spread, trouble }, count);
+    fn agrees_with_the_oracle(seed: u64, spread in 1..6_u64, failure_percent in 0..30_u64, count in 1..8_usize) {
+        let mut operations = generate(Shape { seed, spread, failure_percent }, count);
         let mut rng = fastrand::Rng::with_seed(seed);
         let adds: Vec<Vec<i64>> = operations
             .iter()
-            .filter_map(|operation| match &operation.question {
-                Question::Add { elements, .. } => Some(elements.clone()),
-                Question::Read { .. } => None,
+            .filter_map(|operation| match &operation.request {
+                Request::Add { elements, .. } => Some(elements.clone()),
+                Request::Read { .. } => None,
             })
             .collect();
         for operation in &mut operations {
-            let Outcome::Ok(Answer::Elements(seen)) = &mut operation.outcome else {
+            let Outcome::Ok(Response::Elements(seen)) = &mut operation.outcome else {
                 continue;
             };
             // All of an add is there or not, most often.
@@ -222,19 +218,19 @@ proptest! {
                 _ => {}
             }
         }
-        prop_assert_eq!(check(&operations).is_ok(), twin(&operations), "{:?}", operations);
+        prop_assert_eq!(check(&operations).is_ok(), oracle(&operations), "{:?}", operations);
     }
 
     /// An element that was acknowledged and is left out of a later read is found.
     #[test]
-    fn losses_are_found(seed: u64, spread in 1..6_u64, trouble in 0..20_u64, count in 20..80_usize) {
-        let mut operations = made(Shape { seed, spread, trouble }, count);
-        let added = operations.iter().find(|add| matches!(add.answer(), Some(Answer::Added)));
-        let Some((after, Question::Add { elements, .. })) = added.map(|add| (add.end(), add.question.clone())) else {
+    fn losses_are_found(seed: u64, spread in 1..6_u64, failure_percent in 0..20_u64, count in 20..80_usize) {
+        let mut operations = generate(Shape { seed, spread, failure_percent }, count);
+        let added = operations.iter().find(|add| matches!(add.answer(), Some(Response::Added)));
+        let Some((after, Request::Add { elements, .. })) = added.map(|add| (add.end(), add.request.clone())) else {
             return Ok(());
         };
         for operation in &mut operations {
-            if let Outcome::Ok(Answer::Elements(seen)) = &mut operation.outcome
+            if let Outcome::Ok(Response::Elements(seen)) = &mut operation.outcome
                 && operation.invoked.position > after
             {
                 seen.retain(|element| !elements.contains(element));

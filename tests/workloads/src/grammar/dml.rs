@@ -1,13 +1,13 @@
 //! Changes of rows: INSERT, UPDATE, DELETE, and what hangs on them.
 
-use crate::grammar::draft::Draft;
+use crate::grammar::builder::StatementBuilder;
 use crate::grammar::production::Production;
 use crate::grammar::statement::{Kind, Statement};
 
 /// The most rows in a statement.
 const ROWS: u8 = 12;
 
-impl Draft {
+impl StatementBuilder {
     fn write(&mut self, ordered: bool) -> Statement {
         self.end(Kind::Write, ordered)
     }
@@ -30,7 +30,7 @@ impl Draft {
         }
     }
 
-    fn say_conflict(&mut self) {
+    fn push_conflict(&mut self) {
         if self.percent(40) {
             self.note(Production::OrConflict);
             let clauses = [
@@ -41,15 +41,15 @@ impl Draft {
                 "OR ROLLBACK ",
             ];
             let chosen = self.weighted(&[40, 40, 10, 6, 2]);
-            self.say(clauses.get(chosen).copied().unwrap_or_default());
+            self.push(clauses.get(chosen).copied().unwrap_or_default());
         }
     }
 
-    fn say_returning(&mut self, percent: u32) {
+    fn push_returning(&mut self, percent: u32) {
         if self.percent(percent) {
             self.note(Production::Returning);
-            self.say(" RETURNING ");
-            self.say_one(&[
+            self.push(" RETURNING ");
+            self.push_one(&[
                 "c0",
                 "c0, c1",
                 "*",
@@ -74,29 +74,29 @@ impl Draft {
         columns
     }
 
-    fn say_columns(&mut self, columns: &[u8]) {
+    fn push_columns(&mut self, columns: &[u8]) {
         let named: Vec<String> = columns.iter().map(|column| format!("c{column}")).collect();
-        self.say(format_args!(" ({})", named.join(", ")));
+        self.push(format_args!(" ({})", named.join(", ")));
     }
 
-    fn say_row(&mut self, columns: &[u8]) {
-        self.say('(');
+    fn push_row(&mut self, columns: &[u8]) {
+        self.push('(');
         for (place, column) in columns.iter().enumerate() {
             if place > 0 {
-                self.say(", ");
+                self.push(", ");
             }
-            self.say_value(*column);
+            self.push_value(*column);
         }
-        self.say(')');
+        self.push(')');
     }
 
-    fn say_rows(&mut self, columns: &[u8], rows: u8) {
-        self.say(" VALUES ");
+    fn push_rows(&mut self, columns: &[u8], rows: u8) {
+        self.push(" VALUES ");
         for row in 0..rows {
             if row > 0 {
-                self.say(", ");
+                self.push(", ");
             }
-            self.say_row(columns);
+            self.push_row(columns);
         }
     }
 
@@ -109,42 +109,42 @@ impl Draft {
         let (table, columns) = (self.table(), self.columns());
         if self.percent(5) {
             self.note(Production::OrConflict);
-            self.say("REPLACE ");
+            self.push("REPLACE ");
         } else {
-            self.say("INSERT ");
-            self.say_conflict();
+            self.push("INSERT ");
+            self.push_conflict();
         }
-        self.say(format_args!("INTO {table}"));
-        self.say_columns(&columns);
-        self.say_rows(&columns, rows);
-        self.say_returning(15);
+        self.push(format_args!("INTO {table}"));
+        self.push_columns(&columns);
+        self.push_rows(&columns, rows);
+        self.push_returning(15);
         self.write(rows == 1)
     }
 
     fn insert_defaults(&mut self) -> Statement {
         self.note(Production::InsertDefaults);
         let table = self.table();
-        self.say(format_args!("INSERT INTO {table} DEFAULT VALUES"));
-        self.say_returning(20);
+        self.push(format_args!("INSERT INTO {table} DEFAULT VALUES"));
+        self.push_returning(20);
         self.write(true)
     }
 
     fn insert_select(&mut self) -> Statement {
         self.note(Production::InsertSelect);
         let (table, from) = (self.table(), self.table());
-        self.say("INSERT ");
-        self.say_conflict();
-        self.say(format_args!("INTO {table}"));
+        self.push("INSERT ");
+        self.push_conflict();
+        self.push(format_args!("INTO {table}"));
         match self.rng.u8(0..3) {
             0 => {
-                self.say(" (c0, c1, c2) SELECT c0 + 1000, c1, substr(c2, 1, 100)");
-                self.say_few_rows_of(from);
+                self.push(" (c0, c1, c2) SELECT c0 + 1000, c1, substr(c2, 1, 100)");
+                self.push_few_rows_of(from);
             }
             1 => {
-                self.say(" (c1, c2, c3) SELECT c1, c2, c3");
-                self.say_few_rows_of(from);
+                self.push(" (c1, c2, c3) SELECT c1, c2, c3");
+                self.push_few_rows_of(from);
             }
-            _ => self.say(format_args!(
+            _ => self.push(format_args!(
                 " (c1, c3) SELECT c1, count(*) FROM {from} WHERE c1 < 10 GROUP BY c1"
             )),
         }
@@ -157,84 +157,84 @@ impl Draft {
         if columns.first() != Some(&0) {
             columns.insert(0, 0);
         }
-        self.say(format_args!("INSERT INTO {table}"));
-        self.say_columns(&columns);
-        self.say_rows(&columns, rows);
-        self.say(" ON CONFLICT");
+        self.push(format_args!("INSERT INTO {table}"));
+        self.push_columns(&columns);
+        self.push_rows(&columns, rows);
+        self.push(" ON CONFLICT");
         if self.percent(30) {
             self.note(Production::UpsertNothing);
-            self.say_one(&[" DO NOTHING", "(c0) DO NOTHING"]);
+            self.push_one(&[" DO NOTHING", "(c0) DO NOTHING"]);
         } else {
             self.note(Production::UpsertUpdate);
-            self.say("(c0) DO UPDATE SET ");
+            self.push("(c0) DO UPDATE SET ");
             match self.rng.u8(0..3) {
-                0 => self.say("c1 = coalesce(c1, 0) + 1"),
-                1 => self.say("c1 = excluded.c1, c2 = excluded.c2"),
+                0 => self.push("c1 = coalesce(c1, 0) + 1"),
+                1 => self.push("c1 = excluded.c1, c2 = excluded.c2"),
                 _ => {
-                    self.say("c2 = ");
-                    self.say_value(2);
+                    self.push("c2 = ");
+                    self.push_value(2);
                 }
             }
             if self.percent(20) {
-                self.say(" WHERE excluded.c1 IS NOT c1");
+                self.push(" WHERE excluded.c1 IS NOT c1");
             }
         }
-        self.say_returning(20);
+        self.push_returning(20);
         self.write(rows == 1)
     }
 
     fn update(&mut self) -> Statement {
         self.note(Production::Update);
         let table = self.table();
-        self.say("UPDATE ");
+        self.push("UPDATE ");
         if self.percent(15) {
             self.note(Production::OrConflict);
-            self.say_one(&["OR IGNORE ", "OR REPLACE ", "OR ABORT "]);
+            self.push_one(&["OR IGNORE ", "OR REPLACE ", "OR ABORT "]);
         }
-        self.say(format_args!("{table} SET "));
+        self.push(format_args!("{table} SET "));
         let columns = self.rng.u8(1..3);
         let first = self.rng.u8(1..6);
         for place in 0..columns {
             let column = (first + place - 1) % 5 + 1;
             if place > 0 {
-                self.say(", ");
+                self.push(", ");
             }
-            self.say(format_args!("c{column} = "));
-            self.say_new_value(column);
+            self.push(format_args!("c{column} = "));
+            self.push_new_value(column);
         }
         if self.percent(3) {
             // A key that moves.
-            self.say(", c0 = c0 + 100000");
+            self.push(", c0 = c0 + 100000");
         }
-        self.say_where(70);
-        self.say_returning(12);
+        self.push_where(70);
+        self.push_returning(12);
         self.write(false)
     }
 
     /// Appends a condition: on keys in so many cases of a hundred.
-    fn say_where(&mut self, keyed_percent: u32) {
-        self.say(" WHERE ");
+    fn push_where(&mut self, keyed_percent: u32) {
+        self.push(" WHERE ");
         if self.percent(keyed_percent) {
-            self.say_key_condition("");
+            self.push_key_condition("");
         } else {
-            self.say_condition("");
+            self.push_condition("");
         }
     }
 
     fn delete(&mut self) -> Statement {
         self.note(Production::Delete);
         let table = self.table();
-        self.say(format_args!("DELETE FROM {table}"));
+        self.push(format_args!("DELETE FROM {table}"));
         // Deleting by condition keeps the tables small.
-        self.say_where(45);
-        self.say_returning(12);
+        self.push_where(45);
+        self.push_returning(12);
         self.write(false)
     }
 
     fn delete_all(&mut self) -> Statement {
         self.note(Production::DeleteAll);
         let table = self.table();
-        self.say(format_args!("DELETE FROM {table}"));
+        self.push(format_args!("DELETE FROM {table}"));
         self.write(false)
     }
 
@@ -247,17 +247,17 @@ impl Draft {
                 self.note(Production::Random);
                 self.note(Production::Recursive);
                 let rows = self.rng.u16(100..400);
-                self.say(format_args!(
+                self.push(format_args!(
                     "INSERT INTO {table} (c1, c4) WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n \
                      WHERE x < {rows}) SELECT x, randomblob({bytes}) FROM n"
                 ));
             }
             4 | 5 => {
                 self.note(Production::InsertRows);
-                self.say(format_args!("INSERT INTO {table} (c1, c4) VALUES "));
+                self.push(format_args!("INSERT INTO {table} (c1, c4) VALUES "));
                 let rows = self.rng.u8(20..60);
                 for row in 0..rows {
-                    self.say(format_args!(
+                    self.push(format_args!(
                         "{}({row}, zeroblob({bytes}))",
                         if row > 0 { ", " } else { "" }
                     ));
@@ -266,13 +266,13 @@ impl Draft {
             6 => {
                 self.note(Production::Update);
                 self.note(Production::Random);
-                self.say(format_args!(
+                self.push(format_args!(
                     "UPDATE {table} SET c4 = randomblob({bytes}) WHERE length(c4) > 500"
                 ));
             }
             _ => {
                 self.note(Production::Update);
-                self.say(format_args!("UPDATE {table} SET c1 = coalesce(c1, 0) + 1"));
+                self.push(format_args!("UPDATE {table} SET c1 = coalesce(c1, 0) + 1"));
             }
         }
         self.write(false)
@@ -282,7 +282,7 @@ impl Draft {
     pub(crate) fn tidy(&mut self) -> Statement {
         self.note(Production::Delete);
         let (table, left) = (self.table(), self.rng.u8(20..120));
-        self.say(format_args!(
+        self.push(format_args!(
             "DELETE FROM {table} WHERE rowid NOT IN (SELECT rowid FROM {table} ORDER BY rowid LIMIT {left})"
         ));
         self.write(false)

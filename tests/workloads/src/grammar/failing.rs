@@ -2,7 +2,7 @@
 //!
 //! What they have done is to be undone, and nothing else; the transaction around them goes on.
 
-use crate::grammar::draft::Draft;
+use crate::grammar::builder::StatementBuilder;
 use crate::grammar::production::Production;
 use crate::grammar::statement::{Kind, Statement};
 
@@ -11,9 +11,9 @@ fn overflow(condition: &str) -> String {
     format!("abs(CASE WHEN {condition} THEN -9223372036854775808 ELSE 1 END)")
 }
 
-impl Draft {
+impl StatementBuilder {
     /// A query or a change that fails.
-    pub(crate) fn slip(&mut self) -> Statement {
+    pub(crate) fn failing_statement(&mut self) -> Statement {
         match self.percent(50) {
             true => self.failing_query(),
             false => self.half_done(),
@@ -21,7 +21,7 @@ impl Draft {
     }
 
     /// The rows in which something fails.
-    fn unlucky(&mut self) -> String {
+    fn failing_expression(&mut self) -> String {
         let (divisor, remainder) = (self.rng.u8(2..9), self.rng.u8(0..9));
         overflow(&format!("c0 % {divisor} = {}", remainder % divisor))
     }
@@ -30,14 +30,14 @@ impl Draft {
         self.note(Production::FailingQuery);
         let table = self.table();
         match self.rng.u8(0..4) {
-            0 => self.say("SELECT json_extract('no json', '$.a')"),
-            1 => self.say(format_args!(
+            0 => self.push("SELECT json_extract('no json', '$.a')"),
+            1 => self.push(format_args!(
                 "SELECT sum(9223372036854775800 + c0 % 2) FROM {table}"
             )),
-            2 => self.say(format_args!("SELECT json_type(c2, '$') FROM {table}")),
+            2 => self.push(format_args!("SELECT json_type(c2, '$') FROM {table}")),
             _ => {
-                let unlucky = self.unlucky();
-                self.say(format_args!("SELECT c0, {unlucky} FROM {table}"));
+                let failing_expression = self.failing_expression();
+                self.push(format_args!("SELECT c0, {failing_expression} FROM {table}"));
             }
         }
         self.end(Kind::Read, false)
@@ -47,28 +47,32 @@ impl Draft {
     pub(crate) fn half_done(&mut self) -> Statement {
         self.note(Production::HalfDone);
         let (table, by) = (self.table(), self.rng.u8(1..9));
-        let unlucky = self.unlucky();
+        let failing_expression = self.failing_expression();
         match self.rng.u8(0..7) {
             // Keys that run into others.
-            0 => self.say(format_args!("UPDATE {table} SET c0 = c0 + {by}")),
-            1 => self.say(format_args!("UPDATE {table} SET c1 = c1 + {unlucky}")),
-            2 => self.say(format_args!("DELETE FROM {table} WHERE {unlucky}")),
-            3 => self.say(format_args!(
-                "INSERT INTO {table} (c0, c1) SELECT c0 + {by}, {unlucky} FROM {table}"
+            0 => self.push(format_args!("UPDATE {table} SET c0 = c0 + {by}")),
+            1 => self.push(format_args!(
+                "UPDATE {table} SET c1 = c1 + {failing_expression}"
+            )),
+            2 => self.push(format_args!(
+                "DELETE FROM {table} WHERE {failing_expression}"
+            )),
+            3 => self.push(format_args!(
+                "INSERT INTO {table} (c0, c1) SELECT c0 + {by}, {failing_expression} FROM {table}"
             )),
             4 => {
                 let key = self.rng.u16(..);
-                self.say(format_args!(
+                self.push(format_args!(
                     "REPLACE INTO {table} (c0, c1) VALUES ({key}, 1), ({by}, 2), ('no key', 3)"
                 ));
             }
             5 => {
                 let key = self.rng.u16(..);
-                self.say(format_args!(
+                self.push(format_args!(
                     "INSERT INTO {table} (c0, c1) VALUES ({key}, 1), ({by}, 2), ({key}, 3)"
                 ));
             }
-            _ => self.say(format_args!(
+            _ => self.push(format_args!(
                 "INSERT INTO {table} (c1, c2) VALUES ({by}, json('no json'))"
             )),
         }

@@ -14,7 +14,7 @@ use crate::grammar::statement::{Kind, Statement, Value};
 
 /// The source of decisions, and the text so far.
 #[derive(Debug, Clone)]
-pub(crate) struct Draft {
+pub(crate) struct StatementBuilder {
     pub(crate) rng: Rng,
     pub(crate) profile: Profile,
     sql: String,
@@ -24,7 +24,7 @@ pub(crate) struct Draft {
     pub(crate) in_schema: bool,
 }
 
-impl Draft {
+impl StatementBuilder {
     pub(crate) fn new(rng: Rng, profile: Profile) -> Self {
         Self {
             rng,
@@ -37,7 +37,7 @@ impl Draft {
     }
 
     /// Appends text.
-    pub(crate) fn say(&mut self, text: impl fmt::Display) {
+    pub(crate) fn push(&mut self, text: impl fmt::Display) {
         use fmt::Write;
         // Writing to a String does not fail.
         let _ = write!(self.sql, "{text}");
@@ -58,9 +58,9 @@ impl Draft {
     /// Appends a parameter; in the schema, NULL in its place.
     pub(crate) fn bind(&mut self, value: Value) {
         if self.in_schema {
-            self.say("NULL");
+            self.push("NULL");
         } else {
-            self.say('?');
+            self.push('?');
             self.params.push(value);
         }
     }
@@ -88,9 +88,9 @@ impl Draft {
     }
 
     /// Appends one of `of`.
-    pub(crate) fn say_one(&mut self, of: &[&str]) {
+    pub(crate) fn push_one(&mut self, of: &[&str]) {
         let chosen = self.one(of).unwrap_or_default();
-        self.say(chosen);
+        self.push(chosen);
     }
 
     /// The place of a weight, drawn by how heavy it is.

@@ -16,12 +16,12 @@ fn moment(position: u64) -> Moment {
 fn operation<Q, A>(
     start: u64,
     end: Option<u64>,
-    question: Q,
+    request: Q,
     outcome: Outcome<A>,
 ) -> Operation<Q, A> {
     Operation {
         client: start,
-        question,
+        request,
         outcome,
         invoked: moment(start),
         completed: end.map(moment),
@@ -29,23 +29,23 @@ fn operation<Q, A>(
 }
 
 /// An operation that was acknowledged.
-pub(super) fn ok<Q, A>(start: u64, end: u64, question: Q, answer: A) -> Operation<Q, A> {
-    operation(start, Some(end), question, Outcome::Ok(answer))
+pub(super) fn ok<Q, A>(start: u64, end: u64, request: Q, answer: A) -> Operation<Q, A> {
+    operation(start, Some(end), request, Outcome::Ok(answer))
 }
 
 /// An operation that failed for certain.
-pub(super) fn failed<Q, A>(start: u64, end: u64, question: Q) -> Operation<Q, A> {
+pub(super) fn failed<Q, A>(start: u64, end: u64, request: Q) -> Operation<Q, A> {
     operation(
         start,
         Some(end),
-        question,
+        request,
         Outcome::Failed("refused".to_owned()),
     )
 }
 
 /// An operation of which nothing is known.
-pub(super) fn unknown<Q, A>(start: u64, question: Q) -> Operation<Q, A> {
-    operation(start, None, question, Outcome::Unknown("gone".to_owned()))
+pub(super) fn unknown<Q, A>(start: u64, request: Q) -> Operation<Q, A> {
+    operation(start, None, request, Outcome::Unknown("gone".to_owned()))
 }
 
 /// The same as one of the last reads.
@@ -66,33 +66,33 @@ pub(super) struct Shape {
     /// How many operations long an operation is at most.
     pub(super) spread: u64,
     /// How many percent of the operations fail, and as many are unknown.
-    pub(super) trouble: u64,
+    pub(super) failure_percent: u64,
 }
 
 /// A history of what was done one after another, each at a moment of its own, around which it was invoked and completed. `apply`
 /// does an operation, or if it is told so only says what it would have been answered.
 pub(super) fn history<Q, A>(
     shape: Shape,
-    questions: Vec<Q>,
+    requests: Vec<Q>,
     mut apply: impl FnMut(&mut Q, bool) -> A,
 ) -> Vec<Operation<Q, A>> {
     const UNIT: u64 = 1000;
     let mut rng = fastrand::Rng::with_seed(shape.seed);
     let mut operations = Vec::new();
-    for (nth, mut question) in (0..).zip(questions) {
+    for (nth, mut request) in (0..).zip(requests) {
         let at = (nth + shape.spread) * UNIT;
         let start = at - rng.u64(0..shape.spread * UNIT);
         let end = at + 1 + rng.u64(0..shape.spread * UNIT);
         let fate = rng.u64(0..100);
-        let is_failed = fate < shape.trouble;
-        let is_unknown = !is_failed && fate < 2 * shape.trouble;
-        let answer = apply(&mut question, !is_failed && (!is_unknown || rng.bool()));
+        let is_failed = fate < shape.failure_percent;
+        let is_unknown = !is_failed && fate < 2 * shape.failure_percent;
+        let answer = apply(&mut request, !is_failed && (!is_unknown || rng.bool()));
         operations.push(if is_failed {
-            failed(start, end, question)
+            failed(start, end, request)
         } else if is_unknown {
-            unknown(start, question)
+            unknown(start, request)
         } else {
-            ok(start, end, question, answer)
+            ok(start, end, request, answer)
         });
     }
     in_order(operations)
@@ -121,7 +121,7 @@ fn in_order<Q, A>(mut operations: Vec<Operation<Q, A>>) -> Vec<Operation<Q, A>> 
 }
 
 /// What the twin knows of an operation.
-pub(super) struct Twin<O> {
+pub(super) struct OracleOperation<O> {
     pub(super) start: u64,
     pub(super) end: u64,
     /// Whether it has certainly been.
@@ -132,19 +132,19 @@ pub(super) struct Twin<O> {
 /// Whether there is an order of operations that explains them: tries all. `step` says what an operation may make
 /// of a state.
 pub(super) fn is_explained<S, O>(
-    left: &[&Twin<O>],
+    left: &[&OracleOperation<O>],
     state: &S,
     step: &impl Fn(&S, &O) -> Vec<S>,
 ) -> bool {
-    let must = || left.iter().filter(|twin| twin.must);
-    let Some(first) = must().map(|twin| twin.end).min() else {
+    let must = || left.iter().filter(|oracle| oracle.must);
+    let Some(first) = must().map(|oracle| oracle.end).min() else {
         return true;
     };
-    left.iter().enumerate().any(|(nth, twin)| {
+    left.iter().enumerate().any(|(nth, oracle)| {
         let mut others = left.to_vec();
         others.remove(nth);
-        let states = step(state, &twin.what);
-        twin.start < first
+        let states = step(state, &oracle.what);
+        oracle.start < first
             && states
                 .iter()
                 .any(|state| is_explained(&others, state, step))
