@@ -2,12 +2,13 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ferrolite_wal::backend::{Backend, MemBackend};
 use ferrolite_wal::view::{
     FRAME_HEADER_BYTES, FramePlace, PageSource, ViewError, WAL_HEADER_BYTES, WalView,
 };
+use parking_lot::Mutex;
 
 use crate::tape::Tape;
 
@@ -237,7 +238,7 @@ struct Pages {
 
 impl Disk {
     fn with<T>(&self, act: impl FnOnce(&mut Pages) -> T) -> T {
-        act(&mut self.pages.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut self.pages.lock())
     }
 
     fn keep(&self, place: FramePlace, page: &[u8]) {

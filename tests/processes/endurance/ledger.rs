@@ -6,9 +6,9 @@
 //! was not sent yet. That is linearizability, as far as something that only grows can break it.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// How many registers there are.
@@ -88,11 +88,6 @@ pub(crate) struct Ledger {
     found: Notify,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing that could panic runs under these locks.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Ledger {
     pub(crate) fn new(writers: usize) -> Self {
         Self {
@@ -120,7 +115,7 @@ impl Ledger {
         let all = self.acknowledged.fetch_add(count, Ordering::SeqCst) + count;
         self.rows.learn(all);
         if let (Some(latest), Some(row)) = (self.latest.get(writer), rows.last()) {
-            *lock(latest) = Some(*row);
+            *latest.lock() = Some(*row);
         }
         let now_ms = self.now_ms();
         let before = self.gaps.last_ms.swap(now_ms, Ordering::SeqCst);
@@ -146,7 +141,7 @@ impl Ledger {
 
     /// A row that was acknowledged to a writer: its rowid and what is in it.
     pub(crate) fn latest_of(&self, writer: usize) -> Option<(i64, i64)> {
-        self.latest.get(writer).and_then(|latest| *lock(latest))
+        self.latest.get(writer).and_then(|latest| *latest.lock())
     }
 
     /// Tells all clients to end.
@@ -161,7 +156,7 @@ impl Ledger {
 
     /// Something is wrong.
     pub(crate) fn report(&self, finding: String) {
-        let mut findings = lock(&self.findings);
+        let mut findings = self.findings.lock();
         if findings.len() < MAX_FINDINGS {
             findings.push(finding);
         }
@@ -175,6 +170,6 @@ impl Ledger {
 
     /// What is wrong so far.
     pub(crate) fn findings(&self) -> Vec<String> {
-        lock(&self.findings).clone()
+        self.findings.lock().clone()
     }
 }

@@ -7,11 +7,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolite_client::Client;
 use ferrolite_processes::{Cluster, Memory, Result, Status};
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(2);
@@ -97,8 +98,7 @@ impl Samples {
     }
 
     fn all<T>(&self, look: impl FnOnce(&mut Vec<Sample>) -> T) -> T {
-        // Nothing that could panic runs under this lock.
-        look(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        look(&mut self.0.lock())
     }
 
     /// The last sample of each node, by the node's number.

@@ -1,10 +1,11 @@
 //! The bucket of a simulated cluster: each node has a way to it, on which somebody may lose power between two pieces of a backup.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_backup::{Answer, Bucket, Error, Memory, Page};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// Who waits for an answer that does not come gives up after so long, unless its own power is gone before.
@@ -36,7 +37,7 @@ pub(crate) struct SharedBucket {
 
 impl SharedBucket {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Waits until `outage` begins. Returns the node whose piece it was.

@@ -1,9 +1,10 @@
 //! Connections between nodes, which can go silent: they swallow frames, and report no error until the sender dials again.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ferrolite_node::simulation::Redial;
+use parking_lot::{Mutex, MutexGuard};
 
 /// The current connection from one node to another.
 #[derive(Debug, Clone, Copy, Default)]
@@ -26,7 +27,7 @@ pub(crate) struct Connections(Arc<Mutex<BTreeMap<Ends, Connection>>>);
 
 impl Connections {
     fn all(&self) -> MutexGuard<'_, BTreeMap<Ends, Connection>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(crate) fn current(&self, from: u64, life: u64, to: u64) -> Connection {

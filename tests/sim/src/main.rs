@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
@@ -13,6 +12,7 @@ use ferrolite_sim::{
     Counts, Load, Plan, Report, RunOptions, capture_panics, minimise, print_log, run,
 };
 use indicatif::{ProgressBar, ProgressStyle};
+use parking_lot::Mutex;
 
 /// Runs whole clusters in one thread, each from a seed, and judges what they have done.
 ///
@@ -235,7 +235,7 @@ fn simulate(arguments: &Arguments, seeds: Range<u64>) -> Totals {
                     }
                     let report = one(arguments, seed);
                     bar.inc(1);
-                    let mut sum = sum.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut sum = sum.lock();
                     if report.failure.is_some() {
                         let failure = report.failure.as_deref().unwrap_or_default();
                         bar.suspend(|| println!("seed {seed}: {failure}"));
@@ -252,7 +252,7 @@ fn simulate(arguments: &Arguments, seeds: Range<u64>) -> Totals {
         }
     });
     bar.finish_and_clear();
-    sum.into_inner().unwrap_or_else(PoisonError::into_inner)
+    sum.into_inner()
 }
 
 fn smaller(report: Report) -> Report {

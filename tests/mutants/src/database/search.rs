@@ -6,10 +6,10 @@ use std::io::Write;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::ExitStatus;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use parking_lot::Mutex;
 
 use super::circumstances;
 use crate::build::Built;
@@ -48,10 +48,6 @@ struct State {
     error: Option<String>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Search {
     pub fn new(
         built: &Built,
@@ -82,7 +78,7 @@ impl Search {
 
     /// Simulations that are known to fail without any mutant.
     pub fn unsound(&self) -> BTreeSet<Simulation> {
-        let sound = lock(&self.sound);
+        let sound = self.sound.lock();
         let failing = sound.iter().filter(|(_, passes)| !**passes);
         failing.map(|(simulation, _)| simulation.clone()).collect()
     }
@@ -122,25 +118,25 @@ impl Search {
                     while let Some(seed) = self.take(&state, simulation) {
                         bar.set_message(format!("seed {seed}"));
                         let is_obsolete = || {
-                            let caught = &lock(&state).caught;
+                            let caught = &state.lock().caught;
                             caught.as_ref().is_some_and(|other| other.seed < seed)
                         };
                         match self.judge(mutant, seed, &asked, is_obsolete) {
                             Ok(None) => {}
                             Ok(Some(caught)) => {
-                                let mut state = lock(&state);
+                                let mut state = state.lock();
                                 if state.caught.as_ref().is_none_or(|other| seed < other.seed) {
                                     state.caught = Some(caught);
                                 }
                             }
-                            Err(error) => lock(&state).error = Some(error),
+                            Err(error) => state.lock().error = Some(error),
                         }
                     }
                 });
             }
         });
         bar.finish_and_clear();
-        let state = state.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let state = state.into_inner();
         if let Some(error) = state.error {
             return Err(error);
         }
@@ -153,12 +149,12 @@ impl Search {
 
     /// The next seed that is worth a simulation.
     fn take(&self, state: &Mutex<State>, simulation: impl Fn(u64) -> Simulation) -> Option<u64> {
-        let mut state = lock(state);
+        let mut state = state.lock();
         if state.caught.is_some() || state.error.is_some() {
             // Those before it are all under way.
             return None;
         }
-        while lock(&self.sound).get(&simulation(state.next)) == Some(&false) {
+        while self.sound.lock().get(&simulation(state.next)) == Some(&false) {
             state.next += 1;
         }
         let seed = Some(state.next).filter(|seed| self.seeds.contains(seed));
@@ -183,7 +179,7 @@ impl Search {
     /// Whether this seed passes without any mutant.
     fn passes(&self, seed: u64, asked: &[String]) -> Result<bool, String> {
         let simulation = (seed, asked.join(" "));
-        if let Some(passes) = lock(&self.sound).get(&simulation) {
+        if let Some(passes) = self.sound.lock().get(&simulation) {
             return Ok(*passes);
         }
         let passes = self.simulate(None, seed, asked, || false)?.is_none();
@@ -194,7 +190,7 @@ impl Search {
             .open(&self.known)
             .and_then(|mut file| writeln!(file, "{seed} {said} {}", simulation.1));
         noted.map_err(|error| format!("{}: {error}", self.known.display()))?;
-        lock(&self.sound).insert(simulation, passes);
+        self.sound.lock().insert(simulation, passes);
         Ok(passes)
     }
 
