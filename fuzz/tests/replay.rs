@@ -121,9 +121,8 @@ fn try_input(name: &str, target: Target, input: &[u8], what: &str) {
 }
 
 fn replay(name: &str) {
-    let Some((_, target)) = targets().into_iter().find(|(found, _)| *found == name) else {
-        return; // its layer was not built
-    };
+    let found = targets().into_iter().find(|(found, _)| *found == name);
+    let (_, target) = found.expect("the target is registered");
     let seeds = files(&manifest_dir().join("corpus").join(name));
     assert!(!seeds.is_empty(), "{name} has no seeds");
     for (path, seed) in &seeds {
@@ -141,9 +140,10 @@ fn replay(name: &str) {
 }
 
 macro_rules! replays {
-    ($($name:ident)*) => {
+    ($($feature:literal $name:ident)*) => {
         $(
             /// No seed of this target, and no variation of one, breaks a promise.
+            #[cfg(feature = $feature)]
             #[test]
             fn $name() {
                 replay(stringify!($name));
@@ -155,29 +155,29 @@ macro_rules! replays {
 }
 
 replays! {
-    backup_names
-    backup_object
-    consensus_message
-    consensus_simulation
-    consensus_storm
-    dqlite_directory
-    http_connection
-    pager_changes
-    pager_content
-    pager_snapshot
-    pager_sums
-    pager_validate
-    sql_functions
-    sql_rewriter
-    users_text
-    wal_frames
-    wal_log
-    wal_slot
-    wal_view
-    wire_changes
-    wire_request
-    wire_response
-    wire_stream
+    "backup" backup_names
+    "backup" backup_object
+    "consensus" consensus_message
+    "consensus" consensus_simulation
+    "consensus" consensus_storm
+    "dqlite" dqlite_directory
+    "http" http_connection
+    "pager" pager_changes
+    "pager" pager_content
+    "pager" pager_snapshot
+    "pager" pager_sums
+    "pager" pager_validate
+    "sql" sql_functions
+    "sql" sql_rewriter
+    "users" users_text
+    "wal" wal_frames
+    "wal" wal_log
+    "wal" wal_slot
+    "wal" wal_view
+    "wire" wire_changes
+    "wire" wire_request
+    "wire" wire_response
+    "wire" wire_stream
 }
 
 /// A target that has a program or seeds, but is not replayed here, would rot.

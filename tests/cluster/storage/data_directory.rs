@@ -3,15 +3,18 @@
 //! Each attempt ends with a status that is not 0 and a sentence that says what is wrong; nothing is written, and
 //! the node that the directory belongs to starts again with everything it had.
 
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
 use std::net::TcpListener;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use ferrolite_client::{Value, params};
+use rustix::io::{FdFlags, fcntl_setfd};
 
-use crate::harness::{Cluster, RawConnection, eventually, finished, program, text};
+use crate::harness::{Cluster, RawConnection, eventually, ferrolite, finished, program, text};
 
 /// Every file of a node begins with a magic, a version and a checksum of these.
 const PREFIX_BYTES: usize = 16;
@@ -19,7 +22,10 @@ const PREFIX_BYTES: usize = 16;
 const SLOT_FILE_BYTES: usize = 16384;
 
 fn serve(id: u64, address: &str, directory: &Path) -> Command {
-    let mut command = program();
+    with_serve(program(), id, address, directory)
+}
+
+fn with_serve(mut command: Command, id: u64, address: &str, directory: &Path) -> Command {
     command
         .args([
             "serve",
@@ -147,10 +153,21 @@ async fn that_cannot_be_written() {
     let locked = root.path().join("locked");
     fs::create_dir(&locked).unwrap();
     fs::set_permissions(&locked, Permissions::from_mode(0o500)).unwrap();
-    if fs::write(locked.join("probe"), "").is_err() {
-        let printed = refused(serve(1, "127.0.0.1:0", &locked).arg("--bootstrap")).await;
-        assert_contains(&printed, &["locked", "ermission"]);
+    let mut command = serve(1, "127.0.0.1:0", &locked);
+    // The unprivileged user may be unable to reach the binary by its path, so it is started through an inherited descriptor.
+    let binary = File::open(ferrolite().path).unwrap();
+    if rustix::process::geteuid().is_root() {
+        const UNPRIVILEGED: u32 = 65534;
+        fs::set_permissions(root.path(), Permissions::from_mode(0o755)).unwrap();
+        fs::set_permissions(&locked, Permissions::from_mode(0o555)).unwrap();
+        fcntl_setfd(&binary, FdFlags::empty()).unwrap();
+        let mut inherited = ferrolite();
+        inherited.path = format!("/proc/self/fd/{}", binary.as_raw_fd()).into();
+        command = with_serve(inherited.command(), 1, "127.0.0.1:0", &locked);
+        command.uid(UNPRIVILEGED).gid(UNPRIVILEGED);
     }
+    let printed = refused(command.arg("--bootstrap")).await;
+    assert_contains(&printed, &["locked", "ermission"]);
 }
 
 /// Protects: a program that is older than the directory leaves it alone, and says that it is older; damage is told

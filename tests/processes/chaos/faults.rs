@@ -15,7 +15,7 @@ use fastrand::Rng;
 use ferrolite_processes::{Cluster, Result};
 use tokio::time::sleep_until;
 
-use crate::network::{CLIENTS, Direction, Shaping};
+use crate::network::{CLIENTS, Direction};
 use crate::site::Site;
 
 /// How often a flapping link changes, in milliseconds.
@@ -275,10 +275,7 @@ impl Faults<'_> {
     }
 
     async fn begin(&mut self, class: &[(Kind, u32)]) -> Result<(Duration, Next)> {
-        let mut kind = self.draw(class);
-        if kind == Kind::Slow && self.site.network.shaping == Shaping::None {
-            kind = Kind::Flapping;
-        }
+        let kind = self.draw(class);
         let lasts = Duration::from_millis(self.rng.u64(kind.lasts_ms()));
         let targets = match kind {
             Kind::KillAll | Kind::FullDisks => self.all(),

@@ -31,7 +31,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use ferrolite_processes::{Result, run_harness};
+use ferrolite_processes::{Result, files, run_harness};
 use ferrolite_workloads::grammar::Production;
 use tokio::sync::watch;
 use tokio::task::LocalSet;
@@ -93,6 +93,8 @@ async fn main() -> ExitCode {
 
 /// Says whether all held.
 async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<bool> {
+    // Fail now, not after the first round, if the files cannot be checked.
+    files::sqlite_version().await?;
     let seed = options.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
     let lasts = Duration::from_secs_f64(options.minutes * 60.0);
     let (begun, mut loaded) = (Instant::now(), Duration::ZERO);

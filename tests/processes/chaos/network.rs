@@ -33,13 +33,11 @@ pub(crate) type Direction = (u64, u64);
 
 /// What links can be made to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shaping {
+enum Shaping {
     /// Delay and loss.
     Netem,
     /// A low rate and a short queue.
     Bucket,
-    /// Nothing.
-    None,
 }
 
 /// The namespaces. They are gone when the namespace is in which they were made.
@@ -47,7 +45,7 @@ pub(crate) enum Shaping {
 pub(crate) struct Network {
     nodes: u64,
     blocked: BTreeSet<Direction>,
-    pub(crate) shaping: Shaping,
+    shaping: Shaping,
 }
 
 fn namespace(node: u64) -> String {
@@ -157,20 +155,27 @@ impl Network {
         let mut network = Self {
             nodes,
             blocked: BTreeSet::new(),
-            shaping: Shaping::None,
+            shaping: Self::detect_shaping().await?,
         };
         network.heal().await?;
+        Ok(network)
+    }
+
+    /// Finds a queueing discipline that can slow a link down, preferring `netem`.
+    async fn detect_shaping() -> Result<Shaping> {
         for (shaping, attempt) in [
-            (Shaping::Bucket, "tbf rate 1mbit burst 8k limit 16k"),
             (Shaping::Netem, "netem delay 1ms loss 1%"),
+            (Shaping::Bucket, "tbf rate 1mbit burst 8k limit 16k"),
         ] {
-            let tried = tc(1, &format!("add dev {LINK} root {attempt}")).await;
-            if tried.is_ok() {
-                network.shaping = shaping;
+            if tc(1, &format!("add dev {LINK} root {attempt}"))
+                .await
+                .is_ok()
+            {
                 tc(1, &format!("del dev {LINK} root")).await?;
+                return Ok(shaping);
             }
         }
-        Ok(network)
+        Err("cannot slow links down: the kernel supports neither netem nor tbf".into())
     }
 
     fn ends(&self) -> std::ops::RangeInclusive<u64> {
@@ -251,7 +256,6 @@ impl Network {
                 "tbf rate {:.0}kbit burst 4k limit 12k",
                 4000.0 - 3800.0 * severity
             ),
-            Shaping::None => return Ok(()),
         };
         tc(node, &format!("replace dev {LINK} root {shape}")).await
     }

@@ -206,7 +206,11 @@ impl Load<'_> {
         if let Err(error) = site.heal().await {
             wrong.push(format!("healing the cluster: {error}"));
         }
-        let all = async { while clients.join_next().await.is_some() {} };
+        let all = async {
+            while let Some(ended) = clients.join_next().await {
+                wrong.extend(ended.err().map(|error| format!("a client failed: {error}")));
+            }
+        };
         if timeout(RECOVERY_TIMEOUT, all).await.is_err() {
             let seconds = RECOVERY_TIMEOUT.as_secs();
             wrong.push(format!(

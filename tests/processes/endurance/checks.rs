@@ -134,10 +134,8 @@ pub(crate) async fn rows_of_cluster(
 ///
 /// # Errors
 /// When something is wrong.
-pub(crate) async fn stock_sqlite(path: &Path, logs: &[WriterLog]) -> Result<Option<String>> {
-    let Some(version) = integrity_check(path).await? else {
-        return Ok(None);
-    };
+pub(crate) async fn stock_sqlite(path: &Path, logs: &[WriterLog]) -> Result<()> {
+    integrity_check(path).await?;
     let mut child = Command::new("sqlite3")
         .arg("-readonly")
         .arg(path)
@@ -154,7 +152,7 @@ pub(crate) async fn stock_sqlite(path: &Path, logs: &[WriterLog]) -> Result<Opti
         rows.see(rowid.parse()?, number.parse()?);
     }
     rows.end().map_err(|wrong| wrong.join("; "))?;
-    Ok(Some(version))
+    Ok(())
 }
 
 #[cfg(test)]

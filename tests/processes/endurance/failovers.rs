@@ -159,7 +159,9 @@ impl Failovers<'_> {
         sleep(SENT_BEFORE).await;
         self.cluster.node(leader)?.resume()?;
         // They end within the client's timeout for an answer.
-        while probes.join_next().await.is_some() {}
+        while let Some(ended) = probes.join_next().await {
+            ended?;
+        }
         Ok(())
     }
 

@@ -116,6 +116,7 @@ async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<boo
         )
         .into());
     }
+    let sqlite = files::sqlite_version().await?;
     let seed = options.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
     let root = tempfile::Builder::new()
         .prefix("endurance-")
@@ -131,6 +132,7 @@ async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<boo
     let mut cluster = start(&program, root.path()).await?;
     let load = Load::run(&mut cluster, options, seed, interrupted).await?;
     let (tally, mut wrong) = check(&mut cluster, &program, &load).await;
+    println!("checked    with SQLite {sqlite}");
     let (memory, not_flat) = load.samples.report(load.ran);
     wrong.extend(not_flat);
     load.describe(tally, &memory);
@@ -366,6 +368,9 @@ async fn check(cluster: &mut Cluster, program: &Path, load: &Load) -> (Option<Ta
     if load.count(|outcome| matches!(outcome, Outcome::Acknowledged(_))) == 0 {
         wrong.push("no row was acknowledged".to_owned());
     }
+    if load.ledger.reads.load(Ordering::Relaxed) == 0 {
+        wrong.push("no read succeeded".to_owned());
+    }
     let mut tally = None;
     match rows(cluster, &load.logs).await {
         Ok(Ok(counted)) => tally = Some(counted),
@@ -379,10 +384,8 @@ async fn check(cluster: &mut Cluster, program: &Path, load: &Load) -> (Option<Ta
     match files::compare(cluster, DEFAULT_DATABASE) {
         Ok((first, differences)) => {
             wrong.extend(differences);
-            match checks::stock_sqlite(&first, &load.logs).await {
-                Ok(Some(version)) => println!("checked    with SQLite {version}"),
-                Ok(None) => println!("checked    without SQLite, which is not installed"),
-                Err(error) => wrong.push(format!("SQLite finds in {}: {error}", first.display())),
+            if let Err(error) = checks::stock_sqlite(&first, &load.logs).await {
+                wrong.push(format!("SQLite finds in {}: {error}", first.display()));
             }
         }
         Err(error) => wrong.push(error.to_string()),

@@ -185,6 +185,8 @@ impl Samples {
                     mib(Some(bound))
                 ));
             }
+        } else if ran >= SHORTEST_RUN {
+            wrong.push("the memory of the nodes could not be measured".to_owned());
         }
         (text, wrong)
     }

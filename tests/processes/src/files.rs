@@ -87,17 +87,24 @@ pub async fn verify(program: &Path, node: &Node) -> Result<()> {
     .into())
 }
 
-/// Has stock SQLite, if it is installed, check a file. Returns its version.
+/// Returns the version of the `sqlite3` program.
 ///
 /// # Errors
-/// What it finds wrong.
-pub async fn integrity_check(path: &Path) -> Result<Option<String>> {
-    let Ok(version) = sqlite(path, "SELECT sqlite_version()").await else {
-        return Ok(None);
-    };
+/// Returns an error if the program cannot be run.
+pub async fn sqlite_version() -> Result<String> {
+    let version = sqlite(Path::new(":memory:"), "SELECT sqlite_version()").await;
+    let version = version.map_err(|error| format!("cannot run sqlite3: {error}"))?;
+    Ok(version.trim().to_owned())
+}
+
+/// Runs `PRAGMA integrity_check` on a file with the `sqlite3` program.
+///
+/// # Errors
+/// Returns an error if the check fails or the program cannot be run.
+pub async fn integrity_check(path: &Path) -> Result<()> {
     let checked = sqlite(path, "PRAGMA integrity_check").await?;
     match checked.trim() {
-        "ok" => Ok(Some(version.trim().to_owned())),
+        "ok" => Ok(()),
         wrong => Err(format!("integrity_check: {wrong}").into()),
     }
 }

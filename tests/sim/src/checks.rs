@@ -262,7 +262,9 @@ fn check_integrity(world: &World, id: u64, bytes: &[u8], with_sqlite: bool) {
             Ok(printed) => world.fail(format!(
                 "SQLite says of the database of node {id}: {printed}"
             )),
-            Err(error) => world.record(Source::World, format!("SQLite cannot be asked: {error}")),
+            Err(error) => world.fail(format!(
+                "cannot run SQLite through python3: {error}; install it or pass --sqlite 0"
+            )),
         }
     }
 }
