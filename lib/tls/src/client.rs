@@ -1,4 +1,4 @@
-//! The client's side of connections to nodes: what it shows, whom it believes, and by which name it knows them.
+//! Client-side TLS configuration: the client certificate, the trust store and the server name to verify.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use crate::files::{configure_client, parse_trust_store, read};
 use crate::revocation::RevocationList;
 use crate::{Credentials, Error, Files, provider};
 
-/// How often the files are looked at, when there are new connections.
+/// The minimum interval between checks for changed files. The check runs when a connection is opened.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What a client needs to connect. The files are read again when they change.
+/// The TLS configuration of a client. The files are reloaded when they change.
 #[derive(Debug)]
 pub struct ClientCredentials {
     source: Source,
@@ -26,38 +26,39 @@ pub struct ClientCredentials {
 #[derive(Debug)]
 enum Source {
     WithCertificate(Credentials),
-    /// It has no certificate, and says by other means who it is.
+    /// The client has no certificate and authenticates by other means.
     WithoutCertificate {
         trusted: PathBuf,
-        /// What the file has said, and what came of it.
+        /// The contents of the file and the configuration built from them.
         current: Mutex<(Vec<u8>, Arc<ClientConfig>)>,
     },
-    /// It was told once whom to believe.
+    /// The trusted authorities were supplied once and are never reloaded.
     FixedAuthorities(Arc<ClientConfig>),
 }
 
 impl ClientCredentials {
-    /// For a client with a certificate.
+    /// Loads the credentials of a client that has a certificate.
     ///
     /// # Errors
-    /// As [`Credentials::read`].
+    /// See [`Credentials::read`].
     pub fn read(files: Files) -> Result<Self, Error> {
         Self::read_with_revocations(files, None)
     }
 
-    /// For a client with a certificate that rejects revoked servers.
+    /// Loads the credentials of a client that has a certificate and rejects revoked servers.
     ///
     /// # Errors
-    /// As [`Credentials::read_with_revocations`].
+    /// See [`Credentials::read_with_revocations`].
     pub fn read_with_revocations(files: Files, revoked: Option<PathBuf>) -> Result<Self, Error> {
         let credentials = Credentials::read_with_revocations(files, revoked)?;
         Ok(Self::new(Source::WithCertificate(credentials)))
     }
 
-    /// For a client that only knows whom to believe.
+    /// Loads the trust store of a client that has no certificate.
     ///
     /// # Errors
-    /// If the trusted file cannot be read, or has no certificates.
+    /// Returns [`Error::Unreadable`] if the file cannot be read, or [`Error::Content`] if it holds no valid
+    /// certificates.
     pub fn without_certificate(trusted: PathBuf) -> Result<Self, Error> {
         let text = read(&trusted)?;
         let config = anonymous(&trusted, &text)?;
@@ -65,11 +66,11 @@ impl ClientCredentials {
         Ok(Self::new(Source::WithoutCertificate { trusted, current }))
     }
 
-    /// For a client that calls servers of others, and believes who these authorities have signed: those of the system, say.
-    /// Certificates that cannot be understood are passed over, since such a list has some.
+    /// Creates credentials for third-party servers that trust the given authorities, such as the system's root
+    /// certificates. Certificates that cannot be parsed are skipped, because such lists usually contain a few.
     ///
     /// # Errors
-    /// If none is left.
+    /// Returns [`Error::Tls`] if no certificate can be parsed.
     pub fn with_authorities(
         authorities: impl IntoIterator<Item = CertificateDer<'static>>,
     ) -> Result<Self, Error> {
@@ -92,15 +93,15 @@ impl ClientCredentials {
         }
     }
 
-    /// Begins a connection to the node at `HOST:PORT`.
+    /// Starts a connection to the node at `HOST:PORT`.
     ///
     /// # Errors
-    /// If the address has no host that a certificate could name.
+    /// Returns [`Error::Name`] if the host is neither a DNS name nor an IP address.
     pub fn connection_to(&self, address: &str) -> Result<ClientConnection, Error> {
         let mut last_reload = self.last_reload.lock();
         if last_reload.elapsed() >= RELOAD_INTERVAL {
             *last_reload = Instant::now();
-            // New files that are no good, or half there, leave the old ones in use.
+            // If the new files are invalid or partly written, the old configuration stays in use.
             drop(self.refresh());
         }
         drop(last_reload);
@@ -117,10 +118,10 @@ impl ClientCredentials {
         }
     }
 
-    /// Reads the files again. Says whether they have changed.
+    /// Reloads the files and returns whether they have changed.
     ///
     /// # Errors
-    /// As [`Credentials::refresh`].
+    /// See [`Credentials::refresh`].
     pub fn refresh(&self) -> Result<bool, Error> {
         match &self.source {
             Source::WithCertificate(credentials) => credentials.refresh(),
@@ -145,10 +146,10 @@ fn anonymous(trusted: &Path, text: &[u8]) -> Result<Arc<ClientConfig>, Error> {
     )
 }
 
-/// What the certificate of the node at `HOST:PORT` has to name.
+/// Returns the name that the certificate of the node at `HOST:PORT` must contain.
 ///
 /// # Errors
-/// If there is no DNS name or IP address in it.
+/// Returns [`Error::Name`] if the host is neither a DNS name nor an IP address.
 pub fn server_name(address: &str) -> Result<ServerName<'static>, Error> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');

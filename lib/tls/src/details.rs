@@ -1,4 +1,4 @@
-//! What a certificate says about its holder.
+//! Certificate inspection: subject, validity period and key usage.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
@@ -16,26 +16,27 @@ use crate::Error;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// What a certificate says. Whether that is true is for a handshake to find out.
+/// The fields of a certificate. They are parsed but not verified; verification is part of the handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Details {
-    /// The holder: the common name, or else the first DNS name.
+    /// The subject's common name or, if there is none, its first DNS name.
     pub name: Option<String>,
-    /// From when on it is valid.
+    /// The start of the validity period.
     pub from: SystemTime,
-    /// Until when it is valid.
+    /// The end of the validity period.
     pub until: SystemTime,
-    /// Whether its holder may sign certificates of others.
+    /// Whether the certificate may sign other certificates.
     pub is_authority: bool,
-    /// Whether its holder may be a server. Nodes are; of clients only those that share a node's certificate.
+    /// Whether the certificate is valid for server authentication. This is true for nodes, and for clients that share a
+    /// node's certificate.
     pub may_serve: bool,
 }
 
 impl Details {
-    /// Reads a certificate.
+    /// Parses a DER certificate.
     ///
     /// # Errors
-    /// If it is none.
+    /// Returns [`Error::Certificate`] if it is malformed.
     pub fn of(certificate: &CertificateDer<'_>) -> Result<Self, Error> {
         let certificate = Certificate::from_der(certificate)?;
         let body = certificate.tbs_certificate();
@@ -52,7 +53,7 @@ impl Details {
             until: body.validity().not_after.to_system_time(),
             is_authority: match constraints {
                 Some((_, constraints)) => constraints.ca,
-                // The oldest form has no room for it.
+                // Version 1 certificates have no extensions.
                 None => body.version() == Version::V1,
             },
             may_serve: usage.is_none_or(|(_, usage)| {
@@ -62,16 +63,16 @@ impl Details {
         })
     }
 
-    /// Reads the first certificate of a PEM file's text.
+    /// Parses the first certificate in a PEM string.
     ///
     /// # Errors
-    /// If there is none.
+    /// Returns [`Error::Pem`] if there is none, or [`Error::Certificate`] if it is malformed.
     pub fn of_pem(text: &str) -> Result<Self, Error> {
         let certificate = CertificateDer::from_pem_slice(text.as_bytes());
         Self::of(&certificate.map_err(|error| Error::Pem(error.to_string()))?)
     }
 
-    /// How many whole days are left at this time; less than none if it is over.
+    /// Returns the number of whole days from `now` until expiry. The result is negative if the certificate has expired.
     #[must_use]
     pub fn days_left(&self, now: SystemTime) -> i64 {
         let days =
@@ -87,10 +88,10 @@ impl Details {
     }
 }
 
-/// The DNS names and IP addresses among a certificate's subject alternative names.
+/// Returns the DNS names and IP addresses among a certificate's subject alternative names.
 ///
 /// # Errors
-/// If the certificate cannot be parsed.
+/// Returns [`Error::Certificate`] if the certificate is malformed.
 pub fn alternative_names(certificate: &CertificateDer<'_>) -> Result<Vec<String>, Error> {
     let names = general_names(&Certificate::from_der(certificate)?)?;
     let names = names.into_iter().filter_map(|name| match name {

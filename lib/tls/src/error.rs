@@ -1,11 +1,11 @@
-//! What can be wrong with certificates and their files.
+//! Errors of certificates and their files, and diagnosis of failed handshakes.
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
 use rustls::{AlertDescription as Alert, CertificateError};
 
-/// Why there is no TLS.
+/// An error in loading, issuing or using certificates.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -14,18 +14,18 @@ pub enum Error {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// A file does not hold what it should.
+    /// The contents of a file are invalid.
     #[error("{}: {why}", path.display())]
     Content {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the problem.
         why: String,
     },
-    /// A private key and a certificate do not belong together.
+    /// The private key does not match the certificate.
     #[error("the key in {} is not the one of the certificate in {}", key.display(), certificate.display())]
     WrongKey {
         /// The certificate's file.
@@ -33,26 +33,26 @@ pub enum Error {
         /// The key's file.
         key: PathBuf,
     },
-    /// Something is no certificate, or one that cannot be understood.
+    /// A certificate cannot be parsed.
     #[error("not a certificate: {0}")]
     Certificate(#[from] x509_cert::der::Error),
-    /// A text has no certificate, or is cut off.
+    /// The PEM input is truncated or contains no certificate.
     #[error("no certificate as PEM: {0}")]
     Pem(String),
-    /// A name cannot be that of a certificate's holder.
+    /// A name is not valid as the subject of a certificate.
     #[error(
         "{0:?} cannot be in a certificate: expected a DNS name, an IP address, or letters and digits with . - _ between them"
     )]
     Name(String),
-    /// A certificate cannot be made.
+    /// A certificate cannot be issued.
     #[error("cannot make a certificate: {0}")]
     Making(String),
-    /// What TLS itself has to say.
+    /// An error from rustls.
     #[error(transparent)]
     Tls(#[from] rustls::Error),
 }
 
-/// What is wrong between the two sides of a connection, if its error is one of TLS: in words that follow the other side's name.
+/// Describes a TLS error in a phrase that can follow the peer's name. Returns `None` for other I/O errors.
 #[must_use]
 pub fn explain(error: &io::Error) -> Option<String> {
     let words = match tls_error(error)? {
@@ -61,7 +61,8 @@ pub fn explain(error: &io::Error) -> Option<String> {
                 "its certificate has expired"
             }
             CertificateError::Revoked => "its certificate is revoked",
-            // Authorities of several clusters may have the same name.
+            // The authorities of different clusters may have the same name, so an unknown issuer can appear as a bad
+            // signature.
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                 "its certificate is not among those that are trusted here, nor signed by one of them"
             }
@@ -86,7 +87,7 @@ pub fn explain(error: &io::Error) -> Option<String> {
     Some(words.to_owned())
 }
 
-/// Whether the other side of a handshake that has failed speaks TLS at all, as far as can be told.
+/// Returns whether the peer of a failed handshake appears to support TLS.
 #[must_use]
 pub fn speaks_tls(error: &io::Error) -> bool {
     match tls_error(error) {

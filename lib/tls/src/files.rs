@@ -1,4 +1,4 @@
-//! Certificates in files: read, checked, and read again when they change.
+//! Certificate files: loading, validation and reloading.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,21 +20,21 @@ use crate::revocation::RevocationList;
 use crate::trust::{ClientVerifier, ServerVerifier, TrustStore};
 use crate::{Details, Error, provider, server_name};
 
-/// Where a node or a client has its certificates, all as PEM.
+/// The paths of the PEM files of a node or a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Files {
-    /// Its own certificate, and those between it and the authority if there are any.
+    /// The certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
     /// The certificate's private key.
     pub key: PathBuf,
-    /// Whom it trusts: authorities, or certificates themselves.
+    /// The trust store: certificate authorities, or certificates that are trusted directly.
     pub trusted: PathBuf,
 }
 
-/// The certificates of a node or a client, ready for connections.
+/// The loaded certificates of a node or a client.
 ///
-/// Take a configuration for each connection anew, and call [`refresh`](Self::refresh) now and then: connections that stand keep
-/// what they began with.
+/// Fetch a configuration for each new connection, and call [`refresh`](Self::refresh) periodically. Established
+/// connections keep the configuration that they started with.
 #[derive(Debug)]
 pub struct Credentials {
     files: Files,
@@ -44,7 +44,7 @@ pub struct Credentials {
 
 #[derive(Debug)]
 struct Snapshot {
-    /// Of all that was read.
+    /// A hash of all file contents, used to detect changes.
     hash: [u8; 32],
     details: Details,
     own: Vec<CertificateDer<'static>>,
@@ -55,19 +55,21 @@ struct Snapshot {
 }
 
 impl Credentials {
-    /// Reads the files.
+    /// Loads the files.
     ///
     /// # Errors
-    /// If a file cannot be read or does not hold what it should, if the key is not the certificate's, or the certificate has expired.
+    /// Returns [`Error::Unreadable`] if a file cannot be read, [`Error::Content`] if a file is invalid or the
+    /// certificate has expired, and [`Error::WrongKey`] if the key does not match the certificate.
     pub fn read(files: Files) -> Result<Self, Error> {
         Self::read_with_revocations(files, None)
     }
 
-    /// Like [`read`](Self::read), and rejects the certificates that the file `revoked` lists, whether a client or a server presents them.
-    /// The file holds PEM certificates and certificate revocation lists, or one of either as DER. [`refresh`](Self::refresh) reloads it.
+    /// Like [`read`](Self::read), but also rejects client and server certificates that are listed in the file
+    /// `revoked`. The file holds PEM certificates and certificate revocation lists, or one of either as DER.
+    /// [`refresh`](Self::refresh) reloads it.
     ///
     /// # Errors
-    /// As [`read`](Self::read), or if that file is unreadable or holds something else.
+    /// Returns the errors of [`read`](Self::read), which also apply to the revocation file.
     pub fn read_with_revocations(files: Files, revoked: Option<PathBuf>) -> Result<Self, Error> {
         let contents = FileContents::read(&files, revoked.as_deref())?;
         let current = contents.load(&files, SystemTime::now())?;
@@ -78,27 +80,28 @@ impl Credentials {
         })
     }
 
-    /// For connections from others, who may show a certificate. One that is shown has to be right.
+    /// Returns the configuration for incoming connections. A client certificate is optional, but must be valid if it is
+    /// presented.
     #[must_use]
     pub fn server(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.current().server)
     }
 
-    /// For connections to nodes.
+    /// Returns the configuration for outgoing connections to nodes.
     #[must_use]
     pub fn client(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.current().client)
     }
 
-    /// Begins a connection to the node at `HOST:PORT`.
+    /// Starts a connection to the node at `HOST:PORT`.
     ///
     /// # Errors
-    /// If the address has no host that a certificate could name.
+    /// Returns [`Error::Name`] if the host is neither a DNS name nor an IP address.
     pub fn connection_to(&self, address: &str) -> Result<ClientConnection, Error> {
         Ok(ClientConnection::new(self.client(), server_name(address)?)?)
     }
 
-    /// Whether a client that has shown these certificates, its own first, would be let in now.
+    /// Returns whether a client with this certificate chain, leaf first, would be accepted now.
     #[must_use]
     pub fn trusts_client(&self, chain: &[CertificateDer<'_>]) -> bool {
         let (clients, now) = (Arc::clone(&self.current().clients), UnixTime::now());
@@ -107,7 +110,7 @@ impl Credentials {
         })
     }
 
-    /// Whether the node at `HOST:PORT` that has shown these certificates, its own first, would be believed now.
+    /// Returns whether the node at `HOST:PORT` with this certificate chain, leaf first, would be accepted now.
     #[must_use]
     pub fn trusts_server(&self, chain: &[CertificateDer<'_>], address: &str) -> bool {
         let (servers, now) = (Arc::clone(&self.current().servers), UnixTime::now());
@@ -120,7 +123,7 @@ impl Credentials {
         })
     }
 
-    /// Whether this is the own certificate, which the nodes and clients of a cluster may share.
+    /// Returns whether `certificate` is the local certificate, which the nodes and clients of a cluster may share.
     #[must_use]
     pub fn is_own(&self, certificate: &CertificateDer<'_>) -> bool {
         let current = self.current();
@@ -130,16 +133,16 @@ impl Credentials {
             .is_some_and(|own| **own == **certificate)
     }
 
-    /// What the own certificate says, and so how many days are left.
+    /// Returns the fields of the local certificate, including its expiry.
     #[must_use]
     pub fn details(&self) -> Details {
         self.current().details.clone()
     }
 
-    /// Whether others with the same trusted file would believe this one, if they called it by `HOST:PORT`.
+    /// Checks that a peer with the same trust store would accept the local certificate when it connects to `HOST:PORT`.
     ///
     /// # Errors
-    /// Why they would not.
+    /// Returns the error with which that peer would reject the certificate.
     pub fn check_address(&self, address: &str) -> Result<(), Error> {
         let current = self.current();
         let name = server_name(address)?;
@@ -149,10 +152,11 @@ impl Credentials {
         Ok(())
     }
 
-    /// Reads the files again. Says whether they have changed. TLS sessions from before a change cannot be resumed.
+    /// Reloads the files and returns whether they have changed. TLS sessions from before a change cannot be resumed.
     ///
     /// # Errors
-    /// As [`read`](Self::read). What was good before stays in use, so a pair that is just being replaced does no harm.
+    /// Returns the errors of [`read`](Self::read). The previous configuration then stays in use, so a partly replaced
+    /// certificate and key do no harm.
     pub fn refresh(&self) -> Result<bool, Error> {
         let contents = FileContents::read(&self.files, self.revoked.as_deref())?;
         if contents.hash() == self.current().hash {
@@ -168,7 +172,7 @@ impl Credentials {
     }
 }
 
-/// What is in the files.
+/// The raw contents of the files.
 struct FileContents {
     certificate: Vec<u8>,
     key: Vec<u8>,
@@ -241,7 +245,7 @@ fn configure_server(
         .with_protocol_versions(&[&version::TLS13])?
         .with_client_cert_verifier(clients)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(own))));
-    // A client cannot know that AES is slow here.
+    // Without hardware AES, use the server's cipher order: the client cannot know that AES is slow here.
     config.ignore_client_order = !has_aes();
     Ok(Arc::new(config))
 }
@@ -332,7 +336,7 @@ mod tests {
     use super::*;
     use crate::shared;
 
-    /// Nobody would talk to a node with such a certificate, so it says why at its start.
+    /// Every peer would reject an expired certificate, so loading it fails with the reason.
     #[test]
     fn expired() {
         let day = Duration::from_secs(24 * 60 * 60);

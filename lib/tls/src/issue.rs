@@ -1,4 +1,4 @@
-//! Certificates made here: an authority of one's own, and those that it signs.
+//! Certificate issuance: a private certificate authority and the certificates that it signs.
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -29,38 +29,38 @@ use x509_cert::time::{Time, Validity};
 
 use crate::Error;
 
-/// Certificates are valid from this long ago, for machines whose clocks are behind.
+/// How far the start of the validity period is backdated, to tolerate clocks that run late.
 const BACKDATE: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A certificate and its private key, both as PEM. Keys are of ECDSA on P-256, which every TLS library takes.
+/// A certificate and its private key, both in PEM format. Keys use ECDSA on P-256, which every TLS library supports.
 #[derive(Clone)]
 pub struct Issued {
     /// The certificate.
     pub certificate: String,
-    /// Its key, as PKCS#8: for the holder's eyes alone.
+    /// The private key in PKCS#8 format. It must be kept secret.
     pub key: Zeroizing<String>,
 }
 
-/// What a certificate is for.
+/// The intended use of a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// A node: a server, and a client of the other nodes.
+    /// A node, which is both a server and a client of the other nodes.
     Node,
-    /// A client, which cannot pass for a node.
+    /// A client, which cannot authenticate as a node.
     Client,
 }
 
-/// Whoever signs the certificates of a cluster.
+/// The certificate authority of a cluster.
 pub struct Authority {
     name: Name,
     key: SigningKey,
 }
 
 impl Authority {
-    /// Makes a new one.
+    /// Creates an authority with a new key.
     ///
     /// # Errors
-    /// If the system has no random numbers.
+    /// Returns [`Error::Making`] if the system's random number generator fails.
     pub fn new(lifetime: Duration) -> Result<(Self, Issued), Error> {
         let name = common_name("Ferrolite cluster authority")?;
         let key = new_key()?;
@@ -76,10 +76,11 @@ impl Authority {
         Ok((Self { name, key }, issued))
     }
 
-    /// One that was made earlier, by this crate or with a key of the same kind.
+    /// Loads an existing authority, created by this crate or with the same type of key.
     ///
     /// # Errors
-    /// If either text is something else, or they do not belong together.
+    /// Returns [`Error::Certificate`] if the certificate is malformed, and [`Error::Making`] if it is not a CA
+    /// certificate, the key is malformed, or the two do not match.
     pub fn from_pem(certificate: &str, key: &str) -> Result<Self, Error> {
         let certificate = Certificate::from_pem(certificate)?;
         let key = SigningKey::from_pkcs8_pem(key)
@@ -103,11 +104,11 @@ impl Authority {
         })
     }
 
-    /// Signs a certificate for whoever has these names, of which the first is the holder's own. A node needs every DNS name and IP
-    /// address by which others reach it.
+    /// Issues a certificate for `names`, the first of which becomes the common name. A node's certificate needs every
+    /// DNS name and IP address at which the node is reached.
     ///
     /// # Errors
-    /// If there are no names, or one cannot be in a certificate.
+    /// Returns [`Error::Name`] if `names` is empty or contains an invalid name.
     pub fn issue(
         &self,
         names: &[String],
@@ -118,11 +119,11 @@ impl Authority {
     }
 }
 
-/// Makes one certificate for a whole cluster and its clients, as dqlite's have it: signed by itself, and to be trusted as such.
-/// Clients in Go check its first DNS name.
+/// Creates one self-signed certificate for a whole cluster and its clients, as is usual with dqlite. It must be trusted
+/// directly. Go clients verify its first DNS name.
 ///
 /// # Errors
-/// If none of the names is a DNS name, or one cannot be in a certificate.
+/// Returns [`Error::Making`] if `names` contains no DNS name, or [`Error::Name`] if it contains an invalid name.
 pub fn shared(names: &[String], lifetime: Duration) -> Result<Issued, Error> {
     if names.iter().all(|name| name.parse::<IpAddr>().is_ok()) {
         return Err(Error::Making(
@@ -152,7 +153,7 @@ fn leaf_template(names: &[String], issuer: &Name, purpose: Purpose) -> Result<Te
         .with(&SubjectAltName(alternatives?))
 }
 
-/// A certificate that nobody has signed yet.
+/// An unsigned certificate.
 struct Template {
     subject: Name,
     issuer: Name,
@@ -242,7 +243,7 @@ fn general_name(name: &str) -> Result<GeneralName, Error> {
 }
 
 fn common_name(name: &str) -> Result<Name, Error> {
-    // Nothing of what separates the parts of such a name gets in.
+    // Excludes the characters that separate the components of a distinguished name.
     let plain = |c: char| c.is_ascii_alphanumeric() || ".-_: ".contains(c);
     if name.is_empty() || !name.chars().all(plain) {
         return Err(Error::Name(name.to_owned()));

@@ -1,11 +1,14 @@
-//! TLS 1.3 for nodes and clients: without C, without I/O on sockets, and without a word about what the connections carry.
+//! TLS 1.3 for nodes and clients, in pure Rust. The crate does no socket I/O and is independent of the application
+//! protocol.
 //!
-//! - [`Credentials`] reads certificates from [`Files`], again when they change, and has the configurations for connections.
-//! - [`ClientCredentials`] is the same for who only connects, with a certificate or without.
-//! - [`DetectedProtocol`] tells by the first byte whether a connection is one of TLS, so that a port can serve all kinds.
-//! - [`explain`] says in words why two sides do not agree.
-//! - [`Authority`] makes certificates.
-//! - [`provider`] is the cryptography below: rustls on RustCrypto's and dalek's crates.
+//! - [`Credentials`] loads certificates from [`Files`], reloads them when they change, and provides rustls
+//!   configurations.
+//! - [`ClientCredentials`] does the same for clients, with or without a client certificate.
+//! - [`DetectedProtocol`] identifies a connection's protocol from its first byte, so that one port can serve all
+//!   protocols.
+//! - [`explain`] describes why a handshake failed.
+//! - [`Authority`] issues certificates.
+//! - [`provider`] is the rustls cryptography provider, built on the RustCrypto and dalek crates.
 
 mod client;
 mod details;

@@ -1,8 +1,9 @@
-//! RevocationList certificates, read from a file of certificates and certificate revocation lists (CRLs).
+//! Certificate revocation, read from a file of certificates and certificate revocation lists (CRLs).
 //!
-//! The file is local configuration, like the file of trusted certificates. So a CRL applies without a check of its signature or its
-//! dates: an outdated list must neither restore trust nor disconnect every node. rustls' own CRL support is not used, because it rejects
-//! the version 1 lists that `openssl ca` writes by default and does not cover certificates that are trusted directly.
+//! The file is local configuration, like the trust store. A CRL therefore applies without a check of its signature or
+//! its dates: an outdated list must neither restore trust nor disconnect every node. The CRL support of rustls is not
+//! used, because it rejects the version 1 lists that `openssl ca` writes by default and does not cover certificates
+//! that are trusted directly.
 
 use std::collections::{HashMap, HashSet};
 

@@ -1,21 +1,22 @@
-//! What a connection begins with, so that one port can serve all.
+//! Protocol sniffing, which lets one port serve TLS, HTTP and the binary protocols.
 
-/// What a port that speaks no TLS answers to a handshake, so that the other side need not guess: an alert, `handshake_failure`.
+/// A TLS `handshake_failure` alert. A port without TLS sends it in response to a handshake, so that the peer gets a
+/// clear error.
 pub const NO_TLS: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
 
-/// How the other side begins to speak.
+/// The protocol of an incoming connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DetectedProtocol {
-    /// A handshake of TLS.
+    /// A TLS handshake.
     Tls,
-    /// A method of HTTP, in clear text.
+    /// A plaintext HTTP request.
     Http,
-    /// dqlite's protocol, or a node's, in clear text: a version of eight bytes, the lowest first.
+    /// The plaintext dqlite or node-to-node protocol, which starts with an eight-byte little-endian version.
     Clear,
 }
 
 impl DetectedProtocol {
-    /// Tells by the first byte, which a socket can be asked for without taking it.
+    /// Identifies the protocol from the first byte, which can be peeked from a socket without consuming it.
     #[must_use]
     pub fn of(first: u8) -> Self {
         match first {
@@ -30,14 +31,14 @@ impl DetectedProtocol {
 mod tests {
     use super::*;
 
-    /// A port that mixes them up would answer nobody.
+    /// The first byte of each protocol is classified correctly.
     #[test]
     fn protocols_are_detected() {
         assert_eq!(DetectedProtocol::of(0x16), DetectedProtocol::Tls);
         for first in *b"GPHDO" {
             assert_eq!(DetectedProtocol::of(first), DetectedProtocol::Http);
         }
-        // dqlite's versions: the one of today, and the one before it was numbered.
+        // The current and the legacy version of the dqlite protocol.
         for version in [1_u64, 0x8610_4dd7_6043_3fe5] {
             let [first, ..] = version.to_le_bytes();
             assert_eq!(DetectedProtocol::of(first), DetectedProtocol::Clear);

@@ -1,7 +1,9 @@
-//! Whom to believe: the certificates of the trusted file themselves, and those that its authorities have signed.
+//! Certificate verification. A peer is trusted if its certificate is in the trust store or is signed by an authority in
+//! it.
 //!
-//! dqlite's clusters have one certificate for all, signed by itself, which OpenSSL marks as an authority. The checks of rustls take no
-//! authority for the other end of a connection. So a certificate that is in the trusted file, byte for byte, is believed without them.
+//! dqlite clusters share one self-signed certificate, which OpenSSL marks as a CA certificate. rustls does not accept a
+//! CA certificate as an end-entity certificate. A certificate that is in the trust store byte for byte is therefore
+//! pinned: it bypasses the verification by rustls.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -20,7 +22,7 @@ use rustls::{
 use crate::revocation::RevocationList;
 use crate::{Details, Error, provider};
 
-/// The certificates of a trusted file.
+/// The trusted certificates and the revocation list.
 #[derive(Debug, Clone)]
 pub(crate) struct TrustStore {
     pinned: Arc<[(CertificateDer<'static>, Details)]>,
@@ -62,7 +64,8 @@ impl TrustStore {
         Ok(())
     }
 
-    /// Whether this very certificate is in the file; an error if it is, and is not valid now.
+    /// Returns whether this exact certificate is in the store. Fails if it is, but `now` is outside its validity
+    /// period.
     fn is_pinned(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> Result<bool, TlsError> {
         let mut pinned = self.pinned.iter();
         let Some((_, details)) = pinned.find(|(pinned, _)| pinned == certificate) else {
@@ -79,7 +82,7 @@ impl TrustStore {
     }
 }
 
-/// What both kinds of checks have to say about signatures in handshakes.
+/// The handshake signature methods that both verifiers share.
 macro_rules! handshake_signature_methods {
     () => {
         fn verify_tls12_signature(
@@ -109,7 +112,7 @@ macro_rules! handshake_signature_methods {
     };
 }
 
-/// Checks the certificates of servers.
+/// Verifies server certificates.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
     trusted: TrustStore,
@@ -152,7 +155,7 @@ impl ServerCertVerifier for ServerVerifier {
     handshake_signature_methods!();
 }
 
-/// Checks the certificates of clients that show one.
+/// Verifies client certificates, which are optional.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
     trusted: TrustStore,
@@ -179,7 +182,7 @@ impl ClientCertVerifier for ClientVerifier {
         false
     }
 
-    /// None: a client whose certificate is not signed by one of them would keep it to itself.
+    /// Sends no hints, because a client would withhold a certificate that none of the hinted authorities has signed.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -211,7 +214,7 @@ mod tests {
     use super::*;
     use crate::shared;
 
-    /// That a certificate is known does not make it last.
+    /// Pinning does not extend a certificate's validity.
     #[test]
     fn pinned_certificates_expire() {
         let day = Duration::from_secs(24 * 60 * 60);

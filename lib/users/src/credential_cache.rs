@@ -1,4 +1,4 @@
-//! Who has shown something right a short while ago, so that it need not be checked again with each request.
+//! A cache of recently verified credentials, which avoids verifying them again for each request.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -10,12 +10,12 @@ use sha2::Sha256;
 use crate::credentials::Credentials;
 use crate::directory::Principal;
 
-/// For how long.
+/// How long an entry is valid.
 const TTL: Duration = Duration::from_secs(300);
-/// More than this are not remembered at one time.
+/// The maximum number of entries.
 const MAX_ENTRIES: usize = 10_000;
 
-/// Who has shown a right password of late. No password can be read from it: it holds hashes, with a key that only this value has.
+/// Recently verified credentials. The cache reveals no passwords: it stores HMACs under a random key of its own.
 pub struct CredentialCache {
     key: [u8; 32],
     entries: HashMap<[u8; 32], (Principal, Instant)>,
@@ -30,10 +30,10 @@ impl fmt::Debug for CredentialCache {
 }
 
 impl CredentialCache {
-    /// Nobody is known yet.
+    /// Creates an empty cache.
     ///
     /// # Errors
-    /// If the system gives no random numbers.
+    /// Returns an error if the system's random number generator fails.
     pub fn new() -> Result<Self, getrandom::Error> {
         let mut key = [0; 32];
         getrandom::fill(&mut key)?;
@@ -43,7 +43,7 @@ impl CredentialCache {
         })
     }
 
-    /// What stands for a claim. It takes a moment for a long one.
+    /// Computes the cache key. The cost grows with the length of the credentials.
     fn digest(&self, credentials: &Credentials) -> Option<[u8; 32]> {
         let (kind, name, secret) = match credentials {
             Credentials::Nobody => return None,
@@ -58,14 +58,14 @@ impl CredentialCache {
         Some(mac.finalize().into_bytes().into())
     }
 
-    /// Who has claimed the same, and was right.
+    /// Returns the principal for which identical credentials were verified, unless the entry has expired.
     #[must_use]
     pub fn get(&self, credentials: &Credentials, now: Instant) -> Option<&Principal> {
         let (principal, until) = self.entries.get(&self.digest(credentials)?)?;
         (now < *until).then_some(principal)
     }
 
-    /// A claim was right.
+    /// Records verified credentials.
     pub fn insert(&mut self, credentials: &Credentials, principal: Principal, now: Instant) {
         let Some(digest) = self.digest(credentials) else {
             return;
@@ -78,7 +78,7 @@ impl CredentialCache {
         }
     }
 
-    /// What was right may be so no more.
+    /// Removes all entries. Call this when credentials may have become invalid.
     pub fn clear(&mut self) {
         self.entries.clear();
     }
@@ -96,7 +96,7 @@ mod tests {
         }
     }
 
-    /// Protects: only the very same claim is spared a check, for a while, and until the users change.
+    /// An entry matches only identical credentials, and only until it expires or the cache is cleared.
     #[test]
     fn only_identical_credentials_match() {
         let mut cache = CredentialCache::new().unwrap();
@@ -118,7 +118,7 @@ mod tests {
         assert_eq!(cache.get(&credentials("bob", "secret"), now), None);
     }
 
-    /// Memory is bounded, and those that are known stay so.
+    /// Memory is bounded, and a full cache keeps its valid entries.
     #[test]
     fn bounded() {
         let mut cache = CredentialCache::new().unwrap();

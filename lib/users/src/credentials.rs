@@ -1,25 +1,25 @@
-//! How somebody says who they are.
+//! The credentials that a client presents.
 
 use std::fmt;
 
-/// Who somebody claims to be. Nothing of it is checked.
+/// Credentials that have not been verified.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub enum Credentials {
-    /// They do not say.
+    /// The client presented no credentials.
     #[default]
     Nobody,
-    /// A user.
+    /// A user name and a password.
     Password {
-        /// The name.
+        /// The user name.
         name: String,
         /// The password.
         password: String,
     },
-    /// Who has this token: a random one, or one that is signed.
+    /// A random or signed bearer token.
     Token(String),
 }
 
-/// Without what is secret.
+/// Omits secrets.
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

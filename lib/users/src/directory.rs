@@ -1,4 +1,4 @@
-//! The users of a cluster, as a node has them in memory.
+//! The user directory: a node's in-memory copy of the users, tokens, keys and grants of its cluster.
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,33 +7,34 @@ use crate::rights::{Grants, Level, Rights};
 use crate::schema::EVERY;
 use crate::token::TokenHash;
 
-/// Who somebody has turned out to be.
+/// The identity of a client after authentication.
 ///
-/// What they may do is asked of the [`Directory`] each time: it may have changed.
+/// Permissions can change at any time, so they are looked up in the [`Directory`] on each use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Principal {
-    /// Nobody that the cluster knows.
+    /// An anonymous or unknown client.
     #[default]
     Stranger,
-    /// A program on the machine of the node, which the system lets in.
+    /// A process on the node's machine, whose access the operating system controls.
     Local,
-    /// Who has shown a certificate that the cluster trusts.
+    /// A client with a certificate that the cluster trusts.
     Holder {
-        /// Whose it is.
+        /// The certificate's subject.
         name: Option<String>,
-        /// Its key usages and names are those of a node. It gets all rights unless it has a [user's name](Directory::is_user_name).
+        /// Whether the key usages and names are those of a node. A node gets all rights unless it has a
+        /// [user's name](Directory::is_user_name).
         is_node: bool,
     },
-    /// Who knows a user's password, for as long as it is the one with this hash.
+    /// A user who has authenticated by password. The login is valid until the password changes.
     User {
-        /// The user.
+        /// The user name.
         name: String,
-        /// The hash.
+        /// The password hash at the time of the login.
         password: String,
     },
-    /// Who has a random token, of which this is the hash.
+    /// A client with a random token, identified by the token's hash.
     Token([u8; 32]),
-    /// Who has a signed one.
+    /// A client with a signed token.
     Bearer(Bearer),
 }
 
@@ -49,11 +50,11 @@ struct IssuedToken {
     until: Option<u64>,
 }
 
-/// The users of a cluster, as a node has them in memory.
+/// The in-memory copy of a cluster's users.
 #[derive(Debug, Default)]
 pub struct Directory {
     users: HashMap<String, User>,
-    /// What everybody may do.
+    /// The grants that apply to all clients, including anonymous ones.
     public: Grants,
     tokens: HashMap<[u8; 32], IssuedToken>,
     keys: Vec<Key>,
@@ -65,13 +66,13 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// Adds a user, with the hash of the password if there is one.
+    /// Adds a user, with an optional password hash.
     pub fn add_user(&mut self, name: String, password: Option<String>) {
         self.users.entry(name).or_default().password = password;
     }
 
-    /// Allows a user something, if there is one of that name [already](Self::add_user); or [everybody](EVERY).
-    /// Any other name is recorded as that of a removed user.
+    /// Grants `level` on a database to a user that was [already added](Self::add_user), or to [all clients](EVERY). Any
+    /// other name is recorded as that of a removed user.
     pub fn allow(&mut self, user: &str, database: String, level: Level) {
         let grants = match self.users.get_mut(user) {
             Some(user) => &mut user.grants,
@@ -84,12 +85,12 @@ impl Directory {
         grants.allow(database, level);
     }
 
-    /// Adds a user's token, and when it ends, in seconds since 1970.
+    /// Adds a user's token, with an optional expiry in seconds since the Unix epoch.
     pub fn add_token(&mut self, hash: [u8; 32], user: String, until: Option<u64>) {
         self.tokens.insert(hash, IssuedToken { user, until });
     }
 
-    /// Adds a key with which tokens are signed.
+    /// Adds a public key for verifying signed tokens.
     pub fn add_key(&mut self, key: Key) {
         self.keys.push(key);
     }
@@ -109,27 +110,28 @@ impl Directory {
         name.is_none_or(|name| !self.is_user_name(name))
     }
 
-    /// A user or a key cannot be read. There is somebody to be told from others all the same.
+    /// Records that a user or a key could not be read. The directory then counts as not empty, so authentication stays
+    /// enabled.
     pub fn note_damage(&mut self) {
         self.is_corrupt = true;
     }
 
-    /// Whether there is nobody to be told from others.
+    /// Returns whether there are no users and no keys, and none failed to load.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.users.is_empty() && self.keys.is_empty() && !self.is_corrupt
     }
 
-    /// The hash of a user's password, if both exist.
+    /// Returns a user's password hash, if the user exists and has a password.
     #[must_use]
     pub fn password(&self, name: &str) -> Option<&str> {
         self.users.get(name)?.password.as_deref()
     }
 
-    /// Who has this token.
+    /// Authenticates a bearer token.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns the reason why the token is rejected.
     pub fn bearer(&self, token: &str, now: u64) -> Result<Principal, InvalidToken> {
         self.check_token(token, now).map_err(|error| match error {
             TokenError::Invalid(why) => why,
@@ -137,10 +139,10 @@ impl Directory {
         })
     }
 
-    /// Like [`bearer`](Self::bearer), with a more precise error.
+    /// Like [`bearer`](Self::bearer), but with a more precise error.
     ///
     /// # Errors
-    /// Why the token is rejected.
+    /// Returns the reason why the token is rejected.
     pub fn check_token(&self, token: &str, now: u64) -> Result<Principal, TokenError> {
         let hash = *TokenHash::of(token).as_bytes();
         match self.tokens.get(&hash) {
@@ -150,7 +152,7 @@ impl Directory {
         }
     }
 
-    /// What somebody may do with a database, at a moment in seconds since 1970.
+    /// Returns the principal's rights on a database at `now`, in seconds since the Unix epoch.
     #[must_use]
     pub fn rights(&self, principal: &Principal, database: &str, now: u64) -> Rights {
         match principal {
@@ -181,9 +183,9 @@ impl Directory {
         }
     }
 
-    /// By which name others may be told of somebody, at a moment in seconds since 1970: that of the user, or on the certificate. Whoever
-    /// has a signed token, or comes as a node or from its machine, has none, and neither has a user whose password or token is no
-    /// longer good.
+    /// Returns the name under which a principal may be shown to others at `now`, in seconds since the Unix epoch: the
+    /// user name or the certificate's subject. Signed tokens, nodes and local processes have no name, and neither has a
+    /// user whose password or token is no longer valid.
     #[must_use]
     pub fn name_of<'a>(&'a self, principal: &'a Principal, now: u64) -> Option<&'a str> {
         match principal {
@@ -207,7 +209,7 @@ impl Directory {
         }
     }
 
-    /// The first second since 1970 at which a person's token has expired, if it ever does.
+    /// Returns the first second since the Unix epoch at which the principal's token has expired, if it ever expires.
     #[must_use]
     pub fn expiry(&self, principal: &Principal) -> Option<u64> {
         match principal {
@@ -226,7 +228,7 @@ impl Directory {
 
     fn public_rights(&self, database: &str) -> Rights {
         Rights {
-            // Who may read all of them knows which there are.
+            // Read access to all databases includes listing them.
             status: self.public.on(EVERY) > Level::None,
             ..self.public.rights(database)
         }
@@ -278,7 +280,7 @@ mod tests {
         directory.rights(principal, database, 0).database
     }
 
-    /// Each gets what they were given, what everybody may, and nothing else.
+    /// Each user has their own grants plus the public ones, and nothing else.
     #[test]
     fn users() {
         let mut directory = directory();
@@ -300,7 +302,7 @@ mod tests {
             Rights::ALL
         );
         assert_eq!(directory.name_of(&bob, 0), Some("bob"));
-        // Who has shown a password that was changed since.
+        // A login becomes invalid when the password changes.
         directory.add_user("bob".into(), Some("another".into()));
         assert_eq!(level(&directory, &bob, "shop"), Level::None);
         for nobody in [&bob, &Principal::Stranger, &Principal::Local] {
@@ -308,7 +310,7 @@ mod tests {
         }
     }
 
-    /// Protects: a cluster whose users cannot be read is not open to everybody.
+    /// A cluster whose users cannot be read does not become open to all clients.
     #[test]
     fn corrupt_directory_is_not_empty() {
         let mut directory = Directory::default();
@@ -316,7 +318,8 @@ mod tests {
         assert!(!directory.is_empty());
     }
 
-    /// A certificate's holder is the user of that name; without any users every trusted one may do all. So may nodes.
+    /// A certificate authenticates the user of the same name. Nodes have all rights, as has every trusted certificate
+    /// if there are no users.
     #[test]
     fn holders() {
         let holder = |name: &str, is_node| Principal::Holder {
@@ -348,7 +351,8 @@ mod tests {
         assert_eq!(some.name_of(&holder("bob", true), 0), Some("bob"));
     }
 
-    /// Protects: a token stands for its user until it ends or is taken back, also for who has shown it before.
+    /// A token authenticates its user until it expires or is revoked, which also affects clients that presented it
+    /// earlier.
     #[test]
     fn tokens() {
         let mut directory = directory();

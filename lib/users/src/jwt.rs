@@ -1,19 +1,20 @@
-//! Tokens that are signed: JWTs with Ed25519, as libSQL has them.
+//! JSON Web Tokens (JWTs) signed with Ed25519, compatible with libSQL.
 //!
-//! The cluster knows public keys alone. Whoever has a private one issues tokens, without asking the cluster, and a token says itself
-//! what its bearer may do and until when:
+//! The cluster stores only public keys. The holder of a private key issues tokens without contacting the cluster, and
+//! each token carries its own permissions and expiry:
 //!
-//! | claim | |
+//! | claim | meaning |
 //! |---|---|
-//! | `exp`, `nbf` | when it ends and begins to hold, in seconds since 1970 |
-//! | `aud` | the audience, or a list of them: one has to be among those that the node accepts |
-//! | `a` | `ro`, `roa` or `rw`: what may be done, if `p` does not say more; `rw` without it |
-//! | `id` | the one database that it is for |
-//! | `p` | `{"ro": {"ns": ["a"]}, "rw": {"ns": ["b"]}}`: which databases may be read, and which changed |
+//! | `exp`, `nbf` | the end and the start of validity, in seconds since the Unix epoch |
+//! | `aud` | an audience or a list of audiences, one of which the node must accept |
+//! | `a` | the access level if `p` is absent: `ro`, `roa` or `rw` (the default) |
+//! | `id` | the only database to which the token applies |
+//! | `p` | the readable and writable databases: `{"ro": {"ns": ["a"]}, "rw": {"ns": ["b"]}}` |
 //!
-//! libSQL's `roa` and `rwa` grant what `ro` and `rw` do, and the right to ATTACH, which has no use here.
+//! libSQL's `roa` and `rwa` grant the same as `ro` and `rw`, plus the right to ATTACH, which has no use here.
 //!
-//! All are optional. Without any, everything may be read and changed. No such token administers anything.
+//! All claims are optional. A token without claims may read and write every database. No JWT grants administrative
+//! rights.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -27,31 +28,31 @@ use serde::Deserialize;
 use crate::rights::{Grants, Level};
 use crate::schema::EVERY;
 
-/// By how many seconds clocks may differ.
+/// The tolerated clock skew, in seconds.
 const LEEWAY: u64 = 60;
-/// Longer ones are not looked at.
+/// The maximum token length. Longer tokens are rejected without being parsed.
 const MAX_BYTES: usize = 16 << 10;
 
-/// A public key whose owner issues tokens.
+/// The public key of a token issuer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Key(VerifyingKey);
 
-/// Why a text is no public key.
+/// An error in parsing a public key.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum KeyError {
-    /// It is the private one, which belongs to who issues tokens.
+    /// The input is a private key, which only the issuer should have.
     #[error("this is a private key: the cluster needs the public one (openssl pkey -pubout)")]
     Private,
-    /// It is something else.
+    /// The input is not a usable Ed25519 public key.
     #[error("this is no Ed25519 public key: neither PEM nor 32 bytes in URL-safe base64")]
     Other,
 }
 
 impl Key {
-    /// Reads a key as users have it: PEM, or its 32 bytes in URL-safe base64.
+    /// Parses a key from PEM, or from its 32 bytes in URL-safe base64.
     ///
     /// # Errors
-    /// If it is none.
+    /// Returns [`KeyError::Private`] for a private key and [`KeyError::Other`] for any other invalid input.
     pub fn read(text: &str) -> Result<Self, KeyError> {
         let text = text.trim();
         if text.contains("PRIVATE KEY-----") {
@@ -73,72 +74,72 @@ impl Key {
                     .map(|key| key.0)
             }
         };
-        // With a weak key, signatures prove nothing.
+        // Signatures under a weak key can be forged.
         let key = key.filter(|key| !key.is_weak());
         key.map(Self).ok_or(KeyError::Other)
     }
 
-    /// The key with these bytes, as they are stored.
+    /// Creates a key from its stored bytes, or returns `None` if they are not a usable key.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Option<Self> {
         let key = VerifyingKey::from_bytes(bytes.try_into().ok()?).ok()?;
         (!key.is_weak()).then_some(Self(key))
     }
 
-    /// What is to be stored.
+    /// Returns the bytes to store.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         self.0.as_bytes()
     }
 }
 
-/// Who has a signed token, and what it says.
+/// The claims of a verified token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bearer {
-    /// Who has signed it.
+    /// The key that signed the token.
     pub(crate) key: Key,
     pub(crate) grants: Grants,
     until: Option<u64>,
 }
 
 impl Bearer {
-    /// The first second at which the token no longer [holds](Self::is_valid_at).
+    /// Returns the first second at which the token is no longer [valid](Self::is_valid_at).
     pub(crate) fn expiry(&self) -> Option<u64> {
         Some(self.until?.saturating_add(LEEWAY + 1))
     }
 
-    /// Whether the token still holds.
+    /// Returns whether the token has not expired yet.
     pub(crate) fn is_valid_at(&self, now: u64) -> bool {
         let until = self.until;
         until.is_none_or(|until| now <= until.saturating_add(LEEWAY))
     }
 }
 
-/// Why a token proves nothing.
+/// The reason why a token is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidToken {
-    /// It is no JWT that is signed with Ed25519.
+    /// The token is not a JWT signed with Ed25519.
     #[error("it is no token that this cluster knows")]
     Unknown,
-    /// Nobody has signed it whose key the cluster knows.
+    /// The signature matches none of the cluster's keys.
     #[error("it is signed with none of the cluster's keys")]
     Unsigned,
-    /// It does not hold any more.
+    /// The token has expired.
     #[error("it has expired")]
     Expired,
-    /// It does not hold yet.
+    /// The token is not valid yet.
     #[error("it does not hold yet")]
     Early,
 }
 
-/// Why a token is rejected.
+/// The reason why a token is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TokenError {
-    /// It is not valid.
+    /// The token is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidToken),
-    /// It is valid, but meant for another service.
+    /// The token is valid, but intended for another service.
     #[error("its audience (aud) is not one that --jwt-audience accepts")]
     Audience,
 }
@@ -165,10 +166,10 @@ struct Names {
     ns: Option<Vec<String>>,
 }
 
-/// Checks a signed token, at a moment in seconds since 1970.
+/// Verifies a signed token at `now`, in seconds since the Unix epoch.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns the reason why the token is rejected.
 pub(crate) fn check(
     token: &str,
     keys: &[Key],
@@ -224,7 +225,7 @@ fn decode<'k>(
     Err(InvalidToken::Unsigned.into())
 }
 
-/// Programs write times with fractions, too.
+/// Converts a time claim, which may have a fractional part.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -270,7 +271,7 @@ mod tests {
 
     use super::*;
 
-    // Made by PyJWT 2, with the private key of the bytes 0 to 31.
+    // Generated by PyJWT 2 with the private key that consists of the bytes 0 to 31.
     const PEM: &str = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAA6EHv/POEL4dcN0Y50vAmWfk1jCbpQ1fHdyGZBJVMbg=\n-----END PUBLIC KEY-----\n";
     const RAW: &str = "A6EHv_POEL4dcN0Y50vAmWfk1jCbpQ1fHdyGZBJVMbg";
     /// `{}`
@@ -279,7 +280,7 @@ mod tests {
     const ONE: &str = "eyJhbGciOiJFZERTQSIsInR5cCI6IkpXVCJ9.eyJleHAiOjIwMDAwMDAwMDAsImlkIjoic2hvcCIsImEiOiJybyJ9.6XflmbLxCRB8TwYjBePbj8wANBie8MW9BCfr-WgjrRQqMwwCn4E6MzqCWHiY8eOSM7F8qVNiN1vmGOVVFAkyDg";
     /// `{"iat": 1700000000, "p": {"ro": {"ns": ["a", "b"]}, "rw": {"ns": ["c"]}}}`
     const SEVERAL: &str = "eyJhbGciOiJFZERTQSIsInR5cCI6IkpXVCJ9.eyJpYXQiOjE3MDAwMDAwMDAsInAiOnsicm8iOnsibnMiOlsiYSIsImIiXX0sInJ3Ijp7Im5zIjpbImMiXX19fQ.Gny3YyB3-AL2HLOae-4qOeT3uqeUJG9MnwoyMTQ048X88X6FiVj-4ixwb3U5NN-JzOV2ze9wD6sClbP9gbqCCw";
-    /// The same as `ALL` with a secret in place of a key.
+    /// The claims of `ALL`, signed with a shared secret (HS256).
     const OTHER_ALGORITHM: &str =
         "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.e30.8cMN1nB2UV7DcGkIOVy6opRjcTf_sRISIKEnG8AQl8k";
     const NOW: u64 = 1_800_000_000;
@@ -289,7 +290,7 @@ mod tests {
         check(token, &keys, &[], NOW).unwrap().grants.on(database)
     }
 
-    /// Both ways to write a key are the same key, and a private one is told from it.
+    /// Both encodings yield the same key, and a private key is recognized as such.
     #[test]
     fn keys() {
         let key = Key::read(PEM).unwrap();
@@ -303,7 +304,7 @@ mod tests {
         }
     }
 
-    /// What tokens of other programs say is what their bearers may do.
+    /// The claims in tokens from other libraries determine the permissions.
     #[test]
     fn claims() {
         assert_eq!(level(ALL, "shop"), Level::Write);
@@ -314,7 +315,7 @@ mod tests {
         assert_eq!(several, expected);
     }
 
-    /// Protects: nobody gets in with a token that is changed, old, or signed by somebody else.
+    /// Modified tokens, expired tokens and tokens from other issuers are rejected.
     #[test]
     fn refused() {
         let keys = [Key::read(RAW).unwrap()];

@@ -1,19 +1,20 @@
-//! Who may use a cluster: what is kept of users, and how somebody who claims to be one is checked.
+//! Authentication and authorization: how a cluster stores its users and verifies credentials.
 //!
 //! ```text
-//! rows of the database ferrolite.users ──► Directory ◄── Person ◄── Claim: a password, a token
+//! rows of the database ferrolite.users ──► Directory ◄── Principal ◄── Credentials: a password or a token
 //!                                              │
 //!                                              ▼
 //!                                           Rights
 //! ```
 //!
-//! - [`schema`] is how users are kept: as rows of a database that is replicated like any other.
-//! - A [`Directory`] is what they say. It tells what a [`Principal`] may do with a database.
-//! - A [`Credentials`] is how somebody says who they are; [`password`], [`Token`] and [`Key`] check it.
-//! - [`CredentialCache`] spares those who have shown a right password the next check, and [`LoginThrottle`] makes those wait who have not.
-//! - [`rqlite`] reads the file with users that rqlite has.
+//! - [`schema`] defines how users are stored: as rows of a database that is replicated like any other.
+//! - A [`Directory`] is the in-memory form of those rows. It returns the [`Rights`] of a [`Principal`] on a database.
+//! - A client presents [`Credentials`], which [`password`], [`Token`] and [`Key`] verify.
+//! - [`CredentialCache`] avoids verifying the same password repeatedly, and [`LoginThrottle`] delays attempts after
+//!   failures.
+//! - [`rqlite`] parses rqlite's user file.
 //!
-//! Nothing here does I/O, reads a clock, or knows what a node is.
+//! The crate does no I/O, reads no clock and does not depend on the node.
 
 mod credential_cache;
 mod credentials;

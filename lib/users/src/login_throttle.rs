@@ -1,15 +1,15 @@
-//! Who guesses has to wait, longer each time.
+//! Login throttling with exponential backoff.
 //!
-//! Wrong claims are counted by three things, and an attempt waits as long as the slowest of them says:
+//! Failed attempts are counted under three keys, and an attempt waits for the longest of the three delays:
 //!
-//! | counted by | free | then from, and at most | attempts at the same time |
+//! | key | failures without delay | first and maximum delay | concurrent attempts |
 //! |---|---|---|---|
-//! | address and name | 3 | 100 ms, 10 s | one after the other |
-//! | address | 10 | 50 ms, 1 s | one after the other |
-//! | name | 10 | 50 ms, 1 s | together |
+//! | address and name | 3 | 100 ms, 10 s | serialized |
+//! | address | 10 | 50 ms, 1 s | serialized |
+//! | name | 10 | 50 ms, 1 s | not serialized |
 //!
-//! So somebody who guesses another's password from elsewhere costs that one a second at most, and nothing where the right password was
-//! [shown before](crate::CredentialCache).
+//! An attacker who guesses a password from another address therefore delays its owner by at most one second, and not at
+//! all if the correct password is [cached](crate::CredentialCache).
 
 use std::collections::HashMap;
 use std::collections::hash_map::RandomState;
@@ -17,11 +17,11 @@ use std::hash::BuildHasher;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-/// What is counted is forgotten after so long without another wrong claim.
+/// A counter is reset after this time without another failure.
 const RETENTION: Duration = Duration::from_secs(900);
-/// Counts that are kept at one time.
+/// The maximum number of counters.
 const MAX_COUNTERS: usize = 30_000;
-/// Who would have to wait longer is turned away.
+/// An attempt that would have to wait longer than this is rejected.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy)]
@@ -43,7 +43,7 @@ const PER_ADDRESS_OR_NAME: Backoff = Backoff {
 };
 
 impl Backoff {
-    /// How long an attempt waits after so many wrong ones.
+    /// Returns the delay after the given number of failures.
     fn delay(self, failures: u32) -> Duration {
         let Some(beyond) = failures.checked_sub(self.free_attempts) else {
             return Duration::ZERO;
@@ -60,23 +60,23 @@ struct Counter {
     next_attempt: Instant,
 }
 
-/// Somebody has guessed so often that they are not heard for a while.
+/// The error for an attempt that is rejected because of too many recent failures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Throttled;
 
-/// Counts wrong claims, and says how long the next one has to wait.
+/// Counts failed logins and computes the delay before the next attempt.
 #[derive(Debug, Default)]
 pub struct LoginThrottle {
-    /// By a hash of what is counted, so that long names take no more than short ones.
+    /// Keyed by a hash, so that long names need no more memory than short ones.
     counts: HashMap<u64, Counter>,
     hasher: RandomState,
 }
 
 impl LoginThrottle {
-    /// Somebody is about to make a claim. Returns how long that has to wait.
+    /// Registers an attempt and returns how long it must wait.
     ///
     /// # Errors
-    /// If that would be very long.
+    /// Returns [`Throttled`] if the wait would exceed 30 seconds.
     pub fn begin(
         &mut self,
         address: Option<IpAddr>,
@@ -105,14 +105,14 @@ impl LoginThrottle {
         Ok(wait)
     }
 
-    /// It was wrong.
+    /// Records a failed attempt.
     pub fn record_failure(&mut self, address: Option<IpAddr>, name: &str, now: Instant) {
         if self.counts.len() >= MAX_COUNTERS {
             self.counts
                 .retain(|_, count| now.saturating_duration_since(count.last) < RETENTION);
         }
         if self.counts.len() >= MAX_COUNTERS {
-            // Whoever sends so many names is found by the address.
+            // Keep the high counts: a client that tries this many names is throttled by its address.
             self.counts
                 .retain(|_, count| count.failures > PER_ADDRESS_OR_NAME.free_attempts);
         }
@@ -139,7 +139,7 @@ impl LoginThrottle {
         }
     }
 
-    /// It was right: who is known there need not wait for what they have mistyped.
+    /// Records a successful attempt, which clears the failures of this user at this address.
     pub fn record_success(&mut self, address: Option<IpAddr>, name: &str) {
         let [pair, ..] = self.keys(address, name);
         self.counts.remove(&pair);
@@ -155,7 +155,7 @@ impl LoginThrottle {
     }
 }
 
-/// Whose address it is: with IPv6 everybody has many.
+/// Maps an IPv6 address to its /64 network, because one client can use many addresses in it.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {
@@ -174,7 +174,7 @@ mod tests {
     const FAILING_CLIENT: Option<IpAddr> = Some(IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)));
     const OTHER_CLIENT: Option<IpAddr> = Some(IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 2)));
 
-    /// Protects: a few mistakes cost nothing, more cost ever more, and the right password ends that.
+    /// The first failures cause no delay, further ones double it, and a success resets it.
     #[test]
     fn delay_grows_exponentially() {
         let (mut throttle, mut now) = (LoginThrottle::default(), Instant::now());
@@ -193,7 +193,7 @@ mod tests {
         );
     }
 
-    /// Protects: those whose password somebody else guesses wait a second at most, and others not at all.
+    /// An attacked user waits at most one second, and other users do not wait.
     #[test]
     fn other_clients_wait_at_most_a_second() {
         let (mut throttle, mut now) = (LoginThrottle::default(), Instant::now());
@@ -212,7 +212,7 @@ mod tests {
         );
     }
 
-    /// Protects: many attempts at the same time are no way around the wait, and at some point nobody waits with them.
+    /// Concurrent attempts do not bypass the delay, and are rejected once the wait is too long.
     #[test]
     fn concurrent_attempts_are_serialized() {
         let (mut throttle, now) = (LoginThrottle::default(), Instant::now());
@@ -229,7 +229,7 @@ mod tests {
         assert_eq!(throttle.begin(OTHER_CLIENT, "ann", now), Ok(Duration::ZERO));
     }
 
-    /// Whatever names are tried, memory is bounded, and the address stays known.
+    /// Memory is bounded however many names are tried, and the address stays throttled.
     #[test]
     fn bounded() {
         let (mut throttle, now) = (LoginThrottle::default(), Instant::now());

@@ -1,6 +1,6 @@
-//! Passwords, of which only a slow hash is kept: Argon2id, written as other programs write it (`$argon2id$v=19$…`).
+//! Password hashing with Argon2id, in the standard PHC string format (`$argon2id$v=19$…`).
 //!
-//! To hash a password takes tens of milliseconds and 19 MiB, so it belongs on a thread that may block, and not on many at once.
+//! A hash takes tens of milliseconds and 19 MiB. Compute it on a thread that may block, and limit the concurrency.
 
 use std::ops::RangeInclusive;
 
@@ -11,36 +11,36 @@ use argon2::{Algorithm, Argon2, Params};
 #[doc(hidden)]
 pub use self::MAX_BYTES as MOST_BYTES;
 
-/// Longer ones are wrong without a look at them.
+/// The maximum password length. Longer passwords are rejected without being hashed.
 pub const MAX_BYTES: usize = 4096;
-/// No password is known to have this hash. It takes as long to check as a new one.
+/// A hash that matches no known password, and takes as long to verify as a new hash.
 const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
-/// A hash that takes more than this to check is not taken: memory in KiB, and how often all of it is gone through.
+/// The maximum cost of a stored hash: memory in KiB, and passes over that memory.
 const MAX_MEMORY_KIB: u32 = 256 << 10;
 const MAX_PASSES: u32 = 16;
-/// The memory of a new hash, in KiB: from the least that OWASP recommends to more than the usual defaults of libraries.
+/// The allowed memory of a new hash, in KiB: from the OWASP minimum to above the usual library defaults.
 const NEW_MEMORY_KIB: RangeInclusive<u32> = 7 << 10..=128 << 10;
-/// Memory in KiB times passes of a new hash: from the least that OWASP recommends to about a second of work.
+/// The allowed product of memory in KiB and passes of a new hash: from the OWASP minimum to about a second of work.
 const NEW_WORK_KIB: RangeInclusive<u64> = 35 << 10..=1024 << 10;
 
-/// Why a password has no hash.
+/// An error in hashing a password.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// There is none.
+    /// The password is empty.
     #[error("a password cannot be empty")]
     Empty,
-    /// It is too long.
+    /// The password is longer than [`MAX_BYTES`].
     #[error("a password has at most {MAX_BYTES} bytes")]
     TooLong,
-    /// The system gave no random numbers, or no memory.
+    /// Random number generation or memory allocation failed.
     #[error("the password cannot be hashed: {0}")]
     Failed(String),
 }
 
-/// The hash of a new password, with a salt of its own.
+/// Hashes a password with a random salt.
 ///
 /// # Errors
-/// If it is empty or too long, or the system has no random numbers.
+/// Returns [`Error::Empty`] or [`Error::TooLong`] for an invalid password, and [`Error::Failed`] if hashing fails.
 pub fn hash(password: &str) -> Result<String, Error> {
     if password.is_empty() {
         return Err(Error::Empty);
@@ -55,37 +55,38 @@ pub fn hash(password: &str) -> Result<String, Error> {
     Ok(hash.to_string())
 }
 
-/// Whether a text is a hash that [`matches()`] can check.
+/// Returns whether `text` is a hash that [`matches()`] can verify.
 #[must_use]
 pub fn is_hash(text: &str) -> bool {
     read(text).is_some()
 }
 
-/// Why a hash cannot be set as a password.
+/// The reason why a hash cannot be set as a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HashError {
-    /// It is not an Argon2 hash.
+    /// The string is not an Argon2 hash.
     #[error(
         "the password hash is not an Argon2 hash of the form $argon2id$v=19$m=…,t=…,p=…$salt$hash"
     )]
     Malformed,
-    /// It is too easy to crack.
+    /// The cost is too low to resist cracking.
     #[error(
         "the password hash is too weak: m must be at least 7168 and m times t at least 35840, such as m=19456,t=2"
     )]
     Weak,
-    /// It takes too much memory or time to check.
+    /// Verification would take too much memory or time.
     #[error(
         "the password hash is too expensive: m must be at most 131072, t at most 16 and m times t at most 1048576"
     )]
     Expensive,
 }
 
-/// Checks a hash that a user supplies. The bounds are tighter than those of [`is_hash`], which stored hashes have to meet.
+/// Validates a hash that a user supplies. The bounds are tighter than those of [`is_hash`], which apply to stored
+/// hashes.
 ///
 /// # Errors
-/// If it is malformed, or its cost is out of bounds.
+/// Returns a [`HashError`] if the hash is malformed or its cost is out of bounds.
 pub fn check_new_hash(text: &str) -> Result<(), HashError> {
     let (_, params) = parse(text).ok_or(HashError::Malformed)?;
     let (memory, passes) = (params.m_cost(), params.t_cost());
@@ -99,7 +100,7 @@ pub fn check_new_hash(text: &str) -> Result<(), HashError> {
     Ok(())
 }
 
-/// The memory that [`matches()`] needs for this hash.
+/// Returns the memory that [`matches()`] needs for this hash.
 #[must_use]
 pub fn memory_bytes(hash: Option<&str>) -> u64 {
     let params = hash.filter(|hash| is_hash(hash)).and_then(parse);
@@ -119,7 +120,7 @@ fn read(text: &str) -> Option<PasswordHash> {
     is_cheap.then_some(hash)
 }
 
-/// Whether the password is the one that was hashed. Without a hash it takes as long, and is not.
+/// Returns whether the password matches the hash. Without a valid hash, it takes the usual time and returns `false`.
 #[must_use]
 pub fn matches(hash: Option<&str>, password: &str) -> bool {
     if password.len() > MAX_BYTES {
@@ -139,7 +140,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: passwords that other programs have hashed. The first is of the reference implementation's command:
+    /// Hashes from other programs are accepted. This one is from the reference implementation:
     /// `echo -n password | argon2 somesalt -id -t 2 -m 16 -p 1`.
     #[test]
     fn reference_hash_is_verified() {
@@ -149,7 +150,7 @@ mod tests {
         assert!(!matches(Some(reference), "Password"));
     }
 
-    /// A password is known by its hash, which nobody can read it from, and which is another each time.
+    /// A hash verifies its password, does not contain it, and differs on each call.
     #[test]
     fn hashes_are_salted() {
         let (one, other) = (hash("geheim").unwrap(), hash("geheim").unwrap());
@@ -159,7 +160,7 @@ mod tests {
         assert!(!matches(Some(&one), "") && !matches(Some(&one), "geheim "));
     }
 
-    /// Whoever has no password, or one that cannot be read, lets nobody in; nor does a hash that would take the node's memory.
+    /// No password matches a missing or malformed hash, or a hash that would exhaust the node's memory.
     #[test]
     fn missing_or_invalid_hash_matches_nothing() {
         assert!(!matches(None, "") && !matches(None, "geheim"));

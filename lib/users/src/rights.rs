@@ -1,29 +1,29 @@
-//! What somebody may do.
+//! Permissions: access levels, grants and the resulting rights.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::schema::{EVERY, is_internal};
 
-/// What somebody may do with a database. Each level holds those before it.
+/// The level of access to a database. Each level includes the lower ones.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
-    /// Nothing.
+    /// No access.
     #[default]
     None,
-    /// Read it, and copy it.
+    /// Read and copy the database.
     Read,
-    /// Change it, its schema included.
+    /// Modify the database, including its schema.
     Write,
-    /// Replace and delete it.
+    /// Replace and delete the database.
     Admin,
 }
 
 impl Level {
-    /// All of them, from the least to the most.
+    /// All levels, in ascending order.
     pub const ALL: [Self; 4] = [Self::None, Self::Read, Self::Write, Self::Admin];
 
-    /// Its name, as users and the schema write it.
+    /// Returns the name that commands and the schema use.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -34,7 +34,7 @@ impl Level {
         }
     }
 
-    /// The level of that name.
+    /// Returns the level with this name.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|level| level.name() == name)
@@ -47,35 +47,36 @@ impl fmt::Display for Level {
     }
 }
 
-/// What somebody may do with which database.
+/// The access levels of one user, by database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Grants(BTreeMap<String, Level>);
 
 impl Grants {
-    /// Allows `level` on a database, or on [every](EVERY) one.
+    /// Grants `level` on a database, or on [every](EVERY) database.
     pub fn allow(&mut self, database: impl Into<String>, level: Level) {
         let known = self.0.entry(database.into()).or_default();
         *known = level.max(*known);
     }
 
-    /// What is allowed on a database: the more of what was said of it, and of every one.
+    /// Returns the level on a database: the higher of its own grant and the grant on every database.
     #[must_use]
     pub fn on(&self, database: &str) -> Level {
         let granted = |of: &str| self.0.get(of).copied().unwrap_or_default();
         granted(database).max(granted(EVERY))
     }
 
-    /// The databases that something was said of, and what.
+    /// Iterates over the databases that have a grant, with their levels.
     pub fn iter(&self) -> impl Iterator<Item = (&str, Level)> {
         self.0.iter().map(|(database, level)| (&**database, *level))
     }
 
-    /// The rights of one of whom a cluster knows this.
+    /// Returns the rights of an authenticated user with these grants.
     #[must_use]
     pub fn rights(&self, database: &str) -> Rights {
         let administers = self.on(EVERY) == Level::Admin;
         Rights {
-            // The cluster's own databases hold password hashes and the names of other databases, and they control who may do what.
+            // The internal databases hold password hashes and the names of other databases, and they control
+            // permissions.
             database: if is_internal(database) && !administers {
                 Level::None
             } else {
@@ -87,19 +88,19 @@ impl Grants {
     }
 }
 
-/// What somebody may do. By default nothing.
+/// The effective permissions of a principal. The default permits nothing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Rights {
-    /// With the database in question.
+    /// The level of access to the requested database.
     pub database: Level,
-    /// See how nodes are, and which databases there are.
+    /// Permission to read the status of nodes and to list databases.
     pub status: bool,
-    /// Change who the members are, who leads, and who the users are.
+    /// Permission to change the membership, the leader and the users.
     pub cluster: bool,
 }
 
 impl Rights {
-    /// Everything, as everybody may where there are no users.
+    /// All permissions, which every client has in a cluster without users.
     pub const ALL: Self = Self {
         database: Level::Admin,
         status: true,
@@ -112,7 +113,7 @@ mod tests {
     use super::*;
     use crate::schema::{CHANGES_DATABASE, DATABASE};
 
-    /// Names are what scripts write and rows hold.
+    /// Level names must round-trip, because scripts and stored rows use them.
     #[test]
     fn names() {
         for level in Level::ALL {
@@ -122,7 +123,7 @@ mod tests {
         assert!(Level::None < Level::Read && Level::Write < Level::Admin);
     }
 
-    /// Protects: nobody but who administers the cluster reaches its own databases, whatever they were given on databases.
+    /// Only cluster administrators can access the internal databases, whatever other grants a user has.
     #[test]
     fn internal_databases_belong_to_administrators() {
         let mut grants = Grants::default();

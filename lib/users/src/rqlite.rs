@@ -1,14 +1,15 @@
-//! The file with users that rqlite has (`-auth`), to be taken over.
+//! Import of rqlite's user file (`-auth`).
 //!
-//! Passwords stand there in clear. What a user may do there maps to a level on all databases, with what is said of the rest:
+//! The file holds plaintext passwords. Its permissions are mapped to one level on all databases, and differences are
+//! reported as notes:
 //!
-//! | there | here |
+//! | rqlite | Ferrolite |
 //! |---|---|
-//! | `all` | administers |
-//! | `execute`, `load` | writes |
-//! | `query`, `backup` | reads |
-//! | `status`, `ready`, `ui` | every user may |
-//! | `join…`, `remove`, `snapshot`, `leader-ops` | only who administers |
+//! | `all` | admin |
+//! | `execute`, `load` | write |
+//! | `query`, `backup` | read |
+//! | `status`, `ready`, `ui` | allowed for every user |
+//! | `join…`, `remove`, `snapshot`, `leader-ops` | allowed only for administrators |
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,20 +21,20 @@ pub use self::ImportedUser as Taken;
 use crate::rights::Level;
 use crate::schema::EVERY;
 
-/// A user of such a file.
+/// A user from rqlite's user file.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ImportedUser {
-    /// The name; [`EVERY`] for everybody.
+    /// The user name, or [`EVERY`] for all clients.
     pub name: String,
-    /// The password, in clear, or an Argon2 hash of it.
+    /// The password, in plaintext or as an Argon2 hash.
     pub password: Option<String>,
-    /// What the user may do with all databases.
+    /// The user's level of access to all databases.
     pub level: Level,
-    /// What is not the same here.
+    /// Descriptions of the permissions that have no exact equivalent.
     pub notes: Vec<String>,
 }
 
-/// Without the password.
+/// Omits the password.
 impl fmt::Debug for ImportedUser {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ImportedUser")
@@ -44,16 +45,16 @@ impl fmt::Debug for ImportedUser {
     }
 }
 
-/// Why it cannot be taken over.
+/// An error in parsing rqlite's user file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is something else.
+    /// The file does not have the expected JSON format.
     #[error("this is no file of rqlite's users: {0}")]
     Format(#[from] serde_json::Error),
     /// A user has no name.
     #[error("a user has no name")]
     Nameless,
-    /// Which of them would it be?
+    /// Two users have the same name.
     #[error("there are two users named {0:?}")]
     Twice(String),
 }
@@ -67,10 +68,10 @@ struct Entry {
     perms: Vec<String>,
 }
 
-/// Reads such a file.
+/// Parses rqlite's user file.
 ///
 /// # Errors
-/// If it is none, or its users cannot be told apart.
+/// Returns an [`Error`](enum@Error) if the file is malformed, or a user name is empty or duplicated.
 pub fn read(file: &str) -> Result<Vec<ImportedUser>, Error> {
     let entries: Vec<Entry> = serde_json::from_str(file)?;
     let mut names = BTreeSet::new();
@@ -130,7 +131,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: users of rqlite keep what they may do, and are told what they do not.
+    /// Imported users keep their permissions, and the differences are reported.
     #[test]
     fn permissions_are_mapped() {
         let file = r#"[
@@ -161,7 +162,7 @@ mod tests {
         assert!(!format!("{users:?}").contains("secret"));
     }
 
-    /// What is no such file changes nothing.
+    /// Malformed files and empty or duplicate names are rejected.
     #[test]
     fn invalid_files_are_rejected() {
         assert!(matches!(read("{}"), Err(Error::Format(_))));

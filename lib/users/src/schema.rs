@@ -1,25 +1,27 @@
-//! How a cluster keeps its users: as rows of a database of its own.
+//! The schema of the internal database in which a cluster stores its users.
 //!
-//! It is replicated like any other, so that every node knows the users, also one that finds no leader, and snapshots and copies of
-//! data directories have them. `docs/formats-node.md` has the tables for those who write to them by other means.
+//! The database is replicated like any other. Every node therefore knows the users, even without a leader, and
+//! snapshots and copies of data directories include them. `docs/formats-node.md` documents the tables for tools that
+//! write to them directly.
 
-/// The database's name.
+/// The name of the users database.
 pub const DATABASE: &str = "ferrolite.users";
 
-/// The database that lists whose changes are captured, and how far they were delivered.
+/// The internal database that lists the databases with change data capture, and their delivery positions.
 pub const CHANGES_DATABASE: &str = "ferrolite.changes";
 
-/// Whether a database is one of the cluster's own. Case is ignored, as some file systems ignore it.
+/// Returns whether a database is internal to the cluster. The comparison ignores case, because some file systems do.
 #[must_use]
 pub fn is_internal(database: &str) -> bool {
     let mut internal = [DATABASE, CHANGES_DATABASE].into_iter();
     internal.any(|name| name.eq_ignore_ascii_case(database))
 }
 
-/// In place of a database's name: every one. In place of a user's: everybody, whether or not they say who they are.
+/// The wildcard. As a database name it means every database; as a user name it means all clients, including anonymous
+/// ones.
 pub const EVERY: &str = "*";
 
-/// Makes the tables that are missing.
+/// The statements that create any missing tables.
 pub const TABLES: [&str; 4] = [
     "CREATE TABLE IF NOT EXISTS user (name TEXT NOT NULL PRIMARY KEY, password TEXT)",
     "CREATE TABLE IF NOT EXISTS allowed (user TEXT NOT NULL, database TEXT NOT NULL, level TEXT NOT NULL, PRIMARY KEY (user, database))",
@@ -27,11 +29,10 @@ pub const TABLES: [&str; 4] = [
     "CREATE TABLE IF NOT EXISTS public_key (name TEXT NOT NULL PRIMARY KEY, bytes BLOB NOT NULL)",
 ];
 
-/// Gives somebody another password, by its hash. With their own name, and these very words, every user may do that who has logged in with
-/// the old one.
+/// Sets a user's password hash. A user who has logged in by password may run exactly this statement for their own name.
 pub const CHANGE_PASSWORD: &str = "UPDATE user SET password = ? WHERE name = ?";
 
-/// Reads all of them, in one snapshot: which table a row is from, and its columns.
+/// Reads all tables in one snapshot. Each row has the name of its table, followed by its columns.
 pub const READ: &str = "SELECT 'user', name, password, NULL FROM user \
     UNION ALL SELECT 'allowed', user, database, level FROM allowed \
     UNION ALL SELECT 'token', user, hash, until FROM token \

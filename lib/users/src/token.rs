@@ -1,4 +1,4 @@
-//! Random tokens. They cannot be guessed, so a quick hash of them is all that is kept.
+//! Random bearer tokens. They cannot be guessed, so a fast hash is sufficient for storing them.
 
 use std::fmt;
 
@@ -7,26 +7,26 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-/// A new token, to be shown once.
+/// A new token, which is shown to its owner once.
 #[derive(Clone)]
 pub struct Token(String);
 
-/// What is kept of a token.
+/// The stored SHA-256 hash of a token.
 #[derive(Clone, Debug)]
 pub struct TokenHash([u8; 32]);
 
 impl Token {
-    /// Makes one of 32 random bytes.
+    /// Generates a token from 32 random bytes.
     ///
     /// # Errors
-    /// If the system gives no random numbers.
+    /// Returns an error if the system's random number generator fails.
     pub fn random() -> Result<Self, getrandom::Error> {
         let mut bytes = [0; 32];
         getrandom::fill(&mut bytes)?;
         Ok(Self(URL_SAFE_NO_PAD.encode(bytes)))
     }
 
-    /// The text that its owner sends.
+    /// Returns the string that the client sends.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -40,13 +40,13 @@ impl fmt::Debug for Token {
 }
 
 impl TokenHash {
-    /// The hash of what somebody has sent as a token.
+    /// Hashes a token that a client has sent.
     #[must_use]
     pub fn of(token: &str) -> Self {
         Self(Sha256::digest(token.as_bytes()).into())
     }
 
-    /// What is to be stored.
+    /// Returns the bytes to store.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
@@ -59,7 +59,7 @@ impl From<[u8; 32]> for TokenHash {
     }
 }
 
-/// In the same time whatever they are.
+/// Compares in constant time.
 impl PartialEq for TokenHash {
     fn eq(&self, other: &Self) -> bool {
         self.0.ct_eq(&other.0).into()
@@ -73,7 +73,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Whoever has the token is known by what was stored of it, and nobody else.
+    /// A stored hash matches its own token and no other.
     #[test]
     fn a_token_is_known_by_its_hash() {
         let (one, other) = (Token::random().unwrap(), Token::random().unwrap());

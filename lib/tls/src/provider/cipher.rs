@@ -21,7 +21,7 @@ use rustls::{
 use super::hash;
 
 const TAG_LEN: usize = 16;
-/// How many records one key of AES-GCM may encrypt.
+/// The maximum number of records that one AES-GCM key may encrypt.
 const AES_GCM_RECORDS: u64 = 1 << 24;
 
 static AES_128: Tls13CipherSuite = Tls13CipherSuite {
@@ -57,7 +57,7 @@ static CHACHA20: Tls13CipherSuite = Tls13CipherSuite {
     quic: None,
 };
 
-/// The suites, the fastest on this machine first.
+/// Returns the cipher suites, with the fastest one for this CPU first.
 pub(super) fn suites() -> Vec<SupportedCipherSuite> {
     let suites = if has_aes() {
         [&AES_128, &AES_256, &CHACHA20]
@@ -67,7 +67,7 @@ pub(super) fn suites() -> Vec<SupportedCipherSuite> {
     suites.map(SupportedCipherSuite::Tls13).to_vec()
 }
 
-/// Whether AES runs on instructions made for it. Elsewhere ChaCha20 is several times as fast.
+/// Returns whether AES is hardware-accelerated. Without acceleration, ChaCha20 is several times faster.
 pub(crate) fn has_aes() -> bool {
     #[cfg(any(target_arch = "x86", target_arch = "x86_64"))]
     {
@@ -97,7 +97,7 @@ where
         A::key_size()
     }
 
-    /// Only a kernel that encrypts would want them.
+    /// Only kernel TLS offload needs the keys, so this is unsupported.
     fn extract_keys(
         &self,
         _key: AeadKey,
@@ -113,7 +113,7 @@ struct Keyed<A> {
 }
 
 impl<A: KeyInit + KeySizeUser> Keyed<A> {
-    /// rustls hands over keys of [`Tls13AeadAlgorithm::key_len`] bytes.
+    /// rustls supplies keys of [`Tls13AeadAlgorithm::key_len`] bytes.
     fn new(key: &AeadKey, iv: Iv) -> Self {
         Self {
             cipher: A::new(GenericArray::from_slice(key.as_ref())),
@@ -150,7 +150,7 @@ impl<A: AeadInPlace + Send + Sync> MessageEncrypter for Keyed<A> {
     }
 
     fn encrypted_payload_len(&self, length: usize) -> usize {
-        // The type of the message is encrypted with it.
+        // The content type is encrypted together with the payload.
         length + 1 + TAG_LEN
     }
 }

@@ -7,7 +7,7 @@ use rustls::crypto::{ActiveKeyExchange, GetRandomFailed, SharedSecret, Supported
 use rustls::{Error, NamedGroup, PeerMisbehaved};
 use x25519_dalek::{PublicKey, StaticSecret};
 
-/// A curve, and how a key on it is made.
+/// A curve and its key generation function.
 #[derive(Debug)]
 pub(super) struct Group {
     name: NamedGroup,
@@ -46,11 +46,11 @@ impl SupportedKxGroup for Group {
     }
 }
 
-/// A secret key that is used for one exchange.
+/// An ephemeral secret key for one exchange.
 pub(super) trait Secret: Send + Sync {
     fn public(&self) -> Vec<u8>;
 
-    /// What both sides know afterwards; nothing if the other side's key is not one.
+    /// Computes the shared secret, or returns `None` if the peer's key is invalid.
     fn agree(&self, peer: &[u8]) -> Option<SharedSecret>;
 }
 
@@ -62,7 +62,7 @@ impl Secret for StaticSecret {
     fn agree(&self, peer: &[u8]) -> Option<SharedSecret> {
         let peer: [u8; 32] = peer.try_into().ok()?;
         let shared = self.diffie_hellman(&PublicKey::from(peer));
-        // Some points make the same secret of every key: anybody would know it.
+        // Low-order points yield the same, publicly known secret for every key.
         shared
             .was_contributory()
             .then(|| SharedSecret::from(shared.as_bytes().as_slice()))
@@ -75,7 +75,7 @@ impl Secret for p256::SecretKey {
     }
 
     fn agree(&self, peer: &[u8]) -> Option<SharedSecret> {
-        // TLS knows uncompressed points alone.
+        // TLS 1.3 allows only uncompressed points.
         if peer.first() != Some(&4) {
             return None;
         }

@@ -1,4 +1,4 @@
-//! SHA-256 and SHA-384, and HMAC with them.
+//! Hash functions: SHA-256, SHA-384 and their HMACs.
 
 use std::marker::PhantomData;
 

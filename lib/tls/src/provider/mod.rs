@@ -1,4 +1,4 @@
-//! The cryptography that rustls asks for, from crates that are Rust to the bottom: TLS 1.3 alone.
+//! A pure-Rust cryptography provider for rustls. It supports only TLS 1.3.
 
 mod cipher;
 mod exchange;
@@ -22,7 +22,7 @@ static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
     })
 });
 
-/// The provider, for a rustls configuration that is made by hand.
+/// Returns the provider, for building a custom rustls configuration.
 #[must_use]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::clone(&PROVIDER)

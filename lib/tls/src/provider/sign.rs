@@ -1,4 +1,4 @@
-//! Private keys: PKCS#8 of every kind, and the older forms of RSA and of the curves.
+//! Private keys and signing. Keys may be in PKCS#8 format, or in the older PKCS#1 (RSA) and SEC1 (ECDSA) formats.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Wycheproof's vectors: what each algorithm has to accept and, mostly, what it has to refuse.
+//! Wycheproof test vectors: inputs that each algorithm must accept or reject.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 use aes_gcm::aead::generic_array::GenericArray;
@@ -15,7 +15,7 @@ use x25519_dalek::StaticSecret;
 use super::exchange::Secret;
 use super::{sign, verify};
 
-/// The check of one kind of signature by one kind of key.
+/// Finds the verifier for a key type and a signature type.
 fn check(key: AlgorithmIdentifier, signature: AlgorithmIdentifier) -> Check {
     let mut all = verify::ALGORITHMS.all.iter();
     let found = all.find(|algorithm| {
@@ -183,7 +183,7 @@ fn signatures_of_rsa_pss() {
     }
 }
 
-/// A secret that anybody can know is refused, however the other side's key is written.
+/// An all-zero shared secret is rejected, however the peer's key is encoded.
 #[test]
 fn exchange_on_x25519() {
     let set = xdh::TestSet::load(xdh::TestName::X25519).unwrap();
@@ -224,7 +224,7 @@ fn exchange_on_p256() {
         let shared = p256::SecretKey::from_slice(&secret)
             .unwrap()
             .agree(&test.public_key);
-        // TLS has no compressed points.
+        // TLS 1.3 does not allow compressed points.
         let expected = test.result == TestResult::Valid && test.public_key.first() == Some(&4);
         assert_eq!(
             shared.is_some(),
@@ -249,7 +249,7 @@ fn exchange_on_p256() {
 fn ciphers_agree<A: AeadInPlace + KeyInit>(name: aead::TestName) {
     let mut seen = 0;
     for group in aead::TestSet::load(name).unwrap().test_groups {
-        // TLS has one size of nonces and of tags.
+        // TLS uses only 96-bit nonces and 128-bit tags.
         if group.key_size != A::key_size() * 8 || group.nonce_size != 96 || group.tag_size != 128 {
             continue;
         }
@@ -280,7 +280,7 @@ fn ciphers() {
     ciphers_agree::<ChaCha20Poly1305>(aead::TestName::ChaCha20Poly1305);
 }
 
-/// What is no key is an error and not a panic.
+/// A malformed key causes an error, not a panic.
 #[test]
 fn private_keys_that_are_none() {
     for der in [&b""[..], b"\x30", b"\x30\x03\x02\x01\x00", &[0x30; 64]] {

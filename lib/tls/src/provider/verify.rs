@@ -1,4 +1,4 @@
-//! Checks of signatures, in certificates and in handshakes.
+//! Signature verification for certificates and handshakes.
 
 use rsa::pkcs1::RsaPublicKeyRef;
 use rsa::pkcs1::der::Decode;
@@ -11,10 +11,10 @@ use rustls::pki_types::{
 };
 use sha2::{Digest, Sha256, Sha384, Sha512};
 
-/// The sizes of RSA keys that are accepted, in bits.
+/// The accepted RSA key sizes, in bits.
 const RSA_BITS: std::ops::RangeInclusive<usize> = 2048..=8192;
 
-/// Whether a key has signed a message: key, message, signature.
+/// Verifies a signature. The arguments are the key, the message and the signature.
 type Check = fn(&[u8], &[u8], &[u8]) -> Option<()>;
 
 #[derive(Debug)]
@@ -109,7 +109,7 @@ pub(super) static ALGORITHMS: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorit
         &PSS_SHA384,
         &PSS_SHA512,
     ],
-    // The first of each is what a handshake of TLS 1.3 takes.
+    // A TLS 1.3 handshake uses the first algorithm of each scheme.
     mapping: &[
         (SignatureScheme::ECDSA_NISTP256_SHA256, &[&P256_SHA256]),
         (SignatureScheme::ECDSA_NISTP384_SHA384, &[&P384_SHA384]),
@@ -117,7 +117,7 @@ pub(super) static ALGORITHMS: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorit
         (SignatureScheme::RSA_PSS_SHA256, &[&PSS_SHA256]),
         (SignatureScheme::RSA_PSS_SHA384, &[&PSS_SHA384]),
         (SignatureScheme::RSA_PSS_SHA512, &[&PSS_SHA512]),
-        // For signatures in certificates: their issuers use them, handshakes do not.
+        // These schemes appear in certificates, but not in handshakes.
         (SignatureScheme::RSA_PKCS1_SHA256, &[&PKCS1_SHA256]),
         (SignatureScheme::RSA_PKCS1_SHA384, &[&PKCS1_SHA384]),
         (SignatureScheme::RSA_PKCS1_SHA512, &[&PKCS1_SHA512]),

@@ -1,4 +1,4 @@
-//! Certificates for tests, in files.
+//! Certificate files for tests.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ pub fn names(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-/// Writes a certificate and its key, with whom its holder trusts.
+/// Writes a certificate, its key and a trust store.
 pub fn write(directory: &Path, holder: &str, issued: &Issued, trusted: &str) -> Files {
     let path = |end: &str| directory.join(format!("{holder}{end}"));
     let files = Files {
@@ -26,7 +26,7 @@ pub fn write(directory: &Path, holder: &str, issued: &Issued, trusted: &str) -> 
     files
 }
 
-/// A cluster's authority, with a directory for what it signs.
+/// A certificate authority and a directory for the certificates that it issues.
 pub struct Cluster {
     pub directory: tempfile::TempDir,
     pub authority: Authority,
@@ -57,7 +57,7 @@ impl Cluster {
     }
 }
 
-/// One certificate for all, made here.
+/// Writes a self-signed certificate for a whole cluster.
 pub fn shared_files(directory: &Path) -> Files {
     let issued = shared(&names(&["localhost", "127.0.0.1"]), YEAR).unwrap();
     write(directory, "shared", &issued, &issued.certificate)

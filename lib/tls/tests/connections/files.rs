@@ -1,4 +1,4 @@
-//! What is wrong with certificates in files, and what happens when they change.
+//! Validation and reloading of certificate files.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ fn error_message(files: &Files) -> String {
     Credentials::read(files.clone()).unwrap_err().to_string()
 }
 
-/// Each complaint names the file and says in words what is wrong with it.
+/// Each error names the file and describes the problem.
 #[test]
 fn invalid_files_are_reported() {
     let cluster = Cluster::new();
@@ -55,7 +55,7 @@ fn invalid_files_are_reported() {
     with(&key, &good.certificate, "no private key in it");
 }
 
-/// A pair that is half replaced, or broken, leaves the old one in use.
+/// If the certificate and key are partly replaced or invalid, the old ones stay in use.
 #[test]
 fn changed_files_are_reloaded() {
     let cluster = Cluster::new();
@@ -76,7 +76,7 @@ fn changed_files_are_reloaded() {
     assert_eq!(name(), "second");
 }
 
-/// A client that lives for long follows the cluster to its next authority.
+/// A long-running client picks up a new certificate authority.
 #[test]
 fn clients_reload_the_trust_store() {
     let (old, new) = (Cluster::new(), Cluster::new());
@@ -106,7 +106,7 @@ fn days_until_expiry() {
     assert!(details.days_left(now + 2 * YEAR) < 0);
 }
 
-/// Names go into certificates, and out of the command into names of files.
+/// Names must be valid in certificates, and the `certificate` command also uses them as file names.
 #[test]
 fn invalid_names_are_rejected() {
     let (authority, _) = Authority::new(YEAR).unwrap();
@@ -118,7 +118,7 @@ fn invalid_names_are_rejected() {
     assert!(shared(&names(&["10.0.0.1"]), YEAR).is_err());
 }
 
-/// An authority goes on from its files, and only with its own key.
+/// An authority can be reloaded from its files, but only with the matching key.
 #[test]
 fn authorities_from_files() {
     let (_, first) = Authority::new(YEAR).unwrap();

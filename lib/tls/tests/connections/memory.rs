@@ -1,4 +1,4 @@
-//! Who gets through to whom, without sockets.
+//! In-memory handshakes, which test which peers are accepted.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::certificates::{Cluster, shared_files};
 
 pub const ADDRESS: &str = "127.0.0.1:9001";
 
-/// Carries what one side has to say to the other. Says whether that was anything.
+/// Delivers the pending TLS data of `from` to `to`. Returns whether there was any.
 fn carry(from: &mut Connection, to: &mut Connection) -> Result<bool, Error> {
     let mut wire = Vec::new();
     while from.wants_write() {
@@ -27,7 +27,7 @@ fn carry(from: &mut Connection, to: &mut Connection) -> Result<bool, Error> {
     Ok(says)
 }
 
-/// Lets the two speak until neither has anything to say. An error is that of the side that refuses.
+/// Exchanges data until both sides are idle. An error comes from the side that rejects the handshake.
 pub fn connect(
     client: impl Into<Connection>,
     server: Arc<ServerConfig>,
@@ -52,9 +52,9 @@ fn clients_and_nodes_of_one_cluster() {
     assert_eq!(shown(&near).name.as_deref(), Some("localhost"));
     assert_eq!(shown(&far).name.as_deref(), Some("app"));
     assert!(!shown(&far).may_serve);
-    // A client's certificate does not make a node.
+    // A client certificate is not valid for a node.
     assert!(connect(to(&node, ADDRESS), client.server()).is_err());
-    // A node's certificate is good for its own addresses.
+    // A node's certificate is valid only for its own addresses.
     assert!(connect(to(&client, "10.1.2.3:9001"), node.server()).is_err());
 }
 
@@ -65,7 +65,7 @@ fn untrusted_peers_are_rejected_on_both_sides() {
     let words = explain(&io::Error::other(ours_to_theirs.unwrap_err())).unwrap();
     assert!(words.contains("not among those"), "{words}");
 
-    // Nobody has to show a certificate; who does shows a right one.
+    // A client certificate is optional, but must be valid if it is presented.
     let cluster = Cluster::new();
     let node = cluster.node();
     let files = cluster.files(&["other"], Purpose::Client);
@@ -81,7 +81,7 @@ fn untrusted_peers_are_rejected_on_both_sides() {
     assert!(connect(stranger, node.server()).is_err());
 }
 
-/// As with the authorities of a system: some of their certificates cannot be understood.
+/// Certificates that cannot be parsed are skipped, as a system's root store may contain some.
 #[test]
 fn authorities_without_a_file() {
     let (cluster, other) = (Cluster::new(), Cluster::new());
@@ -100,7 +100,7 @@ fn authorities_without_a_file() {
     assert!(ClientCredentials::with_authorities([]).is_err());
 }
 
-/// The one certificate of a whole cluster is good for every address.
+/// A shared certificate is valid for every address.
 #[test]
 fn shared_certificate() {
     let directory = tempfile::tempdir().unwrap();
@@ -110,7 +110,7 @@ fn shared_certificate() {
     assert!(all.details().may_serve);
 }
 
-/// Who was let in once is asked again when the trusted file changes.
+/// An accepted peer can be verified again after the trust store changes.
 #[test]
 fn trust_can_be_withdrawn() {
     let cluster = Cluster::new();
@@ -132,7 +132,7 @@ fn trust_can_be_withdrawn() {
     assert!(!node.trusts_client(far));
 }
 
-/// A node that others will not believe, by the name that they know, can tell before they do.
+/// A node can detect in advance that its certificate does not match the address that its peers use.
 #[test]
 fn certificates_and_addresses() {
     let node = Cluster::new().node();
@@ -145,7 +145,7 @@ fn certificates_and_addresses() {
     all.check_address("db-1.example.com:9001").unwrap();
 }
 
-/// Who answers a handshake in clear text, or hangs up, speaks no TLS. Who does not trust this side does.
+/// A peer that responds in plaintext or disconnects does not support TLS. A peer that rejects the certificate does.
 #[test]
 fn plaintext_peers_are_detected() {
     let client = Cluster::new().client();

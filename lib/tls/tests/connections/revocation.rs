@@ -1,4 +1,4 @@
-//! Revoked certificates: the forms that the file can have, and both directions of a connection.
+//! Certificate revocation, for each file format and in both directions of a connection.
 
 use std::fs;
 use std::path::PathBuf;
@@ -105,7 +105,7 @@ fn trusted_certificates_are_revoked() {
     }
 }
 
-/// A damaged or missing file is an error that names it, and restores no trust.
+/// A corrupt or missing file causes an error that names it, and restores no trust.
 #[test]
 fn an_invalid_file_changes_nothing() {
     let cluster = Cluster::new();

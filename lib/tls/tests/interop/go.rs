@@ -1,4 +1,4 @@
-//! Handshakes with Go's TLS, as go-dqlite sets it up, both ways.
+//! Handshakes with Go's `crypto/tls`, configured as in go-dqlite, as both client and server.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,7 +9,7 @@ use crate::certificates::shared_files;
 use crate::openssl::{ED25519, P256, RSA, openssl_files};
 use crate::sockets::{Server, ask, path, run_client, serve_once};
 
-/// Builds the Go side.
+/// Builds the Go peer.
 fn peer(directory: &Path) -> PathBuf {
     let program = directory.join("peer");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/peer.go");
@@ -48,8 +48,8 @@ fn connects_as_client_and_server(peer: &Path, files: Files) {
     }
 }
 
-/// An application on go-dqlite and a node understand each other, with a certificate that the cluster has already or with one made
-/// here.
+/// A go-dqlite application and a node interoperate, with an existing cluster certificate or with one issued by this
+/// crate.
 #[test]
 fn applications_on_go_dqlite() {
     let directory = tempfile::tempdir().unwrap();

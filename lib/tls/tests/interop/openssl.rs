@@ -1,4 +1,4 @@
-//! Handshakes with OpenSSL's programs, both ways.
+//! Handshakes with OpenSSL's `s_client` and `s_server`.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +8,7 @@ use ferrolite_tls::{Credentials, Details, Files, Purpose};
 use crate::certificates::{Cluster, shared_files};
 use crate::sockets::{Server, ask, path, run_client, serve_once};
 
-/// One certificate for all, made as dqlite's documentation says.
+/// Creates a shared certificate as described in dqlite's documentation.
 pub fn openssl_files(directory: &Path, key: &[&str]) -> Files {
     let files = Files {
         certificate: directory.join("cluster.crt"),
@@ -57,7 +57,7 @@ fn connects_as_client_and_server(files: Files) {
     let client = client.args(["-quiet", "-verify_ip", "127.0.0.1", "-connect", &address]);
     assert_eq!(run_client(client, "a line\n"), "heard a line\n");
 
-    // It sends each line back, reversed.
+    // With `-rev`, the server returns each line reversed.
     let mut server = openssl("s_server", &files);
     let server = server.args(["-accept", "127.0.0.1:0", "-rev", "-Verify", "2"]);
     let server = Server::start(server);
@@ -67,7 +67,7 @@ fn connects_as_client_and_server(files: Files) {
     );
 }
 
-/// The certificate of a dqlite cluster, as its documentation makes it: signed by itself, and marked as an authority.
+/// The certificate from dqlite's documentation is self-signed and marked as a CA certificate.
 #[test]
 fn certificates_of_dqlite_clusters() {
     for key in [RSA, P256, P384, ED25519] {
@@ -84,7 +84,7 @@ fn issued_certificates() {
     connects_as_client_and_server(shared_files(cluster.directory.path()));
 }
 
-/// Keys in the forms that older tools write.
+/// Keys in the PKCS#1 and SEC1 formats are accepted.
 #[test]
 fn legacy_key_formats() {
     for (key, convert) in [(RSA, "rsa"), (P256, "ec"), (P384, "ec")] {
@@ -103,7 +103,7 @@ fn legacy_key_formats() {
     }
 }
 
-/// A certificate in the trusted file that is no authority's vouches for its holder, and not for what its holder signs.
+/// A trusted end-entity certificate authenticates its holder, but not the certificates that its holder signs.
 #[test]
 fn leaf_certificates_cannot_sign() {
     let directory = tempfile::tempdir().unwrap();
@@ -123,7 +123,7 @@ fn leaf_certificates_cannot_sign() {
     assert!(refused.to_string().contains("UnknownCA"), "{refused}");
 }
 
-/// A new certificate for the stranger's key, signed by the holder.
+/// Issues a certificate for the key of `stranger`, signed by `holder`.
 fn signed_by(holder: &Files, stranger: &Files, directory: &Path) -> std::path::PathBuf {
     let (request, signed) = (directory.join("request"), directory.join("signed.pem"));
     let made = Command::new("openssl")

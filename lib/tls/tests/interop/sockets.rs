@@ -1,4 +1,4 @@
-//! Connections on loopback, for programs that bring TLS of their own.
+//! Loopback connections to external TLS clients and servers.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -9,12 +9,12 @@ use std::thread;
 use ferrolite_tls::rustls::{ClientConnection, ServerConnection, StreamOwned};
 use ferrolite_tls::{Credentials, server_name};
 
-/// Serves one connection: says `heard LINE` to the line that comes, and ends it.
+/// Serves one connection: reads a line, responds with `heard LINE` and closes.
 pub fn serve_once(credentials: &Credentials) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let config = credentials.server();
-    // Where the other side never comes, the thread ends with the test's process.
+    // If the peer never connects, the thread ends with the test process.
     thread::spawn(move || -> std::io::Result<()> {
         let (socket, _) = listener.accept()?;
         let connection = ServerConnection::new(config).expect("a server");
@@ -29,7 +29,7 @@ pub fn serve_once(credentials: &Credentials) -> SocketAddr {
     address
 }
 
-/// Sends a line to a server, and returns the line that comes back.
+/// Sends a line to a server and returns the response line.
 pub fn ask(credentials: &Credentials, address: &str, line: &str) -> std::io::Result<String> {
     let name = server_name(address).unwrap();
     let connection = ClientConnection::new(credentials.client(), name).unwrap();
@@ -41,7 +41,7 @@ pub fn ask(credentials: &Credentials, address: &str, line: &str) -> std::io::Res
     Ok(answer)
 }
 
-/// A server of somebody else's, which is gone with this.
+/// An external server process, which is killed on drop.
 pub struct Server {
     child: Child,
     _output: BufReader<ChildStdout>,
@@ -49,7 +49,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts one that says `ACCEPT ADDRESS` when it listens.
+    /// Starts a server that prints `ACCEPT ADDRESS` once it is listening.
     pub fn start(command: &mut Command) -> Self {
         let command = command.stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
@@ -75,13 +75,13 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         self.child.wait().unwrap();
     }
 }
 
-/// Runs a client of somebody else's on this input, and returns what it says.
+/// Runs an external client with this input and returns its output.
 pub fn run_client(command: &mut Command, input: &str) -> String {
     let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.spawn().unwrap();
