@@ -1,4 +1,5 @@
-//! What the backup brings back, held against what clients found, and what the nodes had in their files.
+//! Backup verification: restored databases are compared with the states that clients saw and that nodes had in their
+//! files.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,18 +12,18 @@ use crate::plan::Fault;
 use crate::trace::Source;
 use crate::world::{DATABASE, PastState, World};
 
-/// How long a healed cluster may take until everything is in the bucket, after the longest pause between two attempts.
+/// The time limit for a healed cluster to upload everything, which allows for the longest retry delay.
 const CATCH_UP: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The longest pause between two notes of what the database is, in milliseconds.
+/// The maximum interval between two recorded states, in milliseconds.
 const MAX_PAUSE_MS: u64 = 400;
-/// The least time between two that clocks tell apart.
+/// The resolution of the clocks.
 const TICK: Duration = Duration::from_millis(1);
 
-/// Notes now and then what clients find in the database, and when.
+/// Records the state of the database and the time, at random intervals.
 pub(crate) async fn record_past_states(world: Rc<World>) {
     let mut rng = world.plan.rng_for("past", 0);
-    // So that there are enough to choose from.
+    // Record enough states to sample from.
     let moments = u128::try_from(world.plan.moments).unwrap_or(u128::MAX);
     let enough = world.plan.time.as_millis() / (moments.saturating_mul(2)).max(1);
     let pause = u64::try_from(enough).map_or(MAX_PAUSE_MS, |ms| ms.clamp(1, MAX_PAUSE_MS));
@@ -46,7 +47,7 @@ pub(crate) async fn record_past_states(world: Rc<World>) {
                 continue;
             }
         };
-        // If nothing comes for two ticks, this is what there was at the time between them.
+        // If nothing is committed for two ticks, this is the state at the time between them.
         tokio::time::sleep(TICK).await;
         let now = (BEGINNING + world.now()).as_micros();
         let time = Time::from_micros(u64::try_from(now).unwrap_or(u64::MAX));
@@ -62,7 +63,7 @@ pub(crate) async fn record_past_states(world: Rc<World>) {
     }
 }
 
-/// Any moment comes back for which there is all that it takes, and the last one does.
+/// Checks that every point in time that the backup covers can be restored, and that the latest state can.
 pub(crate) async fn restored(world: &World) {
     if !world.plan.has(Fault::Bucket) || world.failure().is_some() {
         return;
@@ -97,7 +98,7 @@ fn has(backup: &SimBackup, index: u64) -> bool {
     spans.any(|span| (span.from.index..=span.to.index).contains(&index))
 }
 
-/// Says whether the database came back as it was after the entry `index`, if that is known.
+/// Compares a restored database with the state after entry `index`, if that state is known.
 fn check_restored(world: &World, index: u64, restored: &Restored) {
     let Some(known) = world.known_file(index) else {
         return;
@@ -111,7 +112,7 @@ fn check_restored(world: &World, index: u64, restored: &Restored) {
     }
 }
 
-/// Restores what there was after some entries.
+/// Restores a sample of log indexes.
 async fn compare_entries(world: &World, backup: &SimBackup) -> Result<(), Error> {
     let mut known = world.known_entries();
     known.retain(|index| has(backup, *index));
@@ -123,7 +124,7 @@ async fn compare_entries(world: &World, backup: &SimBackup) -> Result<(), Error>
     Ok(())
 }
 
-/// Restores what there was at some times.
+/// Restores a sample of points in time.
 async fn compare_times(world: &World, backup: &SimBackup) -> Result<(), Error> {
     let disagree = [Fault::Drift, Fault::Jump, Fault::Members, Fault::WallClock];
     let clocks_agree = !disagree.iter().any(|fault| world.plan.has(*fault));
@@ -132,8 +133,8 @@ async fn compare_times(world: &World, backup: &SimBackup) -> Result<(), Error> {
     past.retain(|past| has(backup, past.index));
     world.plan.rng_for("moments", 1).shuffle(&mut past);
     for past in past.into_iter().take(world.plan.moments) {
-        // Only the leader knows at once what is committed, unless another one was elected meanwhile. And if it could not tell the
-        // bucket, the next has a later time for that.
+        // Only the leader learns of a commit immediately, unless another leader was elected meanwhile. If it could not
+        // upload the entry, the next leader records a later time for it.
         let is_exact = clocks_agree && Some(past.term) == term;
         let restored = match backup.restore(DATABASE, Target::At(past.time)).await {
             Err(Error::NotInBackup(_)) if !is_exact => continue,
@@ -148,7 +149,7 @@ async fn compare_times(world: &World, backup: &SimBackup) -> Result<(), Error> {
                 return Ok(());
             }
             Some(found) => check_restored(world, found, &restored),
-            // Nothing came after the snapshot.
+            // No entry follows the snapshot.
             None if is_exact => check_restored(world, past.index, &restored),
             None => {}
         }

@@ -1,4 +1,5 @@
-//! The bucket of a simulated cluster: each node has a way to it, on which somebody may lose power between two pieces of a backup.
+//! The simulated backup bucket. Each node has its own handle, so that a node or the bucket can lose power between two
+//! uploads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,26 +9,26 @@ use ferrolite_backup::{Answer, Bucket, Error, Memory, Page};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
-/// Who waits for an answer that does not come gives up after so long, unless its own power is gone before.
+/// The time after which an unanswered upload fails, unless the node loses power first.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An outage that begins with one of the next pieces.
+/// An outage that starts at one of the next uploads.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Outage {
-    /// So many pieces are put away before.
+    /// The number of uploads that succeed first.
     pub(crate) uploads: u32,
-    /// Whether the piece is there after it with which it begins.
+    /// Whether the object of the interrupted upload is stored.
     pub(crate) is_kept: bool,
 }
 
 #[derive(Debug, Default)]
 struct State {
     next: Option<Outage>,
-    /// The node that was putting a piece away when the last one began.
+    /// The node that was uploading when the last outage started.
     node: Option<u64>,
 }
 
-/// See the [module](self).
+/// The objects of the bucket and the pending outage.
 #[derive(Debug, Default)]
 pub(crate) struct SharedBucket {
     pub(crate) objects: Memory,
@@ -40,7 +41,7 @@ impl SharedBucket {
         self.state.lock()
     }
 
-    /// Waits until `outage` begins. Returns the node whose piece it was.
+    /// Waits until `outage` starts, and returns the node that was uploading.
     pub(crate) async fn next(&self, outage: Outage) -> Option<u64> {
         self.state().next = Some(outage);
         while self.state().next.is_some() {
@@ -49,12 +50,12 @@ impl SharedBucket {
         self.state().node.take()
     }
 
-    /// No outage is waited for any more.
+    /// Cancels the pending outage.
     pub(crate) fn cancel(&self) {
         self.state().next = None;
     }
 
-    /// Counts a piece. Returns the outage that begins with it.
+    /// Counts an upload, and returns the outage that starts with it, if any.
     fn count(&self, node: u64) -> Option<Outage> {
         let mut state = self.state();
         let next = state.next.as_mut()?;
@@ -67,7 +68,7 @@ impl SharedBucket {
     }
 }
 
-/// The way of a node to the bucket.
+/// One node's access to the bucket.
 #[derive(Debug)]
 pub(crate) struct BucketHandle {
     pub(crate) node: u64,

@@ -1,4 +1,4 @@
-//! What has to be true at the end, whatever happened before.
+//! Final checks: the invariants that must hold at the end of every simulation.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use crate::plan::Fault;
 use crate::trace::Source;
 use crate::world::{CORRUPT_NODE, DATABASE, SCRATCH, World};
 
-/// How long a healed cluster may take to have a leader whom all follow.
+/// The time limit for a healed cluster to elect a leader that all nodes follow.
 const PROGRESS: Duration = Duration::from_secs(60);
-/// How long it may take to look at all pages, and to put back what can be.
+/// The time allowed for scrubbing all pages and repairing those that can be repaired.
 const SCRUB: Duration = Duration::from_secs(8);
-/// And to erase what was deleted.
+/// The time limit for erasing deleted data from the logs.
 const ERASURE: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Does something with a connection, as often as it takes.
+/// Runs `work` on a new connection until it succeeds. Fails the simulation after [`PROGRESS`].
 pub(crate) async fn retry<T>(
     world: &Rc<World>,
     what: &str,
@@ -49,7 +49,7 @@ pub(crate) async fn retry<T>(
     None
 }
 
-/// Waits until all members have everything.
+/// Waits until all members have applied the whole log.
 pub(crate) async fn settle(world: &World) {
     let deadline = world.now() + PROGRESS;
     let mut seen = None;
@@ -77,13 +77,13 @@ pub(crate) async fn settle(world: &World) {
     }
 }
 
-/// The members that keep the data.
+/// Returns the members that store data.
 fn data_members(status: &SimStatus) -> Vec<u64> {
     let members = status.members.iter().filter(|(_, keeps)| *keeps);
     members.map(|(id, _)| *id).collect()
 }
 
-/// The last index that all members of the cluster have applied, if that is the last there is.
+/// Returns the leader's last index if all members have applied it.
 fn applied_everywhere(world: &World) -> Result<u64, String> {
     let leader = world.leader().ok_or("nobody leads")?;
     let status = leader.status();
@@ -103,8 +103,8 @@ fn applied_everywhere(world: &World) -> Result<u64, String> {
     Ok(status.last)
 }
 
-/// What of the log has rotted is fetched again, which begins when its node is started; and what that node's last checkpoint
-/// could not read is in its files once it is stopped again.
+/// Restarts the node with the corrupt log twice. The first start makes it fetch the corrupt entries again. The second
+/// stop writes to its files what its last checkpoint could not read.
 pub(crate) async fn refetched(world: &Rc<World>) {
     if !world.plan.has(Fault::LogCorruption) || !world.machines().contains(&CORRUPT_NODE) {
         return;
@@ -117,18 +117,19 @@ pub(crate) async fn refetched(world: &Rc<World>) {
     }
 }
 
-/// What has rotted is put back, if anything has.
+/// Scrubs all nodes, so that corrupt pages are repaired.
 pub(crate) async fn scrubbed(world: &World) {
     if !world.plan.has(Fault::Corruption) && !world.plan.has(Fault::Misdirected) {
         return;
     }
-    // Once more: a page may have rotted that the first round had passed.
+    // Scrub twice, because a page may be corrupted after the first pass has checked it.
     for _ in 0..2 {
         for node in world.nodes() {
             node.begin_scrub();
         }
-        // A page that is written anew with the next checkpoint need not be put back before that, nor can it always be: nobody
-        // may have it any more as it was. Whether all is well shows when the nodes have stopped.
+        // A timeout is not a failure here. A page that the next checkpoint overwrites need not be repaired before then,
+        // and sometimes cannot be, because no node has its old version. The files are compared after the nodes have
+        // stopped.
         let deadline = world.now() + SCRUB;
         tokio::time::sleep(POLL_INTERVAL).await;
         while world.now() < deadline && !world.nodes().iter().all(|node| node.is_scrubbed()) {
@@ -137,7 +138,7 @@ pub(crate) async fn scrubbed(world: &World) {
     }
 }
 
-/// No member's log has anything of a database that was deleted.
+/// Checks that no member's log contains data of a deleted database.
 pub(crate) async fn erased(world: &World) {
     let (Some(secret), Some(leader)) = (world.secret.get(), world.leader()) else {
         return;
@@ -158,7 +159,7 @@ pub(crate) async fn erased(world: &World) {
     }
 }
 
-/// The cluster takes writes again.
+/// Checks that the cluster accepts writes again.
 pub(crate) async fn progress(world: &Rc<World>) {
     let written = retry(
         world,
@@ -175,7 +176,7 @@ pub(crate) async fn progress(world: &Rc<World>) {
     written.await;
 }
 
-/// Stops all nodes, and holds their databases against each other.
+/// Stops all nodes and compares their databases.
 pub(crate) fn compare(world: &World, with_sqlite: bool) {
     let Some(leader) = world.leader() else {
         world.fail("nobody leads at the end");
@@ -226,12 +227,12 @@ pub(crate) fn compare(world: &World, with_sqlite: bool) {
     }
 }
 
-/// The database that was deleted now and then is the same on all nodes, or gone from all of them.
+/// Checks that the repeatedly deleted database is identical on all nodes, or absent from all.
 fn compare_scratch(world: &World, members: &[u64]) {
     let mut first = None;
     for &id in members {
         let file = world.with(id, |machine| database_file(&machine.disk, SCRATCH));
-        // Where somebody has just opened it, there is the file, and nothing in it.
+        // A database that has only been opened has an empty file.
         let file = file
             .flatten()
             .filter(|bytes| !ferrolite_pager::is_blank_page(bytes));
@@ -269,7 +270,7 @@ fn check_integrity(world: &World, id: u64, bytes: &[u8], with_sqlite: bool) {
     }
 }
 
-/// What stock SQLite, as Python has it, says about a database.
+/// Runs `PRAGMA integrity_check` with Python's SQLite and returns the output.
 fn sqlite(bytes: &[u8]) -> std::io::Result<String> {
     const ASK: &str = "import sqlite3, sys; print(sqlite3.connect(sys.argv[1]).execute('PRAGMA integrity_check').fetchone()[0])";
     let file = tempfile::NamedTempFile::new()?;

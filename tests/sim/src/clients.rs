@@ -1,4 +1,4 @@
-//! Clients: how they find the leader, how long they wait, and how their connections break.
+//! Simulated clients: leader discovery, timeouts and broken connections.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -15,19 +15,19 @@ use crate::run::engine_panics;
 use crate::trace::Source;
 use crate::world::{DATABASE, World};
 
-/// How long a client waits for an answer.
+/// The timeout for a response.
 const TIMEOUT: Duration = Duration::from_secs(4);
-/// Where processes are suspended, every other client waits only for so long: somebody has to be at the new leader already when the
-/// old one goes on.
+/// The timeout of every second client when processes are suspended, so that some clients have reached the new leader
+/// when the old one resumes.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
-/// One statement in so many is lost on its way, or its answer is, where the connections of clients break.
+/// With [`Fault::Clients`], one in this many statements loses its request or its response.
 const BREAK_ONE_IN: u64 = 40;
 
-/// One pause in so many is a long one, of up to so many milliseconds.
+/// One in this many pauses is a long one, of up to `LONG_PAUSE_MS`.
 const LONG_PAUSE_ONE_IN: u64 = 20;
 const LONG_PAUSE_MS: u64 = 1_500;
 
-/// What a workload sees of the world.
+/// A workload's view of the simulation.
 #[derive(Debug, Clone)]
 pub(crate) struct ClientWorld {
     pub(crate) world: Rc<World>,
@@ -41,7 +41,7 @@ impl ClientWorld {
         Self::of(world, number, DATABASE)
     }
 
-    /// A client of another database.
+    /// Creates a client of the given database.
     pub(crate) fn of(world: &Rc<World>, number: u64, database: &'static str) -> Self {
         Self {
             world: Rc::clone(world),
@@ -61,7 +61,7 @@ impl ClientWorld {
     }
 }
 
-/// A connection of a client to a node.
+/// A client's connection to a node.
 #[derive(Debug)]
 pub(crate) struct Connected {
     client_world: ClientWorld,
@@ -88,8 +88,8 @@ impl workloads::World for ClientWorld {
     async fn pause(&self, time: Duration) {
         tokio::time::sleep(time).await;
         if self.world.plan.has(Fault::Suspension) && !self.world.is_healed() {
-            // Who asks without a pause is asking already when a process is suspended. A stale answer shows only to one who asks
-            // when others have been answered meanwhile.
+            // A client that never pauses already has a request in flight when a process is suspended. A stale response
+            // is detectable only if its request was sent after other requests were answered.
             let long = {
                 let mut pause_rng = self.pause_rng.borrow_mut();
                 (pause_rng.u64(..LONG_PAUSE_ONE_IN) == 0)
@@ -143,7 +143,7 @@ impl workloads::World for ClientWorld {
     }
 }
 
-/// What is known of the effect of a statement that was answered so.
+/// Classifies an error by what is known about the statement's effect.
 fn kind(refused: &Refused) -> FailureKind {
     let code = ErrorCode(refused.code);
     if refused.closes || code == ErrorCode::IOERR_LEADERSHIP_LOST {
@@ -159,21 +159,21 @@ fn kind(refused: &Refused) -> FailureKind {
 }
 
 impl Connected {
-    /// Whether the connection is in a transaction, as far as the node knows.
+    /// Returns whether the node considers the connection to be in a transaction.
     pub(crate) fn in_transaction(&self) -> bool {
         self.session
             .as_ref()
             .is_some_and(SimSession::in_transaction)
     }
 
-    /// The client closes the connection, or it breaks.
+    /// Closes the connection, on purpose or because it broke.
     fn close(&mut self) {
         if let Some(session) = self.session.take() {
             self.suspension.discard(session);
         }
     }
 
-    /// Sends a statement, has it run by `run`, and waits for its answer.
+    /// Sends a statement, executes it with `run` and waits for the response.
     async fn ask<T: 'static>(
         &mut self,
         sql: &str,
@@ -216,7 +216,7 @@ impl Connected {
                 Err(late)
             }
         };
-        // The answer leaves the node, or its power is gone before.
+        // The node may lose power before it sends the response.
         if !world.is_alive(self.node, self.life) {
             self.close();
             return Err(broken("the connection broke"));
@@ -242,7 +242,7 @@ impl Connected {
         match &answer {
             Ok(_) => world.counts.borrow_mut().successes += 1,
             Err(failure) if failure.kind != FailureKind::Statement => {
-                // Who is told this connects anew.
+                // A client reconnects after such an error.
                 self.close();
                 world.record(Source::Client(self.client), format!("{sql}: {failure}"));
             }

@@ -1,4 +1,5 @@
-//! Connections between nodes, which can go silent: they swallow frames, and report no error until the sender dials again.
+//! Connections between nodes. A connection can go silent: it drops frames and reports no error until the sender dials
+//! again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,16 +10,16 @@ use parking_lot::{Mutex, MutexGuard};
 /// The current connection from one node to another.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Connection {
-    /// How many there were before it.
+    /// The number of earlier connections between the same nodes.
     pub(crate) number: u64,
-    /// Until then the sender is still dialling, which has a timeout of its own.
+    /// False while the sender is still dialling, which has its own timeout.
     is_established: bool,
     pub(crate) is_silent: bool,
     /// Why it was dialled, unless it is the first or its predecessor broke.
     pub(crate) cause: Option<Redial>,
 }
 
-/// The sender, the sender's life, and the receiver.
+/// The sender, the sender's start count, and the receiver.
 type Ends = (u64, u64, u64);
 
 /// The connections of all nodes.
@@ -51,7 +52,7 @@ impl Connections {
         };
     }
 
-    /// Silences the connections from one node to another that `is_hit` selects. Nothing heals them.
+    /// Silences the established connections that `is_hit` selects. Healing the cluster does not restore them.
     pub(crate) fn silence(&self, mut is_hit: impl FnMut(u64, u64) -> bool) {
         for ((from, _, to), connection) in self.all().iter_mut() {
             connection.is_silent |= connection.is_established && is_hit(*from, *to);

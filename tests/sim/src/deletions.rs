@@ -1,8 +1,8 @@
-//! A database beside that of the other clients, which is deleted and made anew, again and again.
+//! Deletion workload: a second database is repeatedly dropped and recreated.
 //!
-//! One client does that, and so knows what it has to find: nothing of what was written before a deletion that was confirmed, and
-//! all that was confirmed since. Another has the database open as well, wherever the deletions come. At the end all nodes
-//! have the same file, or none.
+//! One client, the owner, does the deleting and therefore knows what to expect: no row from before an acknowledged
+//! deletion, and every row acknowledged since. Another client, the guest, has the database open when deletions happen.
+//! At the end, all nodes must have the same file or none.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -19,26 +19,26 @@ use crate::world::{SCRATCH, World};
 const CREATE: &str =
     "CREATE TABLE IF NOT EXISTS lives(id INTEGER PRIMARY KEY, body BLOB, secret BLOB)";
 pub(crate) const DELETE: &str = "BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT";
-/// The numbers of these clients.
+/// The client numbers.
 const OWNER: u64 = 901;
 const GUEST: u64 = 902;
-/// What is written with a row: bytes that stand nowhere else, and that no compression breaks up.
+/// Returns the marker stored in a row: bytes that occur nowhere else and that compression leaves intact.
 fn secret(id: i64) -> [u8; 8] {
     (id.cast_unsigned() + 1)
         .wrapping_mul(0x9e37_79b9_7f4a_7c15)
         .to_le_bytes()
 }
 
-/// How long a healed cluster may take to answer the last question.
+/// The time limit for the final read on a healed cluster.
 const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What the owner knows.
+/// The contents that the owner expects.
 #[derive(Debug, Default)]
 struct Expected {
     next: i64,
     /// Rows up to this number were deleted with their database.
     gone: i64,
-    /// These are there, unless a deletion whose outcome is unknown has taken them, at whatever time.
+    /// These rows must exist, unless a deletion with an unknown outcome has removed them, which can happen at any time.
     present: BTreeSet<i64>,
     is_unsure: bool,
 }
@@ -59,7 +59,7 @@ impl Expected {
     }
 }
 
-/// Deletes the database now and then, writes to it and reads it, until the simulation is to heal; and then looks at it once more.
+/// Deletes, writes and reads the database at random until the cluster is healed, and then reads it once more.
 pub(crate) async fn owner(world: Rc<World>) {
     let client_world = ClientWorld::of(&world, OWNER, SCRATCH);
     let mut rng = world.plan.rng_for("deletions", OWNER);
@@ -140,14 +140,14 @@ async fn step(
     drop_if_broken(open, answer.err());
 }
 
-/// Gives up a connection that is of no more use after this failure.
+/// Drops the connection if this failure has made it unusable.
 fn drop_if_broken(open: &mut Option<Connected>, failure: Option<Failure>) {
     if failure.is_some_and(|failure| failure.kind != FailureKind::Statement) {
         *open = None;
     }
 }
 
-/// Reads what there is. Says whether it could.
+/// Reads and checks all rows. Returns whether the read succeeded.
 async fn read_and_check(world: &World, open: &mut Option<Connected>, expected: &Expected) -> bool {
     let Some(connection) = open else {
         return false;
@@ -174,7 +174,7 @@ async fn read_and_check(world: &World, open: &mut Option<Connected>, expected: &
     }
 }
 
-/// Has the database open as well, and in the middle of transactions.
+/// Keeps the database open, often in the middle of a transaction.
 pub(crate) async fn guest(world: Rc<World>) {
     let client_world = ClientWorld::of(&world, GUEST, SCRATCH);
     let mut rng = world.plan.rng_for("deletions", GUEST);

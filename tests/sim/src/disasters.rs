@@ -1,7 +1,7 @@
-//! Accidents of operation that a cluster cannot mask, and must not hide.
+//! Disasters: operational accidents that a cluster cannot mask and must not hide.
 //!
-//! They break the assumptions of the workloads' checkers, so they come after the verdict. Each happens to a new cluster on copies of
-//! the disks that the simulation has left, and has checks of its own.
+//! They violate the assumptions of the workload checkers, so they run after the final checks. Each one happens to a new
+//! cluster on copies of the simulation's disks, and has its own checks.
 
 mod backups;
 mod disks;
@@ -24,15 +24,15 @@ use crate::plan::{Fault, Plan};
 use crate::trace::Source;
 use crate::world::World;
 
-/// The reason why a cluster has failed a check.
+/// The result of a check, with the reason for a failure.
 type Outcome<T = ()> = Result<T, String>;
 type Disks = BTreeMap<u64, FaultBackend>;
 
-/// Lets the plan's disasters happen. `voters` are those of the stopped cluster.
+/// Runs the plan's disasters. `voters` are the voters of the stopped cluster.
 pub(crate) async fn run_disasters(world: &World, voters: &[u64]) {
     for &fault in &world.plan.faults {
         let has_backup = match fault {
-            // The other voters have to be a quorum.
+            // The other voters must form a quorum.
             Fault::OldDisks | Fault::LostVolume if voters.len() >= 3 => false,
             Fault::Clone | Fault::DropDuringBackup | Fault::WallClock => true,
             _ => continue,
@@ -61,7 +61,7 @@ pub(crate) async fn run_disasters(world: &World, voters: &[u64]) {
     }
 }
 
-/// Copies of these machines' disks as they are now, as a hypervisor would take them.
+/// Takes crash-consistent images of these machines' disks, as a hypervisor would.
 fn images(world: &World, ids: &[u64]) -> Disks {
     let image = |id: &u64| {
         let disk = world.with(*id, |machine| machine.disk.fork())?;
@@ -71,7 +71,7 @@ fn images(world: &World, ids: &[u64]) -> Disks {
     ids.iter().filter_map(image).collect()
 }
 
-/// A cluster without faults or clients of its own. Its nodes may stop with an error.
+/// A cluster with no faults or clients of its own. Its nodes may stop with an error.
 struct Site {
     world: Rc<World>,
     delivery: JoinHandle<()>,
@@ -95,7 +95,7 @@ impl Drop for Site {
 }
 
 impl Site {
-    /// Machines with these disks, all switched off. Sites with another `number` draw other random numbers.
+    /// Creates powered-off machines with these disks. `number` selects the site's random numbers.
     fn new(plan: &Plan, disks: Disks, bucket: Option<Arc<SharedBucket>>, number: u64) -> Self {
         let plan = Plan {
             seed: plan.rng_for("site", number).u64(..),
@@ -121,9 +121,9 @@ impl Site {
         }
     }
 
-    /// Has a row acknowledged that no other history has.
+    /// Commits a row that no other history contains.
     async fn write(&self, rng: &mut Rng) -> Outcome {
-        // It may be sent twice.
+        // The write may be retried, so it is idempotent.
         let key = rng.i64(2..);
         let sql = format!("INSERT OR REPLACE INTO alive(rowid, at) VALUES ({key}, 0)");
         let write = checks::retry(self, "a write", async |_, connection| {
@@ -133,7 +133,7 @@ impl Site {
         written.map(drop).ok_or_else(|| "no write".to_owned())
     }
 
-    /// Why a node has stopped, if it has.
+    /// Returns the reason why a node has halted, if it has.
     fn halted(&self, id: u64) -> Option<String> {
         self.node(id)?.status().halted
     }

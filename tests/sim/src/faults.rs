@@ -1,8 +1,8 @@
-//! What goes wrong, and when.
+//! Fault injection.
 //!
-//! Every kind of mishap that the plan has is a task of its own, which lets it happen now and then until the simulation is to
-//! heal. None goes beyond what a cluster has to take: rot and misdirected writes hit the database files and the log of one
-//! machine, whose pages and entries the others have; a crash takes what was never synced.
+//! Each kind of fault in the plan has its own task, which injects it at random intervals until the cluster is healed.
+//! No fault exceeds what a cluster must tolerate: corruption and misdirected writes affect the database files and the
+//! log of only one machine, whose pages and entries the others have, and a crash loses only unsynced data.
 
 mod bucket;
 mod clock;
@@ -30,10 +30,10 @@ use crate::plan::Fault;
 use crate::trace::Source;
 use crate::world::World;
 
-/// How long a change of the members, or a handing over, is waited for.
+/// The timeout for a membership change, a leadership transfer, or the event that triggers a fault.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Lets `fault` happen now and then.
+/// Injects `fault` at random intervals.
 pub(crate) async fn inject(world: Rc<World>, fault: Fault) {
     if fault == Fault::Deletion {
         tokio::join!(deletions::owner(Rc::clone(&world)), deletions::guest(world));
@@ -46,7 +46,7 @@ pub(crate) async fn inject(world: Rc<World>, fault: Fault) {
             return;
         }
         match fault {
-            // These are in the weather, the clocks and the clients.
+            // The network, the clocks and the clients implement these.
             Fault::Loss
             | Fault::Duplication
             | Fault::Delay
@@ -54,7 +54,7 @@ pub(crate) async fn inject(world: Rc<World>, fault: Fault) {
             | Fault::Clients
             | Fault::Deletion
             | Fault::Roles => return,
-            // These come after the verdict.
+            // These run after the final checks.
             Fault::OldDisks | Fault::LostVolume | Fault::Clone | Fault::DropDuringBackup => return,
             Fault::Silence => silence(&world, &mut rng),
             Fault::WallClock => set_wall_clock(&world, &mut rng),
@@ -80,7 +80,7 @@ pub(crate) async fn inject(world: Rc<World>, fault: Fault) {
     }
 }
 
-/// A while, around the plan's pause.
+/// Returns a random duration whose mean is the plan's pause.
 fn random_duration(world: &World, rng: &mut Rng) -> Duration {
     let most = u64::try_from(world.plan.pause.as_millis()).unwrap_or(0) * 2;
     Duration::from_millis(rng.u64(0..=most))
@@ -90,7 +90,7 @@ async fn pause(world: &World, rng: &mut Rng) {
     tokio::time::sleep(random_duration(world, rng)).await;
 }
 
-/// Random numbers for what comes together with a mishap of this kind, another row of them each time.
+/// Returns a generator for events that accompany a fault. Each occurrence of the fault gets a different sequence.
 fn secondary_rng(world: &World, part: &str, fault: Fault) -> Rng {
     let happened = world.counts.borrow().faults.get(&fault).copied();
     world.plan.rng_for(part, happened.unwrap_or(0))

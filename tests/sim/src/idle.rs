@@ -1,4 +1,4 @@
-//! What a cluster costs that nobody uses.
+//! Idle scenario: how often the nodes of an unused cluster wake up.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -13,22 +13,23 @@ use crate::roles::until;
 use crate::run::in_virtual_time;
 use crate::world::World;
 
-/// For what the last node still has to do when it has joined.
+/// The time allowed for the last node's remaining work after it has joined.
 const SETTLING: Duration = Duration::from_secs(10);
 const SECONDS: u64 = 60;
 
-/// Three nodes form a cluster, and then nobody comes. Returns how often the leader has to wake in a minute, and then the others.
+/// Forms a three-node cluster without clients. Returns the number of wake-ups in one minute for each node, the leader
+/// first.
 ///
 /// # Errors
-/// When the cluster does not form, or does not keep its leader.
+/// Returns an error if the cluster does not form or loses its leader.
 pub fn wakes_in_a_minute(seed: u64) -> Result<Vec<u64>, String> {
     wakes(seed, None)
 }
 
-/// The same for a cluster that backs itself up.
+/// Like [`wakes_in_a_minute`], with continuous backup enabled.
 ///
 /// # Errors
-/// As [`wakes_in_a_minute`].
+/// See [`wakes_in_a_minute`].
 pub fn wakes_in_a_minute_with_a_backup(seed: u64) -> Result<Vec<u64>, String> {
     wakes(seed, Some(Fault::Bucket))
 }

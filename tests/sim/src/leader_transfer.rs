@@ -1,4 +1,4 @@
-//! A leader that is one no more in the middle of a snapshot for the backup.
+//! Leadership transfer scenario: the leader steps down while it uploads a snapshot.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -14,13 +14,14 @@ use crate::roles::until;
 use crate::run::{bootstrap, in_virtual_time};
 use crate::world::World;
 
-/// What takes no longer than it has to.
+/// The time limit for each step.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The leader of three hands over while the bucket does not answer, after it took so many pieces, and follows the next one.
+/// The bucket stops responding after `uploads` uploads. The leader of a three-node cluster then transfers leadership,
+/// and must follow its successor.
 ///
 /// # Errors
-/// What went otherwise than it should.
+/// Returns a description of the step that failed.
 pub fn a_leader_hands_over_while_it_backs_up(uploads: u32) -> Result<(), String> {
     let mut plan = Plan::draw(1, None);
     plan.faults = BTreeSet::from([Fault::Bucket]);

@@ -1,32 +1,38 @@
-//! Whole clusters in one thread, from one seed.
+//! Deterministic simulation of whole clusters, in one thread and from one seed.
 //!
-//! A replica is a state machine: what it does follows from the events that it is given, the time, its random numbers and what
-//! its disk says ([`ferrolite_node::simulation`]). So here a cluster of them runs on an executor whose time is virtual, on
-//! simulated [machines](plan::Fault), with the real log, page store and SQL engine; and clients, faults and the network are drawn
-//! from one number. The same seed is the same simulation, byte for byte, and hundreds of them run in a minute.
+//! A replica is a state machine: its behaviour depends only on its input events, the time, its random numbers and its
+//! disk ([`ferrolite_node::simulation`]). This crate runs a cluster of replicas on an executor with virtual time and on
+//! simulated machines with [faults](plan::Fault), using the real log, page store and SQL engine. Clients, faults and
+//! the network are generated from the seed. The same seed yields the same simulation, byte for byte, and hundreds of
+//! simulations run in a minute.
 //!
 //! ```text
 //!  seed ─► Plan ─┬─► clients (workloads, grammar, replay) ─► sessions ─┐
 //!                ├─► faults ─► machines: disk, clock, node ◄───────────┘
-//!                └─► weather ─► postman ─► frames between nodes
+//!                └─► network ─► frames between nodes
 //!                                  │
-//!                     heal, wait for progress, judge ─► Report
+//!                     heal, wait for progress, check ─► Report
 //! ```
 //!
-//! What is judged at the end of each: the histories of the workloads by their checkers, replayed SQL against one engine alone,
-//! the databases of all members against each other page by page, and each by the validator (and, if asked for, by stock
-//! SQLite); that no node has given up or panicked; and that a healed cluster gets on within a bound.
+//! Each simulation ends with these checks:
+//!
+//! - The history of each workload passes its checker.
+//! - Replayed SQL gives the same results on a standalone engine.
+//! - The databases of all members are identical page by page, and pass the validator and, optionally, stock SQLite's
+//!   integrity check.
+//! - No node has halted or panicked.
+//! - The healed cluster makes progress within a time limit.
 //!
 //! # Example
 //!
 //! ```
-//! use ferrolite_sim::{Extent, Plan, run};
+//! use ferrolite_sim::{Plan, RunOptions, run};
 //!
 //! let mut plan = Plan::draw(7, Some("register".parse()?));
 //! plan.time = std::time::Duration::from_millis(500);
-//! let report = run(&plan, Extent::default());
+//! let report = run(&plan, RunOptions::default());
 //! assert_eq!(report.failure, None);
-//! assert_eq!(report.sum, run(&plan, Extent::default()).sum, "the same seed is the same simulation");
+//! assert_eq!(report.sum, run(&plan, RunOptions::default()).sum, "the same seed is the same simulation");
 //! # Ok::<(), String>(())
 //! ```
 

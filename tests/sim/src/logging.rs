@@ -1,4 +1,4 @@
-//! What nodes log, each line in the name of the node that says it.
+//! Logging, with each line attributed to the node that wrote it.
 
 use std::cell::Cell;
 use std::io::Write;
@@ -7,14 +7,14 @@ thread_local! {
     static CONTEXT: Cell<Option<LogContext>> = const { Cell::new(None) };
 }
 
-/// A node, in one of its lives.
+/// A node and its start count.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LogContext {
     pub(crate) id: u64,
     pub(crate) life: u64,
 }
 
-/// Until this is dropped, what this thread logs is said by a node.
+/// Attributes this thread's log records to a node until it is dropped.
 #[derive(Debug)]
 pub(crate) struct LogContextGuard(Option<LogContext>);
 
@@ -23,7 +23,7 @@ impl LogContext {
         LogContextGuard(CONTEXT.replace(Some(self)))
     }
 
-    /// Runs a part of a node in its name.
+    /// Runs a future in this context.
     pub(crate) async fn scope<F: Future>(self, future: F) -> F::Output {
         let mut future = std::pin::pin!(future);
         std::future::poll_fn(|context| {
@@ -40,11 +40,10 @@ impl Drop for LogContextGuard {
     }
 }
 
-/// Prints what is logged from this level on. There is no time in it: the same seed prints the same.
+/// Prints log records of at least this level. The lines have no timestamps, so the same seed prints the same output.
 ///
 /// # Errors
-///
-/// If something else takes in what is logged already.
+/// Returns an error if a logger is already installed.
 pub fn print_log(level: log::LevelFilter) -> Result<(), log::SetLoggerError> {
     env_logger::Builder::new()
         .filter_level(level)

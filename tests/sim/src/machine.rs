@@ -1,4 +1,4 @@
-//! A machine: a disk and a clock that stay, and a node that comes and goes.
+//! A simulated machine: a disk and a clock that persist across restarts of its node.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -17,17 +17,17 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// More than any simulation writes.
+/// A disk capacity that no simulation reaches.
 pub(crate) const DEFAULT_CAPACITY: u64 = 1 << 30;
 
-/// A clock that runs at a rate of its own, and may jump ahead.
+/// A clock that drifts and may jump ahead.
 #[derive(Debug)]
 pub(crate) struct MachineClock {
     start: Instant,
-    /// How much faster it runs than true time, in millionths.
+    /// The drift relative to true time, in parts per million.
     drift_ppm: i64,
     jumped_ms: AtomicU64,
-    /// It never goes back.
+    /// The last reading, which keeps the clock monotonic.
     last_ms: AtomicU64,
     wall_offset_ms: AtomicI64,
 }
@@ -66,13 +66,14 @@ impl SimClock for MachineClock {
     }
 }
 
-/// Whether the process of a machine is suspended. Its clock runs on meanwhile, and what is sent to it waits for it.
+/// The suspension state of a machine's process. While the process is suspended, its clock keeps running and its
+/// messages are queued.
 #[derive(Debug, Default)]
 pub(crate) struct Suspension {
     is_suspended: Cell<bool>,
-    /// Whether it is of a client's session, and what it waits with.
+    /// The waiting tasks: whether each belongs to a client session, and its waker.
     waiting: RefCell<Vec<(bool, Waker)>>,
-    /// What the process will be rid of once it goes on.
+    /// Values to drop when the process resumes.
     discarded: RefCell<Vec<Box<dyn Any>>>,
     rng: RefCell<Rng>,
 }
@@ -94,8 +95,8 @@ impl Suspension {
     pub(crate) fn end(&self) {
         self.is_suspended.set(false);
         drop(self.discarded.take());
-        // Which of its threads a system runs first is anybody's guess: it may be those that serve clients, before the node
-        // finds out how late it is, or those that carry the frames of other nodes, each in their order.
+        // The operating system may resume threads in any order: client sessions first, before the node notices how much
+        // time has passed, or the threads that deliver frames. The order within each group is preserved.
         let (sessions, rest): (Vec<_>, Vec<_>) = {
             let waiting = self.waiting.take().into_iter();
             waiting.partition(|(is_session, _)| *is_session)
@@ -110,19 +111,19 @@ impl Suspension {
         }
     }
 
-    /// Drops what the process has. It does not notice before it goes on.
+    /// Drops a value that the process owns. If the process is suspended, the drop is deferred until it resumes.
     pub(crate) fn discard(&self, part: impl Any) {
         if self.is_suspended.get() {
             self.discarded.borrow_mut().push(Box::new(part));
         }
     }
 
-    /// Does `work`, which the process does, and not while it is suspended.
+    /// Polls `work` only while the process is not suspended.
     pub(crate) async fn gate<T>(&self, work: impl Future<Output = T>) -> T {
         self.gate_thread(false, work).await
     }
 
-    /// [`gate`](Self::gate), for what a session of a client does.
+    /// Like [`gate`](Self::gate), for the work of a client session.
     pub(crate) async fn gate_session<T>(&self, work: impl Future<Output = T>) -> T {
         self.gate_thread(true, work).await
     }
@@ -141,7 +142,7 @@ impl Suspension {
     }
 }
 
-/// Holds up the next checkpoint of a leader, and tells when it has begun.
+/// Delays a leader's next checkpoint and signals its start.
 #[derive(Debug, Default)]
 pub(crate) struct Stall {
     wanted: Cell<Option<Duration>>,
@@ -149,18 +150,18 @@ pub(crate) struct Stall {
 }
 
 impl Stall {
-    /// Waits until a checkpoint has begun, which takes so much longer.
+    /// Extends the next checkpoint by `time`, and waits until it starts.
     pub(crate) async fn next(&self, time: Duration) {
         self.wanted.set(Some(time));
         self.begun.notified().await;
     }
 
-    /// No checkpoint is held up any more.
+    /// Cancels the pending delay.
     pub(crate) fn cancel(&self) {
         self.wanted.set(None);
     }
 
-    /// A checkpoint begins. Says how much longer it takes.
+    /// Signals the start of a checkpoint and returns its additional duration.
     pub(crate) fn begins(&self) -> Duration {
         let Some(time) = self.wanted.take() else {
             return Duration::ZERO;
@@ -170,20 +171,20 @@ impl Stall {
     }
 }
 
-/// See the [module](self).
+/// A simulated machine.
 #[derive(Debug)]
 pub(crate) struct Machine {
     pub(crate) id: u64,
     pub(crate) disk: FaultBackend,
     pub(crate) capacity: Arc<AtomicU64>,
     pub(crate) clock: Arc<MachineClock>,
-    /// How often a node was started here.
+    /// The number of times that a node was started on this machine.
     pub(crate) life: u64,
     pub(crate) node: Option<Rc<SimNode>>,
     pub(crate) tasks: Vec<JoinHandle<()>>,
-    /// The node was removed from the cluster, and is not to come back.
+    /// Whether the node was removed from the cluster and must not be restarted.
     pub(crate) is_gone: bool,
-    /// Milliseconds that the disk takes for a batch, at most.
+    /// The maximum time that the disk takes for a batch, in milliseconds.
     pub(crate) sync_ms: Arc<AtomicI64>,
     pub(crate) suspension: Rc<Suspension>,
     pub(crate) stall: Rc<Stall>,
@@ -206,7 +207,7 @@ impl Machine {
         }
     }
 
-    /// The power goes: the node is gone as it is. What of the unsynced parts of its disk is lost, `keep` says.
+    /// Cuts the power, which stops the node immediately. `keep` decides which unsynced writes survive.
     pub(crate) fn power_off(&mut self, keep: impl FnMut(usize) -> bool) {
         if let Some(node) = self.node.take() {
             node.cut();
@@ -219,7 +220,7 @@ impl Machine {
     }
 }
 
-/// A time up to this many milliseconds.
+/// Returns a random duration of at most `ms` milliseconds.
 pub(crate) fn up_to(rng: &mut fastrand::Rng, ms: i64) -> Duration {
     let ms = u64::try_from(ms).unwrap_or(0);
     Duration::from_millis(if ms == 0 { 0 } else { rng.u64(0..=ms) })

@@ -77,7 +77,7 @@ fn range(text: &str) -> Result<Range<u64>, String> {
     Ok(range)
 }
 
-/// What came of many simulations.
+/// The totals of many simulations.
 #[derive(Debug, Default)]
 struct Totals {
     simulations: u64,
@@ -174,7 +174,7 @@ fn main() -> ExitCode {
     let single = arguments.seeds.is_none();
     let mut sum = simulate(&arguments, seeds);
     if single && (arguments.trace || arguments.statements) {
-        // It was not kept, because it did not fail: it is the same once more.
+        // The report of a successful run is not kept, so run the same simulation again.
         let report = one(&arguments, arguments.seed.unwrap_or(1));
         report.lines.iter().for_each(|line| println!("{line}"));
         println!("{} events, checksum {:08x}", report.sum.0, report.sum.1);

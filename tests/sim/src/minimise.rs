@@ -1,19 +1,20 @@
-//! Making a failure smaller: fewer faults, fewer clients, less time, and at last fewer statements, as long as it still fails.
+//! Failure minimization: removes faults, clients, time and finally statements, as long as the simulation still fails.
 //!
-//! Statements are left out in pieces, halves at first, which get smaller when no piece can be spared any more (Zeller and
-//! Hildebrandt, "Simplifying and isolating failure-inducing input", 2002, without its complements).
+//! Statements are removed by delta debugging: first in halves, then in smaller chunks once no chunk can be removed
+//! (Zeller and Hildebrandt, "Simplifying and isolating failure-inducing input", 2002, without the complements).
 //!
-//! What is left out changes nothing of what the rest draws (see [`plan`](crate::plan)), but it does change what happens; so a smaller
-//! simulation may fail for another reason. That is as good: whoever reads it wants a failure with little around it.
+//! Removing one part does not change the random numbers of the others (see [`plan`](crate::plan)), but it does change
+//! what happens, so a smaller simulation may fail for another reason. That is acceptable, because the goal is any
+//! failure with a short trace.
 
 use crate::plan::Plan;
 use crate::run::{Report, RunOptions, run};
 
-/// No more simulations than this to make the plan smaller, and as many again for the statements.
+/// The maximum number of simulations for shrinking the plan, and again for removing statements.
 const ATTEMPTS: usize = 120;
 
-/// The smallest simulation found that fails, from one that does. `on_attempt` is told of every attempt: how many there were, and
-/// whether it still fails.
+/// Returns the smallest failing simulation that can be found from a failing one. `on_attempt` is called after each
+/// attempt with the number of attempts so far and whether the simulation still fails.
 pub fn minimise(report: Report, mut on_attempt: impl FnMut(usize, bool)) -> Report {
     let mut attempts = 0;
     let mut attempt = |plan: &Plan| {
@@ -56,7 +57,7 @@ fn fewer_statements(report: Report, attempt: &mut impl FnMut(&Plan) -> Option<Re
     while size > 0 {
         let mut offset = 0;
         loop {
-            // What is sent changes with what is left out, as clients go on with something else.
+            // Removing statements changes what the clients send afterwards.
             let statements = sent(&least);
             let piece = statements.get(offset..).unwrap_or_default();
             let piece = piece.get(..size).unwrap_or(piece);
@@ -79,7 +80,7 @@ fn fewer_statements(report: Report, attempt: &mut impl FnMut(&Plan) -> Option<Re
     least
 }
 
-/// The statements that were sent: the client, and the how manieth of its statements.
+/// Returns the statements that were sent, as pairs of client and sequence number.
 fn sent(report: &Report) -> Vec<(u64, u64)> {
     let asked = report.counts.asked.iter();
     asked
@@ -88,7 +89,7 @@ fn sent(report: &Report) -> Vec<(u64, u64)> {
         .collect()
 }
 
-/// Plans with a little less.
+/// Returns slightly smaller variants of a plan.
 fn reductions(plan: &Plan) -> Vec<Plan> {
     let mut reduced = Vec::new();
     let mut with = |change: &dyn Fn(&mut Plan)| {

@@ -1,7 +1,8 @@
-//! The network: frames that are lost, late, doubled or in another order, and nodes that do not hear each other.
+//! The simulated network: lost, delayed, duplicated and reordered frames, and partitions.
 //!
-//! A node's frames go into one queue; the *postman* takes them out, decides what becomes of each, and carries it. Before a node is
-//! first heard by another, it introduces itself, as when it connects; a connection that breaks is told to who used it.
+//! All frames enter one queue. [`deliver_frames`] takes them out, and drops, duplicates or delays each one. Before the
+//! first frame between two nodes is delivered, the sender's greeting is passed to the receiver, as on a new connection.
+//! A broken connection is reported to its sender.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,11 +19,11 @@ use crate::logging::LogContext;
 use crate::plan::{Fault, Plan};
 use crate::world::World;
 
-/// A frame on its way.
+/// A frame in transit.
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub(crate) from: u64,
-    /// In which of its lives the sender sent it.
+    /// The sender's start count when it sent the frame.
     pub(crate) life: u64,
     pub(crate) to: u64,
     /// The number of the connection that carries it.
@@ -31,7 +32,7 @@ pub(crate) struct Frame {
     pub(crate) bytes: Bytes,
 }
 
-/// Where a node puts its frames.
+/// The queue into which a node sends its frames.
 pub(crate) struct Outbox {
     pub(crate) from: u64,
     pub(crate) life: u64,
@@ -48,7 +49,7 @@ impl Network for Outbox {
             connection: self.connections.current(self.from, self.life, to).number,
             bytes,
         };
-        // At the end of a simulation there is no postman any more.
+        // The receiver is gone at the end of a simulation.
         let _ = self.queue.send(frame);
     }
 
@@ -63,12 +64,12 @@ impl Network for Outbox {
 #[derive(Debug)]
 pub(crate) struct NetworkState {
     rng: RefCell<Rng>,
-    /// Who is not heard by whom.
+    /// The `(from, to)` pairs between which frames are dropped.
     blocked: RefCell<BTreeSet<(u64, u64)>>,
-    /// Who, in which life, has introduced itself to whom, in which life, on which connection.
+    /// The completed greetings: sender, its start count, receiver, its start count, and connection number.
     introduced: RefCell<BTreeSet<[u64; 5]>>,
     pub(crate) connections: Connections,
-    /// When who was last told that whom cannot be reached.
+    /// For each `(from, to)` pair, the last time that the receiver was reported as unreachable.
     last_reported: RefCell<BTreeMap<(u64, u64), Duration>>,
     loss_percent: u8,
     double_percent: u8,
@@ -77,10 +78,10 @@ pub(crate) struct NetworkState {
     is_healed: std::cell::Cell<bool>,
 }
 
-/// A connection that cannot be made is tried again after so long.
+/// The interval between connection attempts.
 const RECONNECT: Duration = Duration::from_millis(20);
 
-/// A message that comes late comes up to so much later.
+/// The maximum additional latency of a delayed message.
 const LATE_MS: u64 = 400;
 
 impl NetworkState {
@@ -104,7 +105,7 @@ impl NetworkState {
         }
     }
 
-    /// From now on nothing goes wrong any more.
+    /// Heals the network.
     pub(crate) fn clear(&self) {
         self.is_healed.set(true);
         self.blocked.borrow_mut().clear();
@@ -118,7 +119,7 @@ impl NetworkState {
         self.blocked.borrow().contains(&(from, to))
     }
 
-    /// Whether a sender notices now that a receiver cannot be reached.
+    /// Returns whether the sender should now be notified that the receiver is unreachable.
     fn notices(&self, from: u64, to: u64, now: Duration) -> bool {
         let mut last_reported = self.last_reported.borrow_mut();
         let last = last_reported.get(&(from, to));
@@ -133,7 +134,7 @@ impl NetworkState {
         !self.is_healed.get() && percent > 0 && self.rng.borrow_mut().u8(..100) < percent
     }
 
-    /// How long a message takes.
+    /// Returns a random latency for one message.
     pub(crate) fn latency(&self) -> Duration {
         let (least, most) = self.latency_ms;
         let mut ms = self.rng.borrow_mut().u64(least..=most);
@@ -144,7 +145,7 @@ impl NetworkState {
     }
 }
 
-/// Carries frames until the simulation ends.
+/// Delivers frames until the simulation ends.
 pub(crate) async fn deliver_frames(world: Rc<World>, mut queue: UnboundedReceiver<Frame>) {
     while let Some(frame) = queue.recv().await {
         world.trace.count(&frame.from.to_le_bytes());
@@ -174,7 +175,7 @@ pub(crate) async fn deliver_frames(world: Rc<World>, mut queue: UnboundedReceive
                 if !latency.is_zero() {
                     tokio::time::sleep(latency).await;
                 }
-                // Who is suspended finds it later.
+                // A suspended node receives the frame when it resumes.
                 let suspension = world.suspension(frame.to);
                 suspension
                     .gate(async { deliver(&world, frame).await })
@@ -228,7 +229,7 @@ async fn deliver(world: &World, frame: Frame) {
     }
 }
 
-/// Says whether the receiver knows the sender.
+/// Performs the greeting if necessary, and returns whether the receiver accepts the sender.
 fn introduce(
     world: &World,
     (from, life): (u64, u64),
@@ -241,7 +242,7 @@ fn introduce(
     if world.network.introduced.borrow().contains(&pair) {
         return true;
     }
-    // Who has died since cannot introduce itself any more.
+    // A sender that has crashed since cannot send a greeting.
     let Some(sender) = sender else {
         return false;
     };
@@ -249,7 +250,7 @@ fn introduce(
     if welcome {
         world.network.introduced.borrow_mut().insert(pair);
     }
-    // Nodes watch only the connections that are reported to them.
+    // Nodes monitor only the connections that are reported to them.
     if welcome && world.plan.has(Fault::Silence) {
         world.network.connections.establish(from, life, to);
         if connection.cause != Some(Redial::Greeted) {

@@ -1,7 +1,7 @@
-//! What is to happen in a simulation: all of it drawn from a seed.
+//! The plan of a simulation, generated from a seed.
 //!
-//! Every part of a simulation has random numbers of its own, drawn from the seed and the part's name. So a part that is left out,
-//! when a failure is being [made smaller](crate::minimise), changes nothing of what the others draw.
+//! Each part of a simulation has its own random number generator, derived from the seed and the part's name. Removing a
+//! part during [minimization](crate::minimise) therefore does not change the random numbers of the others.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,81 +10,82 @@ use std::time::Duration;
 use fastrand::Rng;
 use ferrolite_workloads::Name;
 
-/// A kind of mishap.
+/// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
     /// Messages between nodes are lost.
     Loss,
-    /// Messages between nodes come twice.
+    /// Messages between nodes are duplicated.
     Duplication,
-    /// Messages between nodes come late, and in another order.
+    /// Messages between nodes are delayed and reordered.
     Delay,
-    /// Some nodes do not hear others, in one direction or both.
+    /// The network is partitioned, in one direction or both.
     Partition,
-    /// A machine loses its power between two operations of its disk.
+    /// A machine loses power between two disk operations.
     Crash,
-    /// A machine loses its power in the middle of what it does with its disk.
+    /// A machine loses power in the middle of its disk operations.
     TornCrash,
-    /// All machines lose their power.
+    /// All machines lose power.
     Blackout,
-    /// A disk is slow for a while.
+    /// A disk is temporarily slow.
     SlowDisk,
-    /// A disk is full for a while.
+    /// A disk is temporarily full.
     FullDisk,
-    /// Bits of a database file rot, on one machine.
+    /// Bits of a database file are flipped on one machine.
     Corruption,
-    /// A page is written over another one, on one machine.
+    /// A page overwrites another page on one machine.
     Misdirected,
     /// Clocks run at different rates.
     Drift,
     /// Clocks jump.
     Jump,
-    /// Leadership is handed over.
+    /// Leadership is transferred.
     Transfer,
     /// Nodes join and leave.
     Members,
-    /// Programs are stopped and started again, one after the other.
+    /// Nodes undergo a rolling restart.
     Restart,
-    /// The connections of clients break.
+    /// Client connections break.
     Clients,
-    /// A process is suspended, and goes on later.
+    /// A process is suspended and later resumed.
     Suspension,
-    /// Bits of the log rot, on one machine.
+    /// Bits of the log are flipped on one machine.
     LogCorruption,
-    /// A leader's checkpoint takes long, and the leader is alone meanwhile.
+    /// A leader's checkpoint is delayed while the leader is isolated.
     Stall,
-    /// A database is deleted, and made anew.
+    /// A database is deleted and recreated.
     Deletion,
-    /// A process has no file descriptor left when it opens something.
+    /// A process runs out of file descriptors.
     Descriptors,
-    /// The cluster says who votes, and others do as soon as a node is away.
+    /// Automatic role management is enabled, and replaces a voter as soon as it is absent.
     Roles,
-    /// There is a backup, and its bucket is slow, full, refusing or gone for a while.
+    /// Backup is enabled, and the bucket is temporarily slow, full, rejecting requests or unreachable.
     Bucket,
     /// The SQL engine of one database fails on the leader, and is replaced.
     Engine,
-    /// Connections between nodes swallow frames without a reset, until they are dialled again.
+    /// Connections between nodes drop frames without a reset, until they are dialled again.
     Silence,
     /// Wall clocks are set forward or back by hours.
     WallClock,
-    /// Afterwards, a quorum is put back to older disk images.
+    /// After the final checks, a quorum is restored from older disk images.
     OldDisks,
-    /// Afterwards, a node loses its volume and bootstraps again.
+    /// After the final checks, a node loses its volume and bootstraps again.
     LostVolume,
-    /// Afterwards, a clone of the cluster backs up to the same bucket.
+    /// After the final checks, a clone of the cluster backs up to the same bucket.
     Clone,
-    /// Afterwards, a database is dropped before the backup has its last write.
+    /// After the final checks, a database is dropped before its last write is backed up.
     DropDuringBackup,
 }
 
 impl Fault {
-    /// All there are.
+    /// Returns all faults.
     pub fn all() -> impl Iterator<Item = Self> {
         let all = Self::FIRST.iter().chain(Self::LATER);
         all.chain(Self::DISASTERS).copied()
     }
 
-    /// Those that came later. They are drawn after everything else, so that a seed still says what it said before them.
+    /// Faults that were added later. They are selected after everything else, so that existing seeds keep the rest of
+    /// their plans.
     const LATER: &[Self] = &[
         Self::Suspension,
         Self::LogCorruption,
@@ -97,7 +98,7 @@ impl Fault {
         Self::Silence,
     ];
 
-    /// Those that add a [cluster of their own](crate::disasters), and are therefore drawn less often.
+    /// Faults that run a [cluster of their own](crate::disasters), and are therefore selected less often.
     const DISASTERS: &[Self] = &[
         Self::WallClock,
         Self::OldDisks,
@@ -179,14 +180,14 @@ impl std::str::FromStr for Fault {
     }
 }
 
-/// What clients do.
+/// A kind of client load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Load {
     /// A workload with a checker of its own.
     Workload(Name),
-    /// SQL from a grammar, any number of clients; what it comes to has to be the same on all nodes.
+    /// Random SQL from any number of clients. The resulting databases must be identical on all nodes.
     Grammar,
-    /// SQL from a grammar in transactions whose order the database tells; one engine alone has to answer the same.
+    /// Random SQL in transactions whose commit order is recorded. A standalone engine must return the same results.
     Replay,
 }
 
@@ -215,54 +216,55 @@ impl std::str::FromStr for Load {
     }
 }
 
-/// A simulation, as it is to go.
+/// The parameters of a simulation.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// Where all of it comes from.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// How many nodes the cluster has at first.
+    /// The initial number of nodes.
     pub nodes: u64,
-    /// What clients do.
+    /// The client loads.
     pub loads: Vec<Load>,
-    /// How many clients there are of each load.
+    /// The number of clients per load.
     pub clients: u64,
-    /// For how long clients and faults go on.
+    /// How long clients run and faults are injected.
     pub time: Duration,
-    /// What goes wrong.
+    /// The enabled faults.
     pub faults: BTreeSet<Fault>,
-    /// How often it does, on average.
+    /// The mean interval between faults of one kind.
     pub pause: Duration,
-    /// The least and the most milliseconds that a message takes.
+    /// The minimum and maximum message latency, in milliseconds.
     pub latency_ms: (u64, u64),
-    /// The most milliseconds that the disk takes for what is to be durable.
+    /// The maximum duration of a disk sync, in milliseconds.
     pub sync_ms: u64,
-    /// One in so many unsynced parts is lost in a crash; 0 for none, 1 for all.
+    /// One in this many unsynced writes is lost in a crash; 0 means none and 1 means all.
     pub lost_in: u64,
-    /// Bytes of log that nodes keep.
+    /// The amount of log that nodes retain, in bytes.
     pub log_bytes: u64,
-    /// Bytes of log that gather before a checkpoint.
+    /// The amount of log that triggers a checkpoint, in bytes.
     pub checkpoint_bytes: u64,
-    /// Whether reads rest on leases.
+    /// Whether reads use leader leases.
     pub lease: bool,
-    /// How long a node may be away before another has its place, where the cluster gives [roles](Fault::Roles).
+    /// How long a voter may be absent before it is replaced, if [role management](Fault::Roles) is enabled.
     pub absence: Duration,
-    /// Over how many failure domains they are spread.
+    /// The number of failure domains.
     pub racks: u64,
-    /// How many nodes are to have the data beside the voters.
+    /// The desired number of standbys.
     pub standbys: usize,
-    /// For how long the [backup](Fault::Bucket) is kept, if not for ever.
+    /// The retention of the [backup](Fault::Bucket), or `None` to keep everything.
     pub keep: Option<Duration>,
-    /// Bytes of log that gather between two snapshots of it.
+    /// The amount of log between two backup snapshots, in bytes.
     pub snapshot_log_bytes: u64,
-    /// How many moments are restored from it at the end by their entries, and as many by their times. The last one always is.
+    /// The number of restores by log index at the end, and also of restores by time. The latest state is always
+    /// restored.
     pub moments: usize,
     /// Whether the nodes' internal size thresholds are set very low.
     pub tiny_thresholds: bool,
-    /// Statements that are not sent: the client, and the how manieth of its statements.
+    /// The statements that are not sent, as pairs of client and sequence number.
     pub omitted: BTreeSet<(u64, u64)>,
 }
 
-/// Random numbers for a part of the simulation with this seed.
+/// Returns the random number generator for one part of the simulation with this seed.
 #[must_use]
 pub fn rng_for(seed: u64, part: &str, number: u64) -> Rng {
     let mut mixed = Rng::with_seed(seed ^ u64::from(crc32fast::hash(part.as_bytes())) << 20);
@@ -271,7 +273,7 @@ pub fn rng_for(seed: u64, part: &str, number: u64) -> Rng {
 }
 
 impl Plan {
-    /// The simulation of a seed, with all loads to choose from, or this one.
+    /// Generates the plan of a seed, with the given load or with random ones.
     #[must_use]
     pub fn draw(seed: u64, load: Option<Load>) -> Self {
         let mut rng = rng_for(seed, "plan", 0);
@@ -332,13 +334,13 @@ impl Plan {
         plan
     }
 
-    /// Whether this goes wrong.
+    /// Returns whether the fault is enabled.
     #[must_use]
     pub fn has(&self, fault: Fault) -> bool {
         self.faults.contains(&fault)
     }
 
-    /// Random numbers for a part of it.
+    /// Returns the random number generator for one part of this simulation.
     #[must_use]
     pub fn rng_for(&self, part: &str, number: u64) -> Rng {
         rng_for(self.seed, part, number)

@@ -1,7 +1,7 @@
-//! Clients that send SQL from the grammar, whatever comes of it.
+//! Clients that send random SQL from the grammar.
 //!
-//! Nobody judges their answers. They are there for what they do to the pages: whatever the engine makes of them, all nodes have to
-//! make the same of it.
+//! Their results are not checked. They exist to modify pages: whatever the engine does with a statement, all nodes must
+//! end up with the same pages.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,16 +12,16 @@ use ferrolite_workloads::{Connection, Failure, FailureKind, Value, World as _};
 use crate::clients::{ClientWorld, Connected};
 use crate::world::World;
 
-/// How long a client waits between two steps, at most.
+/// The maximum pause between two steps.
 const THINK_MS: u64 = 30;
 
-/// Sends steps until the simulation is to heal.
+/// Sends steps until the cluster is healed.
 pub(crate) async fn client(world: Rc<World>, number: u64) {
     steps(&world, "free", number, run).await;
 }
 
-/// Draws steps, for a client of this kind and number, and has `send` send them, until the simulation is to heal. After an error
-/// the client connects anew.
+/// Generates steps for the client with this kind and number, and passes them to `send` until the cluster is healed. The
+/// client reconnects after an error.
 pub(crate) async fn steps(
     world: &Rc<World>,
     kind: &str,
@@ -56,7 +56,7 @@ pub(crate) async fn steps(
     }
 }
 
-/// Sends the statements of a step. An error is one after which the connection is of no use.
+/// Sends the statements of a step. Returns an error only if the connection is no longer usable.
 async fn run(connection: &mut Connected, statements: Vec<Statement>) -> Result<(), Failure> {
     for statement in &statements {
         match send(connection, statement).await {
@@ -71,7 +71,7 @@ async fn run(connection: &mut Connected, statements: Vec<Statement>) -> Result<(
     Ok(())
 }
 
-/// What a statement was answered.
+/// The result of a statement.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Answer {
     Rows(Vec<Vec<Value>>),

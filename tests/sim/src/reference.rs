@@ -1,4 +1,4 @@
-//! One engine alone, which is asked what the cluster was asked, in the order in which the cluster committed it.
+//! The reference database: a standalone engine that replays the cluster's transactions in commit order.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use ferrolite_workloads::Value;
 const PAGE_BYTES: u32 = 4096;
 const LIMIT_BYTES: u64 = 1 << 30;
 
-/// See the [module](self).
+/// A standalone in-memory database.
 pub(crate) struct Reference {
     session: Session,
     database: Arc<Database>,
@@ -23,7 +23,7 @@ impl Reference {
         let directory = Directory::on(Arc::new(MemBackend::new()), Path::new("/reference"));
         let unable = |error: ferrolite_pager::Error| Error::io(&error.to_string());
         let file = Arc::new(PageFile::open_in(&directory, "reference").map_err(unable)?);
-        // It never forgets a frame, so that nothing is read from anywhere else.
+        // The view never evicts a frame, so it needs no page source.
         let view = WalView::new(PAGE_BYTES, LIMIT_BYTES, Box::new(NoPages));
         let database = Database::open("/reference", file, Arc::new(view))?;
         let session = database.connect()?;
@@ -34,7 +34,7 @@ impl Reference {
         self.session.in_transaction()
     }
 
-    /// Runs a statement. Returns its rows, and how many it has changed.
+    /// Runs a statement, and returns its rows and the number of changed rows.
     pub(crate) fn run(
         &mut self,
         sql: &str,
@@ -80,7 +80,7 @@ fn own(value: ValueRef<'_>) -> Value {
         ValueRef::Null => Value::Null,
         ValueRef::Integer(integer) => Value::Integer(integer),
         ValueRef::Real(real) => Value::Real(real),
-        // As the protocol has it, in which texts end with a zero.
+        // Match the wire protocol, in which strings are NUL-terminated.
         ValueRef::Text(text) if text.contains('\0') => Value::Blob(text.as_bytes().to_vec()),
         ValueRef::Text(text) => Value::Text(text.to_owned()),
         ValueRef::Blob(blob) => Value::Blob(blob.to_vec()),

@@ -1,8 +1,9 @@
-//! SQL from the grammar, in transactions whose order can be told, and what one engine alone says to them in that order.
+//! Differential testing by replay: random transactions run on the cluster, and then on a standalone engine in commit
+//! order.
 //!
-//! Every transaction adds a row with a number of its own to a table. A transaction that writes has the database to itself from
-//! its BEGIN IMMEDIATE on, so the order of these rows is the order in which the cluster committed. In that order another engine,
-//! which knows nothing of clusters, is given the same statements; it has to answer each of them in the same way.
+//! Each transaction inserts a row with a unique number into a marker table. A write transaction holds the write lock
+//! from its BEGIN IMMEDIATE, so the order of these rows is the commit order. A standalone engine then runs the same
+//! statements in that order, and must return the same result for each.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -19,20 +20,20 @@ use crate::world::World;
 const CREATE: &str =
     "CREATE TABLE IF NOT EXISTS replayed(place INTEGER PRIMARY KEY, number INTEGER NOT NULL)";
 const MARK: &str = "INSERT INTO replayed(number) VALUES (?)";
-/// What a client is told whose statement did nothing though an engine alone would have run it: because it has to read a page that
-/// has rotted, or because the node's engine has lost track of the schema, before the node has noticed that.
+/// Errors of statements that had no effect in the cluster but would succeed on a standalone engine: the statement read
+/// a corrupt page, or the engine had lost track of the schema and the node had not noticed yet.
 const NOTHING_DONE: [&str; 2] = ["invalid data", "Database schema changed"];
 
 /// What is known about whether a transaction committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
     Committed,
-    /// Nobody knows.
+    /// The outcome is unknown.
     Unknown,
     NotCommitted,
 }
 
-/// A transaction, and what was answered as far as anything was.
+/// A transaction and the results that were received for it.
 #[derive(Debug)]
 struct Recorded {
     client: u64,
@@ -40,19 +41,19 @@ struct Recorded {
     outcome: Outcome,
 }
 
-/// The transactions of all clients, by their numbers.
+/// The transactions of all clients, indexed by number.
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     recorded: RefCell<Vec<Recorded>>,
 }
 
 impl Replay {
-    /// Creates the table of marks.
+    /// Creates the marker table.
     pub(crate) async fn setup(&self, connection: &mut Connected) -> Result<(), Failure> {
         connection.execute(CREATE, &[]).await.map(drop)
     }
 
-    /// Sends transactions until the simulation is to heal.
+    /// Sends transactions until the cluster is healed.
     pub(crate) async fn client(&self, world: Rc<World>, number: u64) {
         random_sql::steps(
             &world,
@@ -72,7 +73,7 @@ impl Replay {
         }
     }
 
-    /// Runs a transaction. An error is one after which the connection is of no use.
+    /// Runs a transaction. Returns an error only if the connection is no longer usable.
     async fn transaction(
         &self,
         connection: &mut Connected,
@@ -102,7 +103,7 @@ impl Replay {
                 }
             });
             if !connection.in_transaction() {
-                // The statement has ended it.
+                // The statement has ended the transaction.
                 return Ok(());
             }
         }
@@ -118,7 +119,7 @@ impl Replay {
             }
             return Ok(());
         }
-        // From here on it may have been done.
+        // From here on, the transaction may have committed.
         self.note(number, |recorded| recorded.outcome = Outcome::Unknown);
         match connection.execute("COMMIT", &[]).await {
             Ok(_) => {
@@ -140,7 +141,7 @@ impl Replay {
         }
     }
 
-    /// Reads the order of the transactions.
+    /// Reads the commit order of the transactions.
     pub(crate) async fn order(&self, connection: &mut Connected) -> Result<Vec<usize>, Failure> {
         let rows = connection.query("SELECT number FROM replayed ORDER BY place", &[]);
         let numbers = rows.await?.into_iter().filter_map(|row| {
@@ -150,7 +151,7 @@ impl Replay {
         Ok(numbers.collect())
     }
 
-    /// Holds what was answered against what one engine says. Returns how many transactions that were.
+    /// Compares the recorded results with those of a standalone engine. Returns the number of transactions compared.
     pub(crate) fn check(&self, order: &[usize]) -> Result<u64, String> {
         let recorded = self.recorded.borrow();
         let mut seen = BTreeSet::new();
@@ -189,8 +190,8 @@ impl Replay {
 }
 
 fn replay(reference: &mut Reference, number: usize, transaction: &Recorded) -> Result<(), String> {
-    // Which of several reasons not to run a statement the engine meets first depends on how it came to know the schema, and some
-    // end the transaction. It is run again without those then.
+    // If a statement has several errors, which one the engine reports depends on how it loaded the schema, and some
+    // errors end the transaction. The transaction is then replayed without that statement.
     let mut omitted = BTreeSet::new();
     while let Some(statement) = replay_without(reference, number, transaction, &omitted)? {
         omitted.insert(statement);
@@ -198,7 +199,8 @@ fn replay(reference: &mut Reference, number: usize, transaction: &Recorded) -> R
     Ok(())
 }
 
-/// Replays a transaction but for some of its statements. Says which one ended it, if it failed in the cluster as well.
+/// Replays a transaction without the `omitted` statements. Returns the index of a statement that ended the transaction,
+/// if it also failed in the cluster.
 fn replay_without(
     reference: &mut Reference,
     number: usize,
@@ -231,13 +233,13 @@ fn replay_without(
                 }
             }
             (Ok((_, changed)), Ok(Answer::Changed(actual))) => {
-                // Whatever else says how many rows it changed says it of an earlier statement.
+                // For other statements, the change count refers to an earlier statement.
                 !counts(&statement.sql) || changed == actual
             }
             (Err(_), Err(_)) => true,
             _ => false,
         };
-        // A transaction that was committed went on after each of its statements.
+        // A committed transaction was still open after each of its statements.
         if !same || !reference.in_transaction() {
             let expected = match expected {
                 Ok((rows, changed)) if statement.has_rows() => format!("{rows:?} ({changed})"),
@@ -274,21 +276,22 @@ fn counts(sql: &str) -> bool {
     verbs.iter().any(|verb| sql.trim_start().starts_with(verb))
 }
 
-/// The statements of a step without its own transaction; nothing if it cannot be replayed.
+/// Returns the statements of a step without its transaction control, or `None` if the step cannot be replayed.
 fn replayable(step: Vec<Statement>) -> Option<Vec<Statement>> {
     let is_unfit = |statement: &Statement| {
-        // A column that cannot be dropped leaves the engine confused, which a node takes care of and the engine alone does not.
+        // A failed DROP COLUMN leaves the engine in an inconsistent state. A node recovers from that, but a standalone
+        // engine does not.
         let omitted = [
             Production::Random,
             Production::Vacuum,
             Production::DropColumn,
         ];
-        // The schema has tables that the replay does not know, and so has whatever tells how large the database is.
+        // The schema and the size of the database include tables that the replay does not have.
         let sql = &statement.sql;
         let tells = sql.contains("sqlite_schema")
             || sql.starts_with("PRAGMA") && !sql.contains("user_version");
         let mut productions = omitted.iter();
-        // With the largest key taken, the next one is drawn by chance.
+        // Once the largest rowid is in use, the next one is chosen at random.
         let is_largest = |value: &Value| *value == Value::Integer(i64::MAX);
         let fills = sql.contains("9223372036854775807") || statement.params.iter().any(is_largest);
         tells || fills || productions.any(|production| statement.productions.contains(production))

@@ -1,4 +1,4 @@
-//! Roles that the cluster gives by itself, over minutes that pass in a moment.
+//! Role management scenario: automatic replacement of voters over several minutes of virtual time.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -13,18 +13,18 @@ use crate::run::in_virtual_time;
 use crate::world::World;
 
 const NODES: u64 = 5;
-/// So long a voter may be away and stays one.
+/// An absence that is too short for a voter to be replaced.
 const RESTART: Duration = Duration::from_secs(3);
-/// What takes no longer than it has to.
+/// The time limit for each step.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// By then every change is made that will be.
+/// The time after which no further role changes are expected.
 const LATER: Duration = Duration::from_secs(60);
 
-/// Five nodes join, in so many failure domains, of which so many are to be standbys. A voter is started again; then it dies, and
-/// comes back after its place was given to another; at last two others die.
+/// Five nodes in `racks` failure domains form a cluster with a target of `standbys` standbys. A voter restarts, then
+/// crashes and returns after it has been replaced. Finally, two other voters crash.
 ///
 /// # Errors
-/// What went otherwise than it should.
+/// Returns a description of the step that failed, followed by the trace.
 pub fn a_dead_voter_is_replaced(seed: u64, racks: u64, standbys: usize) -> Result<(), String> {
     let mut plan = Plan::draw(seed, None);
     plan.faults = BTreeSet::from([Fault::Roles]);
@@ -57,7 +57,7 @@ async fn scenario(world: &Rc<World>) -> Result<(), String> {
             joined.map_err(|error| error.to_string())?;
         }
     }
-    // Before that is committed, both of the two that voted before are needed.
+    // Until that configuration is committed, both of the previous two voters are required.
     let is_full = |status: &SimStatus| status.voters.len() == 3 && status.committed == status.last;
     let before = until(world, TIMEOUT, "there are three voters", is_full).await?;
     let dead = follower(world, &before)?;
@@ -92,7 +92,7 @@ async fn scenario(world: &Rc<World>) -> Result<(), String> {
     let mut voters = until(world, Duration::ZERO, "roles have come to rest", rests).await?;
     keeps_data(world, dead)?;
 
-    // Three are left then, and the one that has lost its vote is among them.
+    // This leaves three nodes, including the one that lost its vote.
     for _ in 0..2 {
         let gone = follower(world, &voters)?;
         world.power_off(gone);
@@ -106,7 +106,7 @@ async fn scenario(world: &Rc<World>) -> Result<(), String> {
     Ok(())
 }
 
-/// The last of the voters that does not lead.
+/// Returns the last voter that is not the leader.
 fn follower(world: &World, voters: &[u64]) -> Result<u64, String> {
     let leader = world.leader().map(|leader| leader.id());
     let found = voters.iter().rev().find(|id| Some(**id) != leader);
@@ -115,7 +115,7 @@ fn follower(world: &World, voters: &[u64]) -> Result<u64, String> {
         .ok_or_else(|| "nobody but the leader votes".to_owned())
 }
 
-/// Whether the node keeps the data, as the leader has it; or does not, if there are to be no standbys.
+/// Checks that the node has caught up as a standby or, if no standbys are configured, that it stores no data.
 fn keeps_data(world: &World, id: u64) -> Result<(), String> {
     let wanted = world.plan.standbys > 0;
     let found = || {
@@ -126,7 +126,7 @@ fn keeps_data(world: &World, id: u64) -> Result<(), String> {
     found().ok_or_else(|| format!("not so: node {id} follows the log: {wanted}"))
 }
 
-/// Waits until it is so, as the leader knows it, and returns the voters.
+/// Waits until the leader's status satisfies `condition`, and returns the voters.
 pub(crate) async fn until(
     world: &World,
     timeout: Duration,

@@ -1,4 +1,4 @@
-//! One simulation, from its plan to its verdict.
+//! The driver of one simulation, from its plan to its report.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -19,34 +19,35 @@ use crate::replay::Replay;
 use crate::trace::Line;
 use crate::world::{Counts, World};
 
-/// What became of a simulation.
+/// The result of a simulation.
 #[derive(Debug)]
 pub struct Report {
-    /// What was planned.
+    /// The plan that was run.
     pub plan: Plan,
-    /// What is wrong with the database, if anything is.
+    /// The first violation found, if any.
     pub failure: Option<String>,
-    /// What happened, as far as people read it.
+    /// The human-readable events.
     pub lines: Vec<Line>,
-    /// How many events there were, and their checksum.
+    /// The number of events and their checksum.
     pub sum: (u64, u32),
-    /// Simulated time.
+    /// The elapsed virtual time.
     pub time: Duration,
-    /// What was counted.
+    /// The statistics of the run.
     pub counts: Counts,
 }
 
 thread_local! {
-    /// Why something in this thread has panicked, since it was last asked.
+    /// The first panic in this thread since the value was last taken.
     static PANICKED: RefCell<Option<String>> = const { RefCell::new(None) };
-    /// How often the SQL engine has.
+    /// The number of panics in the SQL engine.
     static ENGINE_PANICS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// A panic whose place has this in it is the engine's. A node survives that, and the client is told.
+/// A panic whose location contains this string comes from the SQL engine. A node survives it and returns an error to
+/// the client.
 const ENGINE: &str = "turso_core";
 
-/// Has panics noted instead of printed. A panic of the database is a failure like any other.
+/// Installs a hook that records panics instead of printing them. A recorded panic fails the simulation.
 pub fn capture_panics() {
     std::panic::set_hook(Box::new(|info| {
         let told = info.to_string();
@@ -61,7 +62,7 @@ pub fn capture_panics() {
     }));
 }
 
-/// How often the SQL engine has panicked in the present simulation.
+/// Returns the number of SQL engine panics in the current simulation.
 pub(crate) fn engine_panics() -> u64 {
     ENGINE_PANICS.get()
 }
@@ -70,19 +71,19 @@ fn take_panic() -> Option<String> {
     PANICKED.take()
 }
 
-/// How much is looked at.
+/// Optional checks and tracing.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RunOptions {
-    /// Stock SQLite looks at the database at the end.
+    /// Whether stock SQLite checks the final database. This requires `python3`.
     pub with_sqlite: bool,
-    /// The trace has every statement, and its answer.
+    /// Whether the trace includes every statement and its result.
     pub statements: bool,
 }
 
 /// Runs a simulation.
 ///
 /// # Panics
-/// When the system has no memory left for an executor.
+/// Panics if the executor cannot be created.
 #[must_use]
 pub fn run(plan: &Plan, options: RunOptions) -> Report {
     take_panic();
@@ -90,7 +91,7 @@ pub fn run(plan: &Plan, options: RunOptions) -> Report {
     in_virtual_time(simulate(plan.clone(), options))
 }
 
-/// Runs this where time passes when there is nothing to do.
+/// Runs a future in virtual time, which advances whenever all tasks are idle.
 pub(crate) fn in_virtual_time<T>(scenario: impl Future<Output = T>) -> T {
     let executor = tokio::runtime::Builder::new_current_thread()
         .enable_time()
@@ -100,7 +101,7 @@ pub(crate) fn in_virtual_time<T>(scenario: impl Future<Output = T>) -> T {
         panic!("no executor can be made");
     };
     let told = tokio::task::LocalSet::new().block_on(&executor, scenario);
-    // What is left of nodes and clients goes with it.
+    // This drops the remaining tasks of nodes and clients.
     drop(executor);
     told
 }
@@ -175,7 +176,7 @@ async fn simulate(plan: Plan, options: RunOptions) -> Report {
     world.heal();
     for task in tasks {
         if world.failure().is_none() {
-            // A panic has been noted.
+            // The panic hook has recorded any panic.
             drop(task.await);
         } else {
             task.abort();
@@ -201,7 +202,7 @@ async fn simulate(plan: Plan, options: RunOptions) -> Report {
     }
 }
 
-/// Founds the cluster, and has all nodes join it.
+/// Bootstraps the cluster and joins all nodes to it.
 pub(crate) async fn bootstrap(world: &Rc<World>) {
     let first = world.add_machine();
     world.start_node(first, true);
@@ -223,7 +224,7 @@ pub(crate) async fn bootstrap(world: &Rc<World>) {
                 continue;
             };
             let join = world.join(&leader, id);
-            // What was not done in time is tried again, by whoever leads then.
+            // A join that times out is retried on the current leader.
             if let Ok(Ok(())) = tokio::time::timeout(Duration::from_secs(10), join).await {
                 break;
             }

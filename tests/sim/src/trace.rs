@@ -1,12 +1,12 @@
-//! What happened in a simulation, line by line, in the order in which it happened.
+//! The event trace of a simulation.
 //!
-//! The trace serves two readers. A person reads the events that matter: elections, faults, what clients asked and were told. And
-//! the test that the same seed is the same simulation compares all of it, down to every message, by a running checksum.
+//! The trace has two uses. Developers read the important events: elections, faults, and the requests and responses of
+//! clients. The determinism test compares all events, down to each message, by a running checksum.
 
 use std::cell::RefCell;
 use std::time::Duration;
 
-/// Who an event is about.
+/// The source of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
     /// The simulation as a whole.
@@ -20,11 +20,11 @@ pub enum Source {
 /// One event.
 #[derive(Debug, Clone)]
 pub struct Line {
-    /// When.
+    /// The virtual time of the event.
     pub at: Duration,
-    /// Whose.
+    /// The source of the event.
     pub source: Source,
-    /// What.
+    /// The description of the event.
     pub what: String,
 }
 
@@ -44,7 +44,7 @@ impl std::fmt::Display for Line {
     }
 }
 
-/// See the [module](self).
+/// The readable events of a simulation, and a checksum of all events.
 #[derive(Debug, Default)]
 pub struct Trace {
     state: RefCell<State>,
@@ -58,7 +58,7 @@ struct State {
 }
 
 impl Trace {
-    /// An event for people.
+    /// Records a human-readable event.
     pub fn record(&self, at: Duration, source: Source, what: impl Into<String>) {
         let line = Line {
             at,
@@ -69,20 +69,20 @@ impl Trace {
         self.state.borrow_mut().lines.push(line);
     }
 
-    /// An event that is only counted in.
+    /// Adds an event to the checksum only.
     pub fn count(&self, what: &[u8]) {
         let mut state = self.state.borrow_mut();
         state.sum.update(what);
         state.events += 1;
     }
 
-    /// How many events there were, and the checksum of them all.
+    /// Returns the number of events and their checksum.
     pub fn sum(&self) -> (u64, u32) {
         let state = self.state.borrow();
         (state.events, state.sum.clone().finalize())
     }
 
-    /// The events for people.
+    /// Returns the human-readable events.
     pub fn lines(&self) -> Vec<Line> {
         self.state.borrow().lines.clone()
     }

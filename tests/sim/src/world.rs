@@ -1,4 +1,4 @@
-//! A cluster in its world: machines, the network between them, and everything that is counted.
+//! The shared state of a simulation: machines, network and statistics.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -21,65 +21,65 @@ use crate::network::{Frame, NetworkState, Outbox};
 use crate::plan::{Fault, Plan};
 use crate::trace::{Source, Trace};
 
-/// The machine whose disk rots.
+/// The only machine whose disk is corrupted.
 pub(crate) const CORRUPT_NODE: u64 = 1;
-/// How a node says that its log is damaged: a record, something in one that it has already ("malformed page in the log: …"), or a
-/// page that the engine asked for.
+/// Substrings of the errors with which a node reports a corrupt log: a bad record, bad content in a record that it has
+/// already read ("malformed page in the log: …"), or a bad page that the engine requested.
 const CORRUPTION_MESSAGES: [&str; 3] = [
     ".log is damaged at offset",
     " in the log: ",
     "read of a page from the log",
 ];
 
-/// Of a page of the database that clients use.
+/// The page size of the clients' database.
 pub(crate) const PAGE_BYTES: u64 = 4096;
 
 /// The database that clients use.
 pub(crate) const DATABASE: &str = "app";
-/// One that is [deleted](crate::deletions) now and then.
+/// The database that is repeatedly [deleted](crate::deletions).
 pub(crate) const SCRATCH: &str = "scratch";
 
-/// What was counted.
+/// The statistics of a simulation.
 #[derive(Debug, Clone, Default)]
 pub struct Counts {
     /// Messages between nodes.
     pub messages: u64,
-    /// Of those, lost.
+    /// Messages that were lost.
     pub lost: u64,
-    /// Mishaps, by kind.
+    /// Injected faults, by kind.
     pub faults: BTreeMap<Fault, u64>,
-    /// Statements of clients.
+    /// Statements from clients.
     pub statements: u64,
-    /// Of those, answered with success.
+    /// Statements that succeeded.
     pub successes: u64,
-    /// Operations that checkers judged, or transactions that were replayed.
+    /// Operations that were checked and transactions that were replayed.
     pub checked: u64,
-    /// Entries of the log at the end.
+    /// Log entries at the end.
     pub entries: u64,
-    /// Database files that were held against that of another node at the same entry.
+    /// Database files that were compared with another node's file at the same index.
     pub compared: u64,
-    /// Moments that were restored from the backup.
+    /// States that were restored from the backup.
     pub restored: u64,
     /// Elections that were won.
     pub elections: u64,
-    /// Answers that the engine has found the database damaged. Whether it is shows at the end.
+    /// Corruption errors returned to clients. The final checks show whether the database is really corrupt.
     pub corrupt: u64,
     /// Panics of the SQL engine, which the nodes have survived.
     pub engine_panics: u64,
-    /// How many statements each client had.
+    /// The number of statements per client.
     pub asked: BTreeMap<u64, u64>,
 }
 
-/// After which entry the database was as it was at a time, by the leader's clock.
+/// The log index that was current at a time on the leader's clock.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PastState {
     pub(crate) time: Time,
     pub(crate) index: u64,
-    /// The leader's.
+    /// The leader's term.
     pub(crate) term: u64,
 }
 
-/// See the [module](self).
+/// The state of one simulation.
 #[derive(Debug)]
 pub(crate) struct World {
     pub(crate) plan: Plan,
@@ -89,22 +89,23 @@ pub(crate) struct World {
     machines: RefCell<BTreeMap<u64, Machine>>,
     queue: UnboundedSender<Frame>,
     failure: RefCell<Option<String>>,
-    /// Every statement is said.
+    /// Whether every statement is traced.
     statements: bool,
     start: Instant,
-    /// Nothing goes wrong any more from here on.
+    /// Whether fault injection has ended.
     healed: Cell<bool>,
-    /// Who had the database file first as it is at an entry, and its checksum.
+    /// For each log index, the first node that had the database file at that index, and the file's checksum.
     files: RefCell<BTreeMap<u64, (u64, u32)>>,
-    /// What the database was at some times.
+    /// The recorded states, for point-in-time restores.
     pub(crate) past: RefCell<Vec<PastState>>,
-    /// Where the backup goes, if there is one.
+    /// The destination of the backup, if backup is enabled.
     pub(crate) bucket: Arc<SharedBucket>,
-    /// The database as the backup had it at the end.
+    /// The latest database restored from the backup.
     pub(crate) restored: RefCell<Option<Vec<u8>>>,
-    /// What was in a database that was deleted, and is to be nowhere at the end.
+    /// A marker from a deleted database, which no log may contain at the end.
     pub(crate) secret: Cell<Option<[u8; 8]>>,
-    /// Nodes may stop with an error, and differ at one log index. The [disaster](crate::disasters) has its own checks.
+    /// Whether nodes may halt, and may differ at the same log index. The [disaster](crate::disasters) has its own
+    /// checks.
     has_disaster: bool,
 }
 
@@ -146,20 +147,20 @@ impl World {
         self.start.elapsed()
     }
 
-    /// A statement was answered.
+    /// Traces the result of a statement, if statement tracing is enabled.
     pub(crate) fn answered(&self, client: u64, what: impl FnOnce() -> String) {
         if self.statements {
             self.record(Source::Client(client), what());
         }
     }
 
-    /// Counts a statement of a client. Says whether it is to be sent.
+    /// Counts a client's statement, and returns whether it should be sent.
     pub(crate) fn is_sent(&self, client: u64) -> bool {
         let mut counts = self.counts.borrow_mut();
         counts.statements += 1;
         let asked = counts.asked.entry(client).or_default();
         *asked += 1;
-        // The plan leaves out none of those that read what is judged.
+        // The final reads are never omitted.
         !self.plan.omitted.contains(&(client, *asked)) || self.is_healed()
     }
 
@@ -167,7 +168,7 @@ impl World {
         self.trace.record(self.now(), source, what);
     }
 
-    /// Something is wrong with the database. Only the first thing counts.
+    /// Fails the simulation. Only the first failure is kept.
     pub(crate) fn fail(&self, what: impl Into<String>) {
         let what = what.into();
         if self.failure.borrow().is_none() {
@@ -184,7 +185,7 @@ impl World {
         *self.counts.borrow_mut().faults.entry(fault).or_default() += 1;
     }
 
-    /// Whether clients and faults are to go on.
+    /// Returns whether clients and faults should continue.
     pub(crate) fn is_running(&self) -> bool {
         self.now() < self.plan.time && self.failure.borrow().is_none()
     }
@@ -195,11 +196,11 @@ impl World {
 
     // ---- machines ----
 
-    /// A new machine, with a number that none had before.
+    /// Adds a machine with an unused ID.
     pub(crate) fn add_machine(&self) -> u64 {
         let id = self.machines.borrow().keys().max().map_or(1, |id| id + 1);
         let mut rng = self.plan.rng_for("clock", id);
-        // Of two clocks one in a hundred at most, which is what leases trust in.
+        // Leases assume that two clocks differ in rate by at most 1%.
         let most = if self.plan.lease { 4_000 } else { 200_000 };
         let drift = rng.i64(-most..=most);
         let drift = if self.plan.has(Fault::Drift) {
@@ -217,7 +218,7 @@ impl World {
         id
     }
 
-    /// A machine whose disk has been through `life` starts of a node.
+    /// Adds a machine with an existing disk, on which a node has been started `life` times.
     pub(crate) fn add_used_machine(&self, id: u64, disk: FaultBackend, life: u64) {
         let machine = Machine::new(
             id,
@@ -233,7 +234,7 @@ impl World {
         self.machines.borrow_mut().insert(id, machine);
     }
 
-    /// All machines that are to have a node.
+    /// Returns the machines whose nodes have not been removed.
     pub(crate) fn machines(&self) -> Vec<u64> {
         let machines = self.machines.borrow();
         let here = machines.values().filter(|machine| !machine.is_gone);
@@ -249,7 +250,7 @@ impl World {
         let machines = self.machines.borrow();
         let machine = machines.get(&id)?;
         if machine.disk.has_stopped() {
-            // Its power is gone, and it will be cut in a moment.
+            // The disk has lost power, and the machine is about to be powered off.
             return None;
         }
         machine.node.clone()
@@ -267,25 +268,26 @@ impl World {
             .map_or(0, |machine| machine.life)
     }
 
-    /// Whether and how the process of a machine is suspended.
+    /// Returns the suspension state of a machine's process.
     pub(crate) fn suspension(&self, id: u64) -> Rc<Suspension> {
         self.with(id, |machine| Rc::clone(&machine.suspension))
             .unwrap_or_default()
     }
 
-    /// Whether a machine is still in this life, and has power.
+    /// Returns whether a machine has power and its start count is still `life`.
     pub(crate) fn is_alive(&self, id: u64, life: u64) -> bool {
         self.life(id) == life && self.node(id).is_some()
     }
 
-    /// The node that serves, as far as it knows itself; of several the one with the highest term.
+    /// Returns the node that considers itself the serving leader. If there are several, it returns the one with the
+    /// highest term.
     pub(crate) fn leader(&self) -> Option<Rc<SimNode>> {
         let nodes = self.nodes().into_iter();
         let serving = nodes.filter(|node| node.status().serves);
         serving.max_by_key(|node| node.status().term)
     }
 
-    /// Has the cluster take in a node that keeps data: at once as a voter, or in the role that it finds for it.
+    /// Adds a node to the cluster: as a voter or, with role management, in the role that the cluster assigns.
     pub(crate) async fn join(&self, leader: &SimNode, id: u64) -> Result<(), Error> {
         leader.add(id, &format!("node-{id}")).await?;
         if !self.plan.has(Fault::Roles) {
@@ -322,11 +324,12 @@ impl World {
         options
     }
 
-    /// Starts the node of a machine. A start that fails because the machine stops again is none.
+    /// Starts the node of a machine, and returns whether it started. A failed start fails the simulation, unless the
+    /// disk has lost power or is full.
     pub(crate) fn start_node(self: &Rc<Self>, id: u64, bootstrap: bool) -> bool {
         let Some(setup) = self.with(id, |machine| {
             machine.life += 1;
-            // A process that cannot start is started again; that shows nothing.
+            // Clear pending disk faults: a process that failed to start would only be restarted, which tests nothing.
             machine.disk.take_back();
             Setup {
                 id,
@@ -422,13 +425,13 @@ impl World {
         ]
     }
 
-    /// The way of a node to the bucket.
+    /// Returns a node's handle to the bucket.
     pub(crate) fn bucket_handle(&self, node: u64) -> Arc<dyn Bucket> {
         let to = Arc::clone(&self.bucket);
         Arc::new(BucketHandle { node, to })
     }
 
-    /// The entries after which it is known what the database was.
+    /// Returns the log indexes at which the database's checksum is known.
     pub(crate) fn known_entries(&self) -> Vec<u64> {
         self.files.borrow().keys().copied().collect()
     }
@@ -438,7 +441,7 @@ impl World {
         self.files.borrow().get(&index).map(|(_, sum)| *sum)
     }
 
-    /// Holds a database file against those of other nodes at the same entry.
+    /// Compares a node's database file with those of other nodes at the same index.
     fn compare_files(&self, node: &SimNode) {
         let id = node.id();
         let Some(at) = node
@@ -453,15 +456,15 @@ impl World {
         }
     }
 
-    /// Whether database files of this machine rot.
+    /// Returns whether this machine's database files may be corrupted.
     pub(crate) fn is_corruptible(&self, id: u64) -> bool {
         id == CORRUPT_NODE
             && (self.plan.has(Fault::Corruption) || self.plan.has(Fault::Misdirected))
     }
 
-    /// Holds the database as a node has it after an entry against what others had.
+    /// Compares a node's database at index `at` with the first one seen at that index.
     pub(crate) fn compare_with_others(&self, id: u64, at: u64, bytes: &[u8]) {
-        // Before its first transaction a database is empty on one node and not there on another.
+        // Before its first transaction, a database may be empty on one node and absent on another.
         if bytes.len() as u64 <= PAGE_BYTES {
             return;
         }
@@ -477,7 +480,7 @@ impl World {
         }
     }
 
-    /// Notes what becomes of a node.
+    /// Traces a node's leadership changes and handles its halting.
     async fn watch(self: &Rc<Self>, node: &SimNode) {
         let mut before = node.status();
         loop {
@@ -503,7 +506,8 @@ impl World {
                     .iter()
                     .any(|words| reason.contains(words));
                 if self.plan.has(Fault::LogCorruption) && node.id() == CORRUPT_NODE && is_damage {
-                    // That is what it is to do. Once it is started again it knows what is lost, and fetches it.
+                    // This is the expected reaction. After a restart, the node knows which entries are lost and fetches
+                    // them.
                     self.record(id, format!("gives up: {reason}"));
                     self.start_again(node.id());
                     return;
@@ -518,7 +522,7 @@ impl World {
         }
     }
 
-    /// Does what a supervisor does with a process that has ended by itself.
+    /// Restarts a halted node, as a process supervisor would.
     fn start_again(self: &Rc<Self>, id: u64) {
         let (world, life) = (Rc::clone(self), self.life(id));
         tokio::task::spawn_local(async move {
@@ -530,7 +534,7 @@ impl World {
         });
     }
 
-    /// The power of a machine goes.
+    /// Cuts the power of a machine.
     pub(crate) fn power_off(&self, id: u64) {
         let lost_in = self.plan.lost_in;
         let mut rng = self.plan.rng_for("power", id << 32 | self.life(id));
@@ -543,7 +547,7 @@ impl World {
         });
     }
 
-    /// Nothing goes wrong any more.
+    /// Ends all faults and restarts the nodes that are down.
     pub(crate) fn heal(self: &Rc<Self>) {
         self.healed.set(true);
         self.bucket.cancel();

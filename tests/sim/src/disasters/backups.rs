@@ -1,4 +1,4 @@
-//! What happens to a backup when the cluster is cloned, a database is dropped, or the wall clocks are wrong for a while.
+//! Backup disasters: a cloned cluster, a dropped database, and temporarily wrong wall clocks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::faults::stop;
 use crate::roles::until;
 use crate::world::{DATABASE, SCRATCH};
 
-/// Far more than the backup's delay, and far less than a step of a clock.
+/// Much longer than the backup delay, and much shorter than a clock step.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The log index and the content of a database on the leader.
@@ -48,7 +48,7 @@ async fn expect(site: &Site, database: &str, target: Target, file: Vec<u8>) -> O
     }
 }
 
-/// Writes some rows, and notes each state of the database. Returns the last.
+/// Writes some rows and records the checksum of each state. Returns the last checksum.
 async fn work(site: &Site, rng: &mut Rng, states: &mut BTreeSet<u32>) -> Outcome<u32> {
     let mut last = 0;
     for _ in 0..rng.u32(1..6) {
@@ -60,8 +60,8 @@ async fn work(site: &Site, rng: &mut Rng, states: &mut BTreeSet<u32>) -> Outcome
     Ok(last)
 }
 
-/// Images of all machines run beside the originals, or later in their place. Both back up to one bucket. Every restore must give a
-/// state that one of them had, and the last state of each must be there.
+/// Images of all machines run next to the originals, or later instead of them. Both clusters back up to one bucket.
+/// Every restore must yield a state that one of them had, and the last state of each must be restorable.
 pub(super) async fn clone(site: &Site, rng: &mut Rng) -> Outcome {
     let ids = site.machines();
     begin(site, rng).await?;
@@ -122,7 +122,8 @@ pub(super) async fn clone(site: &Site, rng: &mut Rng) -> Outcome {
     }
 }
 
-/// A database is dropped before its last write is in the backup. The moment between the two must be restorable.
+/// A database is dropped before its last write is in the backup. The state between the write and the drop must be
+/// restorable.
 pub(super) async fn drop_database(site: &Site, rng: &mut Rng) -> Outcome {
     begin(site, rng).await?;
     let text = |failure: ferrolite_workloads::Failure| failure.to_string();
@@ -140,7 +141,8 @@ pub(super) async fn drop_database(site: &Site, rng: &mut Rng) -> Outcome {
     expect(site, DATABASE, Target::Last, file).await
 }
 
-/// All wall clocks are wrong by hours, and are then corrected. No upload may wait for them, and later moments must be exact.
+/// All wall clocks are off by hours and are then corrected. No upload may wait for them, and later point-in-time
+/// restores must be exact.
 pub(super) async fn step_clocks(site: &Site, rng: &mut Rng) -> Outcome {
     begin(site, rng).await?;
     let hours = rng.i64(1..50) * if rng.bool() { 1 } else { -1 };

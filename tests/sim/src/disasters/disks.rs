@@ -1,4 +1,4 @@
-//! Disks that are put back to older images, and a volume that is lost.
+//! Disk disasters: disks restored from older images, and a lost volume.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use crate::faults::stop;
 use crate::roles::until;
 use crate::world::DATABASE;
 
-/// Nodes that run have met by then.
+/// The time within which running nodes contact each other.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn file(site: &Site, id: u64) -> Option<Vec<u8>> {
     site.with(id, |machine| database_file(&machine.disk, DATABASE))?
 }
 
-/// Writes up to `most` rows, and at least one. Now and then the leader changes.
+/// Writes between one and `most` rows, with occasional leadership transfers.
 async fn work(site: &Site, rng: &mut Rng, most: u32) -> Outcome {
     for _ in 0..rng.u32(1..=most) {
         site.write(rng).await?;
@@ -30,8 +30,8 @@ async fn work(site: &Site, rng: &mut Rng, most: u32) -> Outcome {
     Ok(())
 }
 
-/// A quorum is put back to older images, and continues from there. Then a node returns that has what they have lost. It must not follow
-/// them with other data, and if it stops it keeps its database.
+/// A quorum is restored from older images and continues from there. Then a node returns that has the lost entries. It
+/// must not follow the quorum with diverged data, and if it halts, its database must be unchanged.
 pub(super) async fn restore_old_images(site: &Site, rng: &mut Rng) -> Outcome {
     let mut ids = site.machines();
     site.start(&ids);
@@ -87,7 +87,7 @@ pub(super) async fn restore_old_images(site: &Site, rng: &mut Rng) -> Outcome {
     }
 }
 
-/// A node starts with an empty disk and the flag that founded the cluster. It must stop serving, and the others must continue.
+/// A node starts with an empty disk and the bootstrap flag. It must stop serving, and the other nodes must continue.
 pub(super) async fn lose(site: &Site, rng: &mut Rng) -> Outcome {
     let mut others = site.machines();
     let lost = others.remove(rng.usize(..others.len()));

@@ -13,7 +13,7 @@ use crate::plan::Fault;
 use crate::trace::Source;
 use crate::world::World;
 
-/// The place of the backup is not what it should be for a while, or somebody loses power while the backup is made.
+/// Makes the bucket fail temporarily, or cuts the power during an upload.
 pub(super) async fn fail_bucket(world: &Rc<World>, rng: &mut Rng) {
     let usual = Faults::default();
     let (message, faults) = match rng.u8(..8) {
@@ -68,7 +68,7 @@ async fn apply_bucket_faults(world: &World, rng: &mut Rng, faults: Faults) {
     world.bucket.objects.fail(Faults::default());
 }
 
-/// The power of the bucket goes, or of the node that puts pieces away, before or after one of the next.
+/// Cuts the power of the bucket or of the uploading node, just before or after one of the next uploads.
 async fn cut_between_uploads(world: &Rc<World>, rng: &mut Rng) {
     let outage = Outage {
         uploads: rng.u32(..6),

@@ -9,7 +9,7 @@ use crate::plan::Fault;
 use crate::trace::Source;
 use crate::world::World;
 
-/// A wall clock is set wrong, and stays so until it is set again.
+/// Sets a wall clock's offset, which stays until it is set again.
 pub(super) fn set_wall_clock(world: &World, rng: &mut Rng) {
     let Some(id) = victim(world, rng) else {
         return;
@@ -27,7 +27,7 @@ pub(super) async fn jump(world: &World, rng: &mut Rng) {
         return;
     };
     let heartbeat = world.plan.latency_ms.1.max(1) * 10;
-    // As much as leases have to take, or anything.
+    // With leases, the jump is limited to what they must tolerate.
     let ms = if world.plan.lease {
         rng.u64(..=heartbeat / 2)
     } else {
@@ -40,6 +40,6 @@ pub(super) async fn jump(world: &World, rng: &mut Rng) {
         format!("its clock jumps ahead by {ms} ms"),
     );
     world.with(id, |machine| machine.clock.jump(ms));
-    // Once within an election timeout.
+    // At most one jump per election timeout.
     tokio::time::sleep(Duration::from_millis(heartbeat * 16)).await;
 }

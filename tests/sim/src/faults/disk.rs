@@ -63,7 +63,7 @@ pub(super) async fn full_disk(world: &World, rng: &mut Rng) {
     world.record(Source::Node(id), "its disk has room again");
 }
 
-/// Some of the next files that a node opens cannot be opened, at the first try.
+/// Makes the first attempt to open some of a node's next files fail.
 pub(super) fn run_out_of_descriptors(world: &World, rng: &mut Rng) {
     let Some(id) = victim(world, rng) else {
         return;
@@ -85,7 +85,7 @@ pub(super) fn run_out_of_descriptors(world: &World, rng: &mut Rng) {
     });
 }
 
-/// The database file of the machine that rots: where it is, and how many bytes it has.
+/// Returns the directory, name and length of the database file that may be corrupted.
 fn corruptible_file(world: &World) -> Option<(ferrolite_wal::backend::FaultBackend, String, u64)> {
     if world.plan.nodes == 1 || !world.machines().contains(&CORRUPT_NODE) {
         return None;
@@ -111,7 +111,8 @@ pub(super) fn corrupt_page(world: &World, rng: &mut Rng) {
     directory.flip_bit(&name, bit);
 }
 
-/// A bit of the log rots. Not in the newest segment: of that nobody can tell what a crash has cut short from what was lost.
+/// Flips a bit in the log. The newest segment is excluded, because corruption there cannot be distinguished from a torn
+/// write.
 pub(super) fn corrupt_log(world: &World, rng: &mut Rng) {
     if world.plan.nodes == 1 || !world.machines().contains(&CORRUPT_NODE) {
         return;
@@ -161,8 +162,9 @@ pub(super) fn misdirect(world: &World, rng: &mut Rng) {
     }
 }
 
-/// The next checkpoint of a leader takes long, and the leader is alone from its beginning on: what it was to copy then, it copies
-/// beside what no quorum has, and never will have. Afterwards it may be asked to lead again at once.
+/// Delays the leader's next checkpoint and isolates the leader as it starts. The checkpoint then runs while the log
+/// holds entries that no quorum has or ever will have. Afterwards, leadership may be transferred straight back to that
+/// node.
 pub(super) async fn stall(world: &World, rng: &mut Rng) {
     let Some(leader) = world.leader().map(|leader| leader.id()) else {
         return;

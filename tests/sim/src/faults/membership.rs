@@ -12,7 +12,7 @@ use crate::plan::Fault;
 use crate::trace::Source;
 use crate::world::World;
 
-/// No more machines than this at a time.
+/// The maximum number of machines at one time.
 const MAX_MACHINES: usize = 6;
 
 pub(super) async fn transfer(world: &World, rng: &mut Rng) {

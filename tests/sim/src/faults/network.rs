@@ -10,7 +10,7 @@ use crate::plan::Fault;
 use crate::trace::Source;
 use crate::world::World;
 
-/// The network is cut between those who are `blocked` and those whom they do not hear, for so long.
+/// Drops all frames between the `(from, to)` pairs in `blocked` for `time`.
 async fn cut_network(
     world: &World,
     source: Source,
@@ -39,12 +39,12 @@ pub(super) async fn partition(world: &World, rng: &mut Rng) {
     for &from in &ids {
         for &to in &ids {
             let cut = match shape {
-                // One node neither hears nor is heard.
+                // One node is isolated in both directions.
                 0 => from == alone || to == alone,
-                // It is heard and hears nothing, or the other way round.
+                // One node is isolated in one direction.
                 1 => to == alone,
                 2 => from == alone,
-                // Two camps, or only some pairs.
+                // Two groups, or only some pairs.
                 _ if rng.u8(..10) == 0 => rng.bool(),
                 _ => half.contains(&from) != half.contains(&to),
             };
@@ -63,7 +63,7 @@ pub(super) async fn partition(world: &World, rng: &mut Rng) {
     cut_network(world, Source::World, blocked, message, time, after).await;
 }
 
-/// All connections of one node go silent, as when it moves, or some of all.
+/// Silences all connections of one node, as when it moves, or a random subset of all connections.
 pub(super) fn silence(world: &World, rng: &mut Rng) {
     let moved = victim(world, rng).filter(|_| rng.bool());
     let source = moved.map_or(Source::World, Source::Node);
@@ -74,8 +74,8 @@ pub(super) fn silence(world: &World, rng: &mut Rng) {
     });
 }
 
-/// A leader whose disk is slow is alone from some moment on: what it was to do to its files before, it does with what no quorum
-/// has on its way, and never will have.
+/// Isolates a leader with a slow disk at a random time. Its pending file operations then run while it has entries that
+/// no quorum has or ever will have.
 pub(super) async fn cut_off(world: &World, leader: u64) {
     let mut secondary_rng = secondary_rng(world, "cut off", Fault::SlowDisk);
     if secondary_rng.bool() {
@@ -88,7 +88,7 @@ pub(super) async fn cut_off(world: &World, leader: u64) {
     isolate(world, leader, world.plan.pause).await;
 }
 
-/// A node neither hears nor is heard, for so long.
+/// Isolates a node in both directions for `time`.
 pub(super) async fn isolate(world: &World, id: u64, time: Duration) {
     let others = world.machines().into_iter().filter(|other| *other != id);
     let blocked = others
@@ -98,7 +98,8 @@ pub(super) async fn isolate(world: &World, id: u64, time: Duration) {
     cut_network(world, Source::Node(id), blocked, message, time, after).await;
 }
 
-/// A leader that hands over hears nobody from that moment on: it learns of its successor as late as can be.
+/// Blocks all frames to a leader that is transferring leadership, so that it learns of its successor as late as
+/// possible.
 pub(super) async fn block_inbound(world: &World, leader: u64) {
     let others = world.machines().into_iter().filter(|id| *id != leader);
     let blocked = others.map(|id| (id, leader)).collect();

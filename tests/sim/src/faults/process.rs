@@ -31,7 +31,7 @@ pub(super) async fn torn_crash(world: &Rc<World>, rng: &mut Rng) {
     let Some(id) = victim(world, rng) else {
         return;
     };
-    // Now and then again while it recovers.
+    // The machine sometimes crashes again during recovery.
     for _ in 0..3 {
         if world.is_healed() {
             return;
@@ -84,7 +84,7 @@ pub(super) async fn blackout(world: &Rc<World>, rng: &mut Rng) {
     }
 }
 
-/// The engine of the main database fails on each node that has it open.
+/// Makes the SQL engine of the main database fail on each node that has it open.
 pub(super) fn fail_engine(world: &World) {
     for id in world.machines() {
         if world
@@ -102,7 +102,7 @@ pub(super) fn fail_engine(world: &World) {
 }
 
 pub(super) async fn suspend(world: &World, rng: &mut Rng) {
-    // The leader as often as all others together.
+    // Pick the leader at least half of the time.
     let leader = world.leader().map(|leader| leader.id());
     let chosen = if rng.bool() {
         leader.or_else(|| victim(world, rng))
@@ -120,7 +120,7 @@ pub(super) async fn suspend(world: &World, rng: &mut Rng) {
     world.record(Source::Node(id), "goes on");
 }
 
-/// Stops a node as a program is stopped. Says whether it did so in order.
+/// Shuts a node down gracefully. Returns whether the shutdown was clean.
 pub(crate) fn stop(world: &World, id: u64) -> bool {
     let Some(node) = world.node(id) else {
         return false;
@@ -146,7 +146,7 @@ pub(super) async fn restart(world: &Rc<World>, rng: &mut Rng) {
         if world.is_healed() {
             return;
         }
-        // Who is suspended does not notice that it is to stop.
+        // A suspended process cannot handle the stop request.
         let suspension = world.suspension(id);
         suspension.gate(async {}).await;
         if world.is_healed() || world.node(id).is_none() {

@@ -1,4 +1,5 @@
-//! A leader that cannot write, in simulated time: leadership goes to a node that can, if there is one.
+//! A leader that cannot write transfers leadership to a node that can, if there is one. These tests run in virtual
+//! time.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::cell::Cell;
@@ -17,11 +18,11 @@ use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 
 const DEFAULT_CAPACITY: u64 = 1 << 30;
-/// How long a disk takes that does not hang.
+/// The latency of a healthy disk.
 const QUICK: Duration = Duration::from_millis(1);
-/// Longer than any of this takes.
+/// Longer than any test runs.
 const FOREVER: Duration = Duration::from_secs(1 << 20);
-/// Some election timeouts, as the nodes have them by default.
+/// Several default election timeouts.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 type Frame = (u64, u64, Bytes);
@@ -39,7 +40,7 @@ struct Wire(u64, UnboundedSender<Frame>);
 
 impl Network for Wire {
     fn send(&mut self, to: u64, frame: Bytes) {
-        // There is a postman for as long as there are nodes.
+        // The receiver lives as long as the nodes.
         let _ = self.1.send((self.0, to, frame));
     }
 }
@@ -90,7 +91,7 @@ impl Machine {
         }
     }
 
-    /// Somebody's file takes all of the disk but so much.
+    /// Fills the disk until only `left` bytes are free.
     fn fill(&self, left: u64) {
         let capacity = self.disk.used() + left;
         self.disk.set_capacity(Some(capacity));
@@ -101,7 +102,7 @@ impl Machine {
 struct Cluster(Rc<BTreeMap<u64, Machine>>);
 
 impl Cluster {
-    /// Three voters, of which the first leads.
+    /// Starts three voters, with the first as leader.
     async fn start() -> Self {
         let (wires, frames) = unbounded_channel();
         let machines: BTreeMap<_, _> = (1..=3).map(|id| (id, Machine::start(id, &wires))).collect();
@@ -124,7 +125,7 @@ impl Cluster {
         newest.map(|node| node.id())
     }
 
-    /// Waits until a node serves, and not this one.
+    /// Waits until a node other than `id` is the serving leader.
     async fn leader_other_than(&self, id: u64) -> u64 {
         let begun = Instant::now();
         loop {
@@ -162,22 +163,22 @@ fn simulate(scene: impl Future<Output = ()>) {
     LocalSet::new().block_on(&executor.unwrap(), scene);
 }
 
-/// Protects: everybody from a leader whose disk hangs, as those of clouds do now and then. Its heartbeats would keep the others
-/// waiting for as long as that lasts.
+/// Cloud disks occasionally hang. The leader's heartbeats would otherwise prevent an election for as long as that
+/// lasts.
 #[test]
 fn a_leader_whose_disk_hangs_hands_over() {
     simulate(async {
         let cluster = Cluster::start().await;
         let first = cluster.leader().unwrap();
         cluster.0[&first].hangs.set(true);
-        // The others have it, and are a quorum.
+        // The followers store the entry and form a quorum.
         cluster.write("INSERT INTO t VALUES (1)").await;
         cluster.leader_other_than(first).await;
         cluster.write("INSERT INTO t VALUES (2)").await;
     });
 }
 
-/// Protects: writes from a leader whose disk alone is full. Where all disks are, nothing is won by another leader.
+/// A leader hands over if only its own disk is full. If all disks are full, another leader would not help.
 #[test]
 fn a_leader_whose_disk_is_full_hands_over() {
     simulate(async {

@@ -1,4 +1,4 @@
-//! Simulations that run with every test.
+//! The simulations that run as part of `cargo test`.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod disks;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use ferrolite_sim::plan::Fault;
 use ferrolite_sim::{Load, Plan, Report, RunOptions, capture_panics, run};
 
-/// How many seeds to run; `FERROLITE_SIM_SEEDS` says otherwise.
+/// The default number of seeds, which `FERROLITE_SIM_SEEDS` overrides.
 const SEEDS: u64 = 300;
 
 fn failed(report: &Report) -> Option<String> {
@@ -27,12 +27,12 @@ fn failed(report: &Report) -> Option<String> {
     ))
 }
 
-/// Runs simulations on all processors, and returns what failed.
+/// Runs simulations on all CPUs and returns the failures.
 fn run_all(plans: &[Plan]) -> Vec<String> {
     run_each(plans, |_| {})
 }
 
-/// The same, and tells what became of each.
+/// Like [`run_all`], and passes each report to `on_report`.
 fn run_each(plans: &[Plan], on_report: impl Fn(&Report) + Sync) -> Vec<String> {
     capture_panics();
     let next = AtomicU64::new(0);
@@ -54,14 +54,14 @@ fn run_each(plans: &[Plan], on_report: impl Fn(&Report) + Sync) -> Vec<String> {
         }
     });
     let failures = failures.into_inner().unwrap();
-    // The hook that notes the panics of simulations keeps those of tests silent, too.
+    // The panic hook also suppresses the messages of failed assertions, so print the failures here.
     for failure in &failures {
         eprintln!("{failure}");
     }
     failures
 }
 
-/// Protects: that a failure can be looked at. The same seed gives the same simulation, down to every byte of every message.
+/// Failures must be reproducible: the same seed yields the same simulation, down to each byte of each message.
 #[test]
 fn the_same_seed_is_the_same_simulation() {
     capture_panics();
@@ -79,8 +79,8 @@ fn the_same_seed_is_the_same_simulation() {
     }
 }
 
-/// Protects: a cluster that nobody watches. A voter that is away for more than a few seconds loses its place to a standby, and is
-/// one itself when it is back, unless two voters would fail together otherwise.
+/// A voter that is absent for more than a few seconds is replaced by a standby without operator action. It returns as a
+/// standby, unless two voters would otherwise share a failure domain.
 #[test]
 fn a_dead_voter_is_replaced() {
     for (seed, racks, standbys) in [(1, 1, 3), (2, 1, 0), (3, 2, 3), (4, 3, 2)] {
@@ -93,8 +93,7 @@ fn a_dead_voter_is_replaced() {
     }
 }
 
-/// Protects: the batteries, and the other programs, of machines on which a cluster has nothing to do. Every frame counts, and whatever
-/// time brings about.
+/// An idle cluster must use little power and CPU. Every frame and every timer counts as a wake-up.
 #[test]
 fn an_idle_cluster_rarely_wakes() {
     for (seed, has_backup) in [(1, false), (2, false), (3, false), (1, true), (2, true)] {
@@ -108,18 +107,18 @@ fn an_idle_cluster_rarely_wakes() {
     }
 }
 
-/// Protects: nodes that stand still for good because they lose leadership while the databases are on their way to the bucket.
+/// A node must not hang if it loses leadership while it uploads databases.
 #[test]
 fn a_leader_hands_over_while_it_backs_up() {
-    // Entries of the log, and the parts and the end of a snapshot.
+    // Interrupt the upload of log entries, of a snapshot part, and of the snapshot's end.
     for uploads in 0..3 {
         let result = ferrolite_sim::a_leader_hands_over_while_it_backs_up(uploads);
         assert_eq!(result, Ok(()), "after {uploads} pieces");
     }
 }
 
-/// Protects: what a backup promises. Whatever happens to the bucket and to those who lead, a moment is byte for byte what clients found
-/// then, or the nodes had in their files.
+/// Despite faults of the bucket and of leaders, a restored state is byte for byte what clients saw or nodes had in
+/// their files.
 #[test]
 fn point_in_time_restores_are_exact() {
     const SEEDS: u64 = 5;
@@ -144,7 +143,8 @@ fn point_in_time_restores_are_exact() {
     assert!(restored >= MOMENTS, "only {restored} moments were compared");
 }
 
-/// Protects: operators from silent connections, wrong clocks, old disk images, lost volumes, clones and drops. Each must really happen.
+/// Covers silent connections, wrong clocks, old disk images, lost volumes, clones and drops, and asserts that each was
+/// injected.
 #[test]
 fn operational_accidents() {
     const SEEDS: u64 = 8;
@@ -174,7 +174,7 @@ fn operational_accidents() {
     assert_eq!(complete.into_inner(), SEEDS);
 }
 
-/// Protects: everything that the product promises, under whatever these seeds draw.
+/// All guarantees hold under the faults that these seeds generate.
 #[test]
 fn seeds() {
     let seeds = match std::env::var("FERROLITE_SIM_SEEDS") {
@@ -186,8 +186,8 @@ fn seeds() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// Small statements take the paths of large ones: they are stopped and restarted, spill, and are cut into many log entries. The
-/// checkers and the reference engine must see no difference.
+/// Small statements take the code paths of large ones: they are stopped and restarted, spill, and are split into many
+/// log entries. The checkers and the reference engine must see no difference.
 #[test]
 fn seeds_with_tiny_thresholds() {
     let plan = |seed| Plan {
@@ -198,7 +198,7 @@ fn seeds_with_tiny_thresholds() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// Protects: what was found once.
+/// Runs the seeds that have found bugs before.
 #[test]
 fn regressions() {
     let list = include_str!("../../regressions");
