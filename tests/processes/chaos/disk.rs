@@ -1,4 +1,4 @@
-//! The nodes' disks: a small file system in memory for each, which a file beside the node's data may fill up.
+//! Node disks: a small tmpfs for each node, which a filler file next to the data directory can fill up.
 
 use std::fs::File;
 use std::io::Write;
@@ -9,17 +9,17 @@ use tokio::process::Command;
 
 const CHUNK: usize = 256 * 1024;
 
-/// A node's file system. It is gone when the namespace is in which it was mounted.
+/// A node's file system. It disappears with its mount namespace.
 #[derive(Debug)]
 pub(crate) struct Disk {
     root: PathBuf,
 }
 
 impl Disk {
-    /// Mounts a file system of so many MiB at `root`, in place of one that may be there.
+    /// Mounts a file system of `mib` MiB at `root`, replacing any existing one.
     ///
     /// # Errors
-    /// What the system does not allow.
+    /// Returns an error if the directory cannot be created or `mount` fails.
     pub(crate) async fn mount(root: &Path, mib: u32) -> Result<Self> {
         std::fs::create_dir_all(root)?;
         let _ = Command::new("umount").arg(root).output().await?;
@@ -37,7 +37,7 @@ impl Disk {
         })
     }
 
-    /// The node's directory.
+    /// Returns the node's data directory.
     pub(crate) fn data(&self) -> PathBuf {
         self.root.join("data")
     }
@@ -46,24 +46,24 @@ impl Disk {
         self.root.join("filler")
     }
 
-    /// Fills it to the last byte.
+    /// Fills the file system completely.
     ///
     /// # Errors
-    /// When the file cannot be created.
+    /// Returns an error if the filler file cannot be created.
     pub(crate) async fn fill(&self) -> Result<()> {
         let mut filler = File::create(self.filler())?;
         tokio::task::spawn_blocking(move || {
             let zeros = vec![0; CHUNK];
-            // It ends with an error: that there is no more room.
+            // Write until the disk is full.
             while filler.write_all(&zeros).is_ok() {}
         })
         .await?;
         Ok(())
     }
 
-    /// Makes room again.
+    /// Removes the filler file.
     pub(crate) fn free(&self) {
-        // There may be nothing to remove.
+        // The file may not exist.
         let _ = std::fs::remove_file(self.filler());
     }
 }

@@ -1,8 +1,8 @@
-//! Faults: what is done to nodes, links and disks while there is load, as a seed decides.
+//! Fault injection for nodes, links and disks under load, driven by a seed.
 //!
-//! They are of three classes, which take their turns independently of each other: of each class there is at most one fault at
-//! a time, with a pause after it, so a partition may hit a cluster of which a node was just killed and another one's disk
-//! is full. Nothing keeps a quorum alive: what must hold must hold without one, too, and in the end everything is healed.
+//! The three classes of faults are scheduled independently. Each class has at most one active fault, followed by a
+//! pause, so a partition may hit a cluster in which one node was just killed and another has a full disk. No quorum is
+//! kept alive: the invariants must also hold without one. All faults are healed at the end.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,33 +18,33 @@ use tokio::time::sleep_until;
 use crate::network::{CLIENTS, Direction};
 use crate::site::Site;
 
-/// How often a flapping link changes, in milliseconds.
+/// The interval between state changes of a flapping link, in milliseconds.
 const FLAPPING_MS: Range<u64> = 20..300;
-/// The pause after a fault of a class, and before the first, in milliseconds.
+/// The pause before each fault of a class, in milliseconds.
 const PAUSE_MS: Range<u64> = 500..4_000;
 
-/// What is done.
+/// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
-    /// A node is killed, and started again.
+    /// A node is killed and restarted.
     Kill,
-    /// All nodes are killed at once, and started again.
+    /// All nodes are killed at once and restarted.
     KillAll,
-    /// A node is asked to end, and started again.
+    /// A node receives SIGTERM and is restarted.
     Stop,
-    /// A node is suspended, and goes on.
+    /// A node is suspended and resumed.
     Suspend,
-    /// Two groups of nodes do not reach each other.
+    /// Two groups of nodes cannot reach each other.
     Partition,
-    /// Some nodes do not reach the others, which reach them.
+    /// Some nodes cannot reach the others, but the opposite direction works.
     OneWay,
-    /// Some pairs of nodes do not reach each other; others reach both.
+    /// Some pairs of nodes cannot reach each other, while other nodes reach both.
     Partial,
-    /// Clients and a node do not reach each other, in one direction or both.
+    /// Clients and a node are partitioned, in one direction or both.
     ClientsCut,
-    /// A link is down, and a node knows it.
+    /// A node's network interface is down, which the node can detect.
     LinkDown,
-    /// A node is cut off and joined again, several times a second.
+    /// A node is disconnected and reconnected several times a second.
     Flapping,
     /// A node's link is slow and loses packets.
     Slow,
@@ -55,7 +55,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The classes, and how often each kind is drawn.
+    /// The classes, with the weight of each kind.
     const CLASSES: [&'static [(Self, u32)]; 3] = [
         &[
             (Self::Kill, 10),
@@ -93,7 +93,7 @@ impl Kind {
         }
     }
 
-    /// How long it lasts, in milliseconds.
+    /// Returns the range of the fault's duration, in milliseconds.
     fn lasts_ms(self) -> Range<u64> {
         match self {
             Self::Kill | Self::KillAll | Self::Stop => 0..3_000,
@@ -110,7 +110,7 @@ impl fmt::Display for Kind {
     }
 }
 
-/// What was done, and is being done: for those who show it.
+/// A shared record of past and active faults, for reporting.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Record {
     shared: Rc<RefCell<Shared>>,
@@ -125,32 +125,32 @@ struct Shared {
 }
 
 impl Record {
-    /// How often what was done.
+    /// Returns the number of faults of each kind.
     pub(crate) fn counts(&self) -> BTreeMap<Kind, u64> {
         self.shared.borrow().counts.clone()
     }
 
-    /// What is being done, in words.
+    /// Describes the active faults.
     pub(crate) fn active(&self) -> String {
         let shared = self.shared.borrow();
         let words: Vec<String> = shared.active.iter().map(words).collect();
         words.join(", ")
     }
 
-    /// All that was done, a line each.
+    /// Returns the fault log, with one line per event.
     pub(crate) fn log(&self) -> String {
         self.shared.borrow().log.join("\n") + "\n"
     }
 
-    /// Nodes that have ended though nobody asked them to.
+    /// Returns a description of each unexpected exit of a node.
     pub(crate) fn unexpected_exits(&self) -> Vec<String> {
         self.shared.borrow().ended.clone()
     }
 
-    /// Notes nodes that have ended though nobody asked them to, and starts them again as whoever runs nodes would.
+    /// Records nodes that have exited unexpectedly and restarts them, as a supervisor would.
     ///
     /// # Errors
-    /// When the system does not allow something.
+    /// Returns an error if a process cannot be queried or started.
     pub(crate) fn restart_ended(&self, at: Duration, cluster: &mut Cluster) -> Result<()> {
         let mut shared = self.shared.borrow_mut();
         for node in cluster.nodes_mut().filter(|node| !node.is_ending()) {
@@ -187,18 +187,18 @@ fn words((kind, targets): (&Kind, &Vec<u64>)) -> String {
     format!("{kind} {}", targets.join(" "))
 }
 
-/// What a class of faults does next.
+/// The next action of a class of faults.
 #[derive(Debug, Clone)]
 enum Next {
-    /// It begins a fault.
+    /// Start a fault.
     Begin,
-    /// It changes a link that flaps until then. Whether it is cut now.
+    /// Toggle the links of these nodes until the deadline. The flag is whether they are currently cut.
     Flap(Vec<u64>, Instant, bool),
-    /// It ends a fault.
+    /// End a fault.
     End(Kind, Vec<u64>),
 }
 
-/// Makes faults.
+/// The fault injector.
 #[derive(Debug)]
 pub(crate) struct Faults<'a> {
     pub(crate) site: &'a mut Site,
@@ -208,10 +208,10 @@ pub(crate) struct Faults<'a> {
 }
 
 impl Faults<'_> {
-    /// Makes one after the other, without an end.
+    /// Injects faults until the future is dropped.
     ///
     /// # Errors
-    /// When the system does not allow something, or a node does not start.
+    /// Returns an error if a system command fails or a node does not start.
     pub(crate) async fn run(&mut self) -> Result<()> {
         let now = Instant::now();
         let mut plan = Vec::new();
@@ -252,7 +252,7 @@ impl Faults<'_> {
         self.site.cluster.nodes().map(|node| node.id).collect()
     }
 
-    /// A node: every second time the one that leads.
+    /// Picks the leader half of the time, and otherwise a random node.
     async fn victim(&mut self) -> u64 {
         let any = self.rng.choice(self.all()).unwrap_or(1);
         match self.rng.bool() {
@@ -266,7 +266,7 @@ impl Faults<'_> {
         }
     }
 
-    /// Some nodes, but not all.
+    /// Picks some nodes, but not all.
     fn some(&mut self) -> Vec<u64> {
         let mut nodes = self.all();
         self.rng.shuffle(&mut nodes);
@@ -313,7 +313,7 @@ impl Faults<'_> {
         Ok((lasts, Next::End(kind, targets)))
     }
 
-    /// Who does not reach whom.
+    /// Returns the directions to block.
     fn directions(&mut self, kind: Kind, some: &[u64]) -> BTreeSet<Direction> {
         let mut blocked = BTreeSet::new();
         let others = self.all().into_iter().filter(|node| !some.contains(node));
@@ -340,7 +340,7 @@ impl Faults<'_> {
                 }
             }
             _ => {
-                // Clients stay with one side, or reach both.
+                // Clients reach either one side or both.
                 let clients_cut = self.rng.u8(0..3) == 0;
                 for node in some {
                     for other in others.iter().copied().chain(clients_cut.then_some(CLIENTS)) {
@@ -391,7 +391,7 @@ impl Faults<'_> {
                 Kind::Kill | Kind::KillAll | Kind::Stop => {
                     let node = self.site.cluster.node(*target)?;
                     if node.exited()?.is_none() {
-                        // It was asked to end and has not yet: then it is not waited for.
+                        // The node has not exited after SIGTERM yet. Kill it instead of waiting.
                         node.kill()?;
                     }
                     node.spawn(&[])?;

@@ -1,7 +1,7 @@
-//! Load: clients of the workloads whose answers are judged, and clients that send whatever the grammar draws.
+//! Client load: workloads whose histories are checked, and clients that send random SQL from the grammar.
 //!
-//! The latter are there for what they do to pages, schemas and the engine. Their answers are not judged, but some errors
-//! are findings: a database that says it is damaged, or an engine that says it has failed.
+//! The random SQL exercises pages, schemas and the engine. Its results are not checked, but corruption errors and
+//! internal engine errors count as failures.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -16,14 +16,14 @@ use tokio::time::sleep;
 
 use crate::site::builder;
 
-/// The database of the clients that send what the grammar draws.
+/// The database of the clients that send random SQL.
 pub(crate) const GRAMMAR: &str = "grammar";
-/// How long such a client waits when nobody takes what it sends.
+/// The delay before such a client tries to connect again.
 const RECONNECT: Duration = Duration::from_millis(200);
-/// The most findings that are kept.
+/// The maximum number of findings that are kept.
 const MAX_FINDINGS: usize = 20;
 
-/// How statements were answered.
+/// Counts of statement outcomes.
 #[derive(Debug)]
 pub(crate) struct Tally {
     begun: Instant,
@@ -70,28 +70,28 @@ impl Tally {
         }
     }
 
-    /// Errors that no client may ever be answered with.
+    /// Returns the errors that no client may ever receive.
     pub(crate) fn findings(&self) -> Vec<String> {
         self.findings.borrow().clone()
     }
 }
 
-/// The cluster, as the clients of a workload see it.
+/// A workload's view of the cluster.
 #[derive(Debug, Clone)]
 pub(crate) struct ClientWorld {
     client: Client,
     pub(crate) tally: Rc<Tally>,
     begun: Instant,
     until: Duration,
-    /// Set when the load is to end before its time.
+    /// Set to end the load early.
     ended: Rc<Cell<bool>>,
 }
 
 impl ClientWorld {
-    /// What clients of `database` see for `lasts`, unless it is `ended` before.
+    /// Connects to `database` for a load that runs for `lasts`, or until `ended` is set.
     ///
     /// # Errors
-    /// When there is no leader to be found.
+    /// Returns an error if no leader is found.
     pub(crate) async fn new(
         nodes: u64,
         database: &str,
@@ -185,11 +185,11 @@ fn from_client(value: Value) -> WorkloadValue {
     }
 }
 
-/// What an error says about the statement's effect.
+/// Classifies an error by what is known about the statement's effect.
 fn failure(error: Error) -> Failure {
     let kind = match &error {
         error if error.is_outcome_unknown() => FailureKind::Unknown,
-        // Only what concerns the statement alone leaves its connection as it was.
+        // Only a statement-level error leaves the connection usable.
         Error::Server { code, .. }
             if error.is_constraint() || code.primary() == ErrorCode::ERROR =>
         {
@@ -200,8 +200,7 @@ fn failure(error: Error) -> Failure {
     Failure::new(kind, error.to_string())
 }
 
-/// A client that sends what the grammar draws, to the end of the world's time, and leaves out statements with these
-/// productions.
+/// Sends random SQL until the load ends, and omits statements that contain a production in `without`.
 pub(crate) async fn send_random_sql(world: &ClientWorld, mut rng: Rng, without: &[Production]) {
     let profile = Profile::draw(&mut rng);
     let mut generator = Generator::new(rng, profile);
@@ -227,7 +226,7 @@ pub(crate) async fn send_random_sql(world: &ClientWorld, mut rng: Rng, without: 
             let answer = send(&mut session, statement).await;
             world.tally.note(&statement.sql, &answer);
             failed |= answer.is_err();
-            // The node does not lead any more, or the connection is lost.
+            // The node is no longer the leader, or the connection is lost.
             usable =
                 !answer.is_err_and(|error| error.is_not_leader() || error.is_outcome_unknown());
             if !usable || session.is_closed() {
@@ -235,7 +234,7 @@ pub(crate) async fn send_random_sql(world: &ClientWorld, mut rng: Rng, without: 
             }
         }
         if usable && failed && step.transactional {
-            // Where there is no transaction any more, that is an error that says so.
+            // This fails harmlessly if the transaction has already ended.
             let _ = session.execute("ROLLBACK", ()).await;
         }
         if usable && !session.is_closed() {
@@ -253,10 +252,10 @@ async fn send(session: &mut Session, statement: &Statement) -> Result<(), Error>
     }
 }
 
-/// Writes something and reads the schema of what the grammar has made.
+/// Writes a row, and reads the schema of the random SQL database.
 ///
 /// # Errors
-/// When that is not possible.
+/// Returns the error of the first request that fails.
 pub(crate) async fn write_and_read(nodes: u64) -> Result<(), Error> {
     let client = builder(nodes).connect().await?;
     let table = "CREATE TABLE IF NOT EXISTS healed (at INTEGER PRIMARY KEY)";

@@ -1,21 +1,20 @@
-//! Clusters of real processes, each in a network namespace and on a file system of its own, with faults of all kinds, under
-//! load whose answers are judged.
+//! Chaos testing: clusters of real processes under checked load and injected faults. Each node has its own network
+//! namespace and file system.
 //!
-//! It is started by the script `run` beside this file, which gives it namespaces of networks, mounts and processes: everything that
-//! is made here is gone with them, however it ends. A run is a row of *rounds* ([`round`]). In each, a cluster of three to five
-//! nodes is founded; clients of all workloads of `ferrolite-workloads` and clients that send whatever its grammar draws
-//! ([`load`]) work on it while nodes, links and disks fail ([`faults`]). Then everything is healed, and what must hold is
-//! looked at:
+//! The `run` script in this directory starts the program in new network, mount and PID namespaces, so everything that
+//! it creates is cleaned up however it exits. A run is a sequence of *rounds* ([`round`]). Each round bootstraps a
+//! cluster of three to five nodes. All workloads of `ferrolite-workloads` and clients with random SQL ([`load`]) run on
+//! it while nodes, links and disks fail ([`faults`]). Then all faults are healed, and these properties are checked:
 //!
-//! - *Progress.* Within a minute, all clients are done and each workload has been read to the end.
-//! - *The answers.* Each workload's checker finds that a database that keeps its promises can have answered so.
-//! - *The same files.* Once stopped, all nodes have the same files, page for page; `ferrolite verify` finds nothing wrong
-//!   with any directory, nor stock SQLite, if it is there, with any database. No node has logged that the engine failed,
-//!   but for faults that it has without a cluster as well, which are shown.
+//! - *Progress.* Within a minute, all clients finish and each workload completes its final reads.
+//! - *Consistency.* The history of each workload passes its checker.
+//! - *Identical files.* After shutdown, all nodes have the same files, page for page. `ferrolite verify` accepts every
+//!   data directory, and `sqlite3`, which must be installed, accepts every database. No node has logged an engine
+//!   failure, except for known bugs that also occur without a cluster, which are reported.
 //!
-//! The exit status is 0 if all held, 1 if not, and then what nodes and clients had is kept; 2 if it could not be run. A round is
-//! drawn from its seed, which is that of the run plus its number, so `--seed` with what a round has printed draws
-//! it again, as the first; what nodes and the system make of it is not drawn.
+//! The exit status is 0 if all checks passed, 1 if one failed, and 2 if the test could not be run. The files and
+//! histories of a failed round are kept. A round's seed is the run's seed plus the round number, so passing a printed
+//! seed to `--seed` repeats that round first. The timing of the nodes and of the operating system is not reproducible.
 
 mod disk;
 mod faults;
@@ -91,7 +90,7 @@ async fn main() -> ExitCode {
     .await
 }
 
-/// Says whether all held.
+/// Returns whether all checks passed.
 async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<bool> {
     // Fail now, not after the first round, if the files cannot be checked.
     files::sqlite_version().await?;
@@ -105,7 +104,7 @@ async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<boo
     );
     for number in 0.. {
         let rest = lasts.saturating_sub(loaded);
-        // What would be left for a last round joins the one before it.
+        // A short remainder is merged into the last round.
         let round = match rest.as_secs() < options.round + options.round / 2 {
             true => rest,
             false => Duration::from_secs(options.round),

@@ -1,13 +1,12 @@
-//! The nodes' networks: a network namespace for each, and a bridge between them that the clients are on as well.
+//! The test network: a network namespace for each node, connected by a bridge to each other and to the clients.
 //!
-//! Whoever is to reach whom is decided by the tables of neighbours, which take no module of the kernel's. Each namespace
-//! knows the hardware address of every other one by a permanent entry. Where one is not to reach another, its entry gives an
-//! address that nobody has: what is sent is lost on the bridge without a word, in this direction alone, and what was under
-//! way is sent again by TCP until it comes through or is given up. So links can be cut in one direction or both, between
-//! any two, and between nodes and clients.
+//! Partitions use the neighbour tables, which need no kernel module. Each namespace has a permanent entry with the MAC
+//! address of every other one. To block a direction, the entry is pointed at an unused address. The bridge then
+//! silently drops packets in that direction only, and TCP retransmits them until they get through or it times out.
+//! Links can therefore be cut in one direction or both, between any two nodes, and between nodes and clients.
 //!
-//! Where the kernel has `netem` a link can be slow and lose packets; where it has only `tbf`, little comes through, late,
-//! and what does not fit into a small queue is lost. What is not there is left out, and named at the start.
+//! Slow links use `netem` for delay and packet loss. If the kernel has only `tbf`, they get a low rate and a short
+//! queue that drops the excess. The run fails if the kernel has neither.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -16,22 +15,22 @@ use ferrolite_processes::Result;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-/// The clients' end of links.
+/// The endpoint number of the clients.
 pub(crate) const CLIENTS: u64 = 0;
-/// The most nodes that there may be.
+/// The maximum number of nodes.
 pub(crate) const MAX_NODES: u64 = 9;
 /// The port of every node.
 const PORT: u16 = 9001;
 const BRIDGE: &str = "ferrolite0";
-/// The one link in each namespace of a node.
+/// The only interface in each node's namespace.
 const LINK: &str = "eth0";
-/// Nobody has it.
+/// A MAC address that no interface has.
 const UNUSED_MAC: &str = "02:00:00:00:ff:ff";
 
-/// Ends of a link in one direction: from, to.
+/// One direction of a link, as `(from, to)`.
 pub(crate) type Direction = (u64, u64);
 
-/// What links can be made to do.
+/// The queueing discipline that slows links down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Shaping {
     /// Delay and loss.
@@ -40,7 +39,7 @@ enum Shaping {
     Bucket,
 }
 
-/// The namespaces. They are gone when the namespace is in which they were made.
+/// The nodes' namespaces. They disappear with the namespace in which they were created.
 #[derive(Debug)]
 pub(crate) struct Network {
     nodes: u64,
@@ -65,19 +64,19 @@ fn mac_address(end: u64) -> String {
     format!("02:00:00:00:00:{end:02x}")
 }
 
-/// Where a node serves.
+/// Returns a node's listen address.
 pub(crate) fn address(node: u64) -> String {
     format!("{}:{PORT}", host(node))
 }
 
-/// The arguments that have a program started in a node's namespace.
+/// Returns the command prefix that runs a program in a node's namespace.
 pub(crate) fn inside(node: u64) -> [String; 4] {
     let words = ["ip", "netns", "exec"].map(str::to_owned);
     let [ip, netns, exec] = words;
     [ip, netns, exec, namespace(node)]
 }
 
-/// Has `ip` do several things, in a node's namespace or in that of the clients.
+/// Runs a batch of `ip` commands in the namespace of a node or of the clients.
 async fn ip(end: u64, lines: &str) -> Result<()> {
     let mut command = Command::new("ip");
     if end != CLIENTS {
@@ -103,7 +102,7 @@ fn check_output(program: &str, done: std::process::Output) -> Result<()> {
     Err(format!("{program}: {}", printed.trim()).into())
 }
 
-/// Has `tc` do something to a node's link.
+/// Runs `tc qdisc` in a node's namespace.
 async fn tc(node: u64, arguments: &str) -> Result<()> {
     let mut command = Command::new("tc");
     command.args(["-n", &namespace(node), "qdisc"]);
@@ -112,13 +111,13 @@ async fn tc(node: u64, arguments: &str) -> Result<()> {
 }
 
 impl Network {
-    /// Makes namespaces for so many nodes, in place of those that there were.
+    /// Creates namespaces for `nodes` nodes, replacing any existing ones.
     ///
     /// # Errors
-    /// What the system does not allow.
+    /// Returns an error if `ip` fails or the kernel supports no traffic shaping.
     pub(crate) async fn make(nodes: u64) -> Result<Self> {
         for link in (1..=MAX_NODES).map(veth).chain([BRIDGE.to_owned()]) {
-            // There is none to delete, mostly. One end gone, the other one goes.
+            // The link usually does not exist. Deleting one end of a veth pair also deletes the other.
             let _ = ip(CLIENTS, &format!("link del {link}\n")).await;
         }
         let mut lines = String::from("link set lo up\n");
@@ -182,10 +181,10 @@ impl Network {
         CLIENTS..=self.nodes
     }
 
-    /// Cuts links in these directions, and no others.
+    /// Blocks exactly these directions.
     ///
     /// # Errors
-    /// What the system does not allow.
+    /// Returns an error if `ip` fails.
     pub(crate) async fn block(&mut self, blocked: BTreeSet<Direction>) -> Result<()> {
         for from in self.ends() {
             self.set_neighbours(from, &blocked, false).await?;
@@ -222,28 +221,28 @@ impl Network {
         }
     }
 
-    /// Takes a node's link down: whatever it sends fails at once.
+    /// Takes a node's interface down, so that its sends fail immediately.
     ///
     /// # Errors
-    /// What the system does not allow.
+    /// Returns an error if `ip` fails.
     pub(crate) async fn link_down(&self, node: u64) -> Result<()> {
         ip(node, &format!("link set {LINK} down\n")).await
     }
 
-    /// Takes it up again.
+    /// Brings a node's interface up again.
     ///
     /// # Errors
-    /// What the system does not allow.
+    /// Returns an error if `ip` fails.
     pub(crate) async fn link_up(&self, node: u64) -> Result<()> {
         ip(node, &format!("link set {LINK} up\n")).await?;
-        // What was known of neighbours is gone.
+        // Taking the interface down has flushed its neighbour table.
         self.set_neighbours(node, &self.blocked, true).await
     }
 
-    /// Makes what a node sends slow: `severity` is from 0 to 1.
+    /// Slows a node's outgoing traffic down. `severity` ranges from 0 to 1.
     ///
     /// # Errors
-    /// What the system does not allow.
+    /// Returns an error if `tc` fails.
     pub(crate) async fn slow_down(&self, node: u64, severity: f64) -> Result<()> {
         let shape = match self.shaping {
             Shaping::Netem => format!(
@@ -260,20 +259,20 @@ impl Network {
         tc(node, &format!("replace dev {LINK} root {shape}")).await
     }
 
-    /// Ends that.
+    /// Removes the traffic shaping of a node.
     ///
     /// # Errors
-    /// What the system does not allow.
+    /// Currently never fails.
     pub(crate) async fn speed_up(&self, node: u64) -> Result<()> {
-        // It is an error if there is nothing to end.
+        // This fails if there is no shaping to remove.
         let _ = tc(node, &format!("del dev {LINK} root")).await;
         Ok(())
     }
 
-    /// Ends everything that was done to links.
+    /// Removes all network faults.
     ///
     /// # Errors
-    /// What the system does not allow.
+    /// Returns an error if `ip` fails.
     pub(crate) async fn heal(&mut self) -> Result<()> {
         self.blocked.clear();
         for node in 1..=self.nodes {

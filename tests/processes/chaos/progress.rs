@@ -1,17 +1,17 @@
-//! Where a run is, shown to whoever waits: one line that changes on a terminal, a line now and then elsewhere.
+//! Progress display: one updating line on a terminal, and periodic lines otherwise.
 
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
-/// The pause between two looks.
+/// The update interval.
 pub(crate) const PAUSE: Duration = Duration::from_secs(1);
-/// How often there is a line where nobody watches a terminal, in seconds.
+/// The interval between lines if standard error is not a terminal, in seconds.
 const LINE_EVERY: u64 = 10;
 
-/// Shows a line, `at` so long after the beginning.
+/// Shows a progress line. `at` is the time since the start.
 pub(crate) fn show(line: &str, at: Duration) {
     let mut err = std::io::stderr().lock();
-    // Where nobody can be told, nobody is.
+    // Progress output is best effort.
     let _ = match err.is_terminal() {
         true => write!(err, "\r{line}\x1b[K"),
         false if at.as_secs().is_multiple_of(LINE_EVERY) => writeln!(err, "{line}"),
@@ -20,7 +20,7 @@ pub(crate) fn show(line: &str, at: Duration) {
     let _ = err.flush();
 }
 
-/// Makes room for what is printed next.
+/// Clears the progress line.
 pub(crate) fn clear() {
     if std::io::stderr().is_terminal() {
         eprint!("\r\x1b[K");

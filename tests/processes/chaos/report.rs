@@ -1,4 +1,4 @@
-//! What came of rounds, for the reader.
+//! Reports of single rounds and of the whole run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use crate::faults::Kind;
 use crate::round::{Line, Outcome};
 
-/// So many lines of an explanation are shown; the rest is kept with the round.
+/// The number of lines shown of each explanation. The rest is kept with the round's files.
 const MAX_LINES: usize = 12;
 
-/// Says what came of a round.
+/// Prints the result of a round.
 pub(crate) fn describe(outcome: &Outcome, seed: u64) {
     let lines = outcome.lines.values();
     println!(
@@ -41,7 +41,7 @@ fn show(word: &str, what: &str) {
     println!("  {word}{}", lines.join("\n        "));
 }
 
-/// What came of all rounds.
+/// The totals of all rounds.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     rounds: usize,
@@ -71,7 +71,7 @@ impl Report {
         }
     }
 
-    /// Prints it. Says whether all was good.
+    /// Prints the totals and returns whether all rounds passed.
     pub(crate) fn print(&self, took: Duration) -> bool {
         println!(
             "\n{:<16} {:>10} {:>13} {:>8}  verdict",

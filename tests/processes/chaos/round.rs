@@ -1,4 +1,4 @@
-//! A round: a cluster from its beginning to its end, with load and faults, and everything that is checked after it.
+//! One round: starts a cluster, runs load and faults on it, and checks the results.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -20,57 +20,57 @@ use crate::load::{ClientWorld, GRAMMAR, send_random_sql, write_and_read};
 use crate::progress;
 use crate::site::Site;
 
-/// How long clients may take to be done, and the cluster to take a write, once all is healed.
+/// The time limit, after healing, for clients to finish and for the cluster to accept a write.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
-/// The pause before something is tried again.
+/// The delay between retries.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// What a round is.
+/// The parameters of a round.
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
     pub(crate) seed: u64,
     pub(crate) program: PathBuf,
-    /// Where everything is that it writes.
+    /// The directory for the round's output.
     pub(crate) root: PathBuf,
     pub(crate) nodes: Option<u64>,
     pub(crate) lasts: Duration,
-    /// Of each workload.
+    /// The number of clients per workload.
     pub(crate) clients: u64,
     pub(crate) disk_mib: u32,
-    /// What is not drawn from the grammar.
+    /// The grammar productions to omit.
     pub(crate) without: Vec<Production>,
 }
 
-/// What came of a workload.
+/// The result of one workload.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Line {
     pub(crate) operations: u64,
     pub(crate) acknowledged: u64,
     pub(crate) unknown: u64,
-    /// What cannot be.
+    /// The violations found.
     pub(crate) wrong: Vec<String>,
 }
 
-/// What came of a round.
+/// The result of a round.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) lines: BTreeMap<String, Line>,
     pub(crate) faults: BTreeMap<Kind, u64>,
-    /// What was wrong with nodes and files.
+    /// The failures of nodes and files.
     pub(crate) wrong: Vec<String>,
-    /// Faults that the engine has without a cluster as well, which the nodes have survived.
+    /// Known engine bugs that also occur without a cluster, and that the nodes survived.
     pub(crate) engine: Vec<String>,
-    /// From when all was healed until there was a write, and all workloads had been read to the end.
+    /// The time from healing until a write succeeded and all final reads completed.
     pub(crate) recovered: Duration,
 }
 
 impl Outcome {
-    /// Whether all was as it must be.
+    /// Returns whether all checks passed.
     pub(crate) fn is_good(&self) -> bool {
         self.wrong.is_empty() && self.lines.values().all(|line| line.wrong.is_empty())
     }
 
-    /// Sets the engine's own faults apart from what is wrong.
+    /// Moves known engine bugs out of the lists of failures.
     fn separate_engine_bugs(&mut self) {
         let lines = self.lines.values_mut().map(|line| &mut line.wrong);
         for wrong in lines.chain([&mut self.wrong]) {
@@ -80,9 +80,11 @@ impl Outcome {
     }
 }
 
-/// Whether a fault is one that is known of the engine: a panic in its own code, which ends the statement and has the databases
-/// opened anew; a DELETE that does not find an entry in an index, of which stock SQLite has to find at the end that it is sound;
-/// a schema that it has lost track of.
+/// Returns whether a message describes a known engine bug:
+///
+/// - a panic in the engine's own code, which ends the statement and reopens the databases;
+/// - a DELETE that misses an index entry, in which case stock SQLite must still accept the index at the end;
+/// - the engine losing track of the schema.
 fn is_known_engine_bug(text: &str) -> bool {
     let failed = |why: &str| text.contains("SQL engine failed;") && text.contains(why);
     (text.contains("panicked at") && text.contains("turso_core"))
@@ -92,7 +94,7 @@ fn is_known_engine_bug(text: &str) -> bool {
         || text.contains("IdxDelete: no matching index entry")
 }
 
-/// A workload, and the cluster as its clients see it.
+/// A workload and its view of the cluster.
 struct Running {
     scenario: Rc<Scenario>,
     world: ClientWorld,
@@ -101,7 +103,7 @@ struct Running {
 /// Runs a round.
 ///
 /// # Errors
-/// When it does not come to load: there is no cluster, or the system does not allow something.
+/// Returns an error if the cluster cannot be set up or a system command fails.
 pub(crate) async fn run(plan: &Plan, interrupted: watch::Receiver<u32>) -> Result<Outcome> {
     let mut rng = Rng::with_seed(plan.seed);
     let drawn = rng.choice([3, 3, 5, 4]).unwrap_or(3);
@@ -163,7 +165,7 @@ pub(crate) async fn run(plan: &Plan, interrupted: watch::Receiver<u32>) -> Resul
     Ok(outcome)
 }
 
-/// Clients and faults at work.
+/// The running clients and faults.
 struct Load<'a> {
     plan: &'a Plan,
     running: &'a [Running],
@@ -174,7 +176,7 @@ struct Load<'a> {
 }
 
 impl Load<'_> {
-    /// Lets clients and faults loose, and heals everything at the end. Returns what was wrong.
+    /// Runs clients and faults, and then heals the cluster. Returns the failures.
     async fn run(
         &mut self,
         site: &mut Site,
@@ -265,10 +267,10 @@ impl Load<'_> {
     }
 }
 
-/// Tries it until it succeeds, but not for longer than patience lasts since all was healed.
+/// Retries `attempt` until it succeeds, for at most [`RECOVERY_TIMEOUT`] since `healed`.
 ///
 /// # Errors
-/// That there was none of it, and why the last attempt failed.
+/// On timeout, returns a message that starts with `none` and ends with the last error.
 async fn retry_until_timeout(
     healed: Instant,
     none: &str,
@@ -286,7 +288,7 @@ async fn retry_until_timeout(
     Ok(())
 }
 
-/// Does the last reads of a workload.
+/// Runs the final reads of a workload.
 async fn read_last(running: &Running, healed: Instant) -> Result<(), String> {
     retry_until_timeout(healed, "no last read", async || {
         let read = async {
@@ -301,7 +303,7 @@ async fn read_last(running: &Running, healed: Instant) -> Result<(), String> {
     .await
 }
 
-/// Has the history of a workload judged.
+/// Checks the history of a workload.
 fn check_history(running: &Running) -> Line {
     let mut line = Line::default();
     match running.scenario.check() {
@@ -319,13 +321,13 @@ fn check_history(running: &Running) -> Line {
     line
 }
 
-/// Stops the nodes and checks their files. Returns what was wrong.
+/// Stops the nodes and checks their files. Returns the failures.
 async fn check_nodes(cluster: &mut Cluster, program: &Path) -> Vec<String> {
     let mut wrong = Vec::new();
     if let Err(error) = cluster.stop().await {
         wrong.push(error.to_string());
         for node in cluster.nodes_mut() {
-            // What they have is looked at all the same.
+            // Their files are still checked.
             let _ = node.kill();
         }
     }
@@ -358,7 +360,7 @@ async fn check_nodes(cluster: &mut Cluster, program: &Path) -> Vec<String> {
     wrong
 }
 
-/// Copies what nodes had to where the logs are, and writes what clients were told and what was done to the cluster.
+/// Copies the nodes' data directories next to their logs, and writes the client histories and the fault log.
 async fn keep(plan: &Plan, cluster: &Cluster, running: &[Running], record: &Record) -> Result<()> {
     for node in cluster.nodes() {
         let to = plan.root.join(format!("node-{}", node.id));

@@ -1,4 +1,4 @@
-//! The cluster on its networks and disks.
+//! The cluster together with its network and disks.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use ferrolite_processes::{Cluster, Node, Program, Result, eventually};
 use crate::disk::Disk;
 use crate::network::{self, Network};
 
-/// Where the nodes' file systems are: in a file system of this run's own.
+/// The parent of the nodes' mount points, on a file system that is private to this run.
 const DISKS: &str = "/run/ferrolite-chaos";
-/// How nodes are started. A client that is cut off in a transaction must not keep the others for long; little log is kept, so
-/// that nodes which were away are brought up with snapshots.
+/// The options of each node. Short timeouts keep a client that is cut off in a transaction from blocking others for
+/// long. A short log makes lagging nodes catch up from snapshots.
 const ARGUMENTS: [&str; 6] = [
     "--busy-timeout-ms",
     "1000",
@@ -22,7 +22,7 @@ const ARGUMENTS: [&str; 6] = [
     "8",
 ];
 
-/// Everything that faults can be made in.
+/// The targets of fault injection.
 #[derive(Debug)]
 pub(crate) struct Site {
     pub(crate) cluster: Cluster,
@@ -31,10 +31,11 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    /// Starts nodes that log below `root`. The last of an even number is a standby, all others vote.
+    /// Starts `count` nodes that log under `root`. If the count is even, the last node is a standby. All others are
+    /// voters.
     ///
     /// # Errors
-    /// When that does not come about.
+    /// Returns an error if the network, a disk or a node cannot be set up.
     pub(crate) async fn start(
         program: &Path,
         root: &Path,
@@ -55,7 +56,7 @@ impl Site {
             cluster.start(node).await?;
         }
         let status_client = cluster.status_client().ok_or("a cluster without nodes")?;
-        // The first three are made voters when they join.
+        // The first three nodes become voters when they join.
         for id in 4..=count {
             let role = match count % 2 {
                 0 if id == count => Role::Standby,
@@ -80,20 +81,20 @@ impl Site {
         })
     }
 
-    /// A node's disk.
+    /// Returns a node's disk.
     ///
     /// # Errors
-    /// When there is none of that number.
+    /// Returns an error if there is no node with this ID.
     pub(crate) fn disk(&self, id: u64) -> Result<&Disk> {
         let place = usize::try_from(id)?.checked_sub(1);
         let found = place.and_then(|place| self.disks.get(place));
         found.ok_or_else(|| format!("there is no node {id}").into())
     }
 
-    /// Ends all that was done to the cluster, and waits until all nodes are ready.
+    /// Removes all faults and waits until all nodes are ready.
     ///
     /// # Errors
-    /// When that does not come about.
+    /// Returns an error if the network cannot be restored or a node does not start.
     pub(crate) async fn heal(&mut self) -> Result<()> {
         self.network.heal().await?;
         for disk in &self.disks {
@@ -103,7 +104,7 @@ impl Site {
     }
 }
 
-/// Clients that give up soon: what does not come by then has an unknown outcome.
+/// Returns a client builder with short timeouts. A request that times out has an unknown outcome.
 fn clients() -> Builder {
     Client::builder()
         .answer_timeout(Duration::from_secs(3))
@@ -111,7 +112,7 @@ fn clients() -> Builder {
         .retry_deadline(Duration::from_secs(1))
 }
 
-/// A client of a cluster of so many nodes, in the making.
+/// Returns a client builder for a cluster of `nodes` nodes.
 pub(crate) fn builder(nodes: u64) -> Builder {
     clients().servers((1..=nodes).map(network::address))
 }

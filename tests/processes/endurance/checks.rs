@@ -1,4 +1,5 @@
-//! What is checked when the load has ended: what the writers were told against what there is, in the cluster and in a file.
+//! Final checks: the outcomes that the writers recorded are compared with the rows in the cluster and in a database
+//! file.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -11,17 +12,17 @@ use tokio::process::Command;
 
 use crate::writers::{Outcome, WriterLog, number, writer_and_index};
 
-/// So many rows of one kind are named.
+/// The maximum number of violations that are listed.
 const MAX_REPORTED: usize = 5;
 
-/// What became of rows whose writers do not know.
+/// The number of rows found, in total and among those with an unknown outcome.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Tally {
     pub(crate) there: usize,
     pub(crate) unknown_and_there: usize,
 }
 
-/// Rows, held against what their writers were told. They come in the order of their rowids.
+/// Compares rows, supplied in rowid order, with the writers' logs.
 pub(crate) struct Rows<'a> {
     logs: &'a [WriterLog],
     seen: Vec<Vec<bool>>,
@@ -51,7 +52,7 @@ impl<'a> Rows<'a> {
         }
     }
 
-    /// There is a row.
+    /// Checks the next row.
     pub(crate) fn see(&mut self, rowid: i64, number: i64) {
         if rowid != self.last_rowid + 1 {
             let last = self.last_rowid;
@@ -78,10 +79,10 @@ impl<'a> Rows<'a> {
         }
     }
 
-    /// There are no more.
+    /// Finishes the check after the last row.
     ///
     /// # Errors
-    /// What is wrong.
+    /// Returns the violations found.
     pub(crate) fn end(mut self) -> Result<Tally, Vec<String>> {
         let (logs, seen) = (self.logs, std::mem::take(&mut self.seen));
         for (writer, (logs, seen)) in logs.iter().zip(&seen).enumerate() {
@@ -113,10 +114,10 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// Checks the rows that the cluster has.
+/// Checks the rows in the cluster.
 ///
 /// # Errors
-/// When they cannot be read. The inner error is what is wrong.
+/// Returns an error if the rows cannot be read. The inner error lists the violations.
 pub(crate) async fn rows_of_cluster(
     client: &Client,
     logs: &[WriterLog],
@@ -130,10 +131,10 @@ pub(crate) async fn rows_of_cluster(
     Ok(rows.end())
 }
 
-/// Has stock SQLite, if it is installed, check a file, and checks the rows that it finds in it. Returns its version.
+/// Checks the integrity and the rows of a database file with the `sqlite3` program.
 ///
 /// # Errors
-/// When something is wrong.
+/// Returns an error if a check fails or the program cannot be run.
 pub(crate) async fn stock_sqlite(path: &Path, logs: &[WriterLog]) -> Result<()> {
     integrity_check(path).await?;
     let mut child = Command::new("sqlite3")
@@ -177,7 +178,7 @@ mod tests {
         seen.end()
     }
 
-    /// What the checks are worth: each thing that may be wrong is found, and nothing else.
+    /// Each kind of violation is detected, and valid results pass.
     #[test]
     fn each_violation_is_detected() {
         let (one, two) = (number(0, 0), number(1, 0));

@@ -1,11 +1,13 @@
-//! Failovers: what is done to whoever leads, and how long nobody could write after it.
+//! Failovers, and measurement of how long writes are unavailable after each.
 //!
-//! They come in turn. A leader is *killed*, and started again at once. It is *suspended* for some seconds, and wakes up in a
-//! cluster that has gone on without it. And it *hands over* to another node, as it does before it is stopped for good.
+//! Three kinds alternate. The leader is *killed* and restarted immediately. It is *suspended* for a few seconds, and
+//! resumes after the cluster has elected another leader. Or it *transfers* leadership, as it does before a planned
+//! shutdown.
 //!
-//! The second is the one in which wrong reads come about, so it is made as hard as it can be: before the leader is suspended,
-//! clients connect to it that stay with it; once another leads and has acknowledged writes, they send it reads, which it
-//! finds when it wakes up, beside everything else that was on its way to it when it fell asleep.
+//! Suspension is the case that can produce stale reads, so it is made as adversarial as possible. Before the leader is
+//! suspended, clients connect to it and stay connected. Once a new leader has acknowledged writes, they send reads to
+//! the old one, which receives them on resuming, together with everything else that was in flight when it was
+//! suspended.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,19 +21,19 @@ use tokio::time::{sleep, sleep_until, timeout};
 use crate::ledger::{Ledger, REGISTERS};
 use crate::{readers, unexpected_exits};
 
-/// Clients that stay with a leader that is suspended.
+/// The number of clients that stay connected to a suspended leader.
 const PROBES: usize = 12;
-/// For how long a leader is suspended, in milliseconds.
+/// The duration of a suspension, in milliseconds.
 const SUSPENDED_MS: std::ops::Range<u64> = 2_000..6_000;
-/// Reads are sent this long before their node wakes up, so that it finds them.
+/// How long before the node resumes the reads are sent, so that they are already queued.
 const SENT_BEFORE: Duration = Duration::from_millis(300);
-/// A pause that is longer is wrong: an election takes one second, and writers give a silent leader up after two.
+/// A longer write outage is a failure: an election takes one second, and writers abandon a silent leader after two.
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
-/// A handover may be refused, and is asked for again, so many times.
+/// The maximum number of attempts at a leadership transfer, which may be refused.
 const HANDOVERS: usize = 5;
 const BETWEEN_HANDOVERS: Duration = Duration::from_millis(500);
 
-/// What is done to the leader.
+/// A kind of failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Killed,
@@ -39,7 +41,7 @@ pub(crate) enum Kind {
     HandedOver,
 }
 
-/// In this order, again and again.
+/// The order in which the kinds repeat.
 pub(crate) const KINDS: [Kind; 3] = [Kind::Killed, Kind::Suspended, Kind::HandedOver];
 
 impl fmt::Display for Kind {
@@ -52,18 +54,18 @@ impl fmt::Display for Kind {
     }
 }
 
-/// What became of a failover.
+/// The record of a failover.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Failover {
     pub(crate) kind: Kind,
-    /// Since the load began.
+    /// The time since the load started.
     pub(crate) at: Duration,
     pub(crate) leader: u64,
-    /// The longest time without an acknowledged row from then until the next failover.
+    /// The longest time without an acknowledged row before the next failover.
     pub(crate) pause: Duration,
 }
 
-/// Makes failovers.
+/// The failover injector.
 pub(crate) struct Failovers<'a> {
     pub(crate) cluster: &'a mut Cluster,
     pub(crate) ledger: &'a Arc<Ledger>,
@@ -75,10 +77,10 @@ pub(crate) struct Failovers<'a> {
 }
 
 impl Failovers<'_> {
-    /// Makes one after the other, one in each period.
+    /// Causes one failover per period, until the future is dropped.
     ///
     /// # Errors
-    /// When a node does not start, or the cluster does not come back.
+    /// Returns an error if a node does not start or the cluster does not recover.
     pub(crate) async fn run(&mut self) -> Result<()> {
         let mut due = self.begun;
         for kind in KINDS.into_iter().cycle() {
@@ -110,7 +112,7 @@ impl Failovers<'_> {
         Ok(())
     }
 
-    /// Notes how long the longest pause since the last failover was.
+    /// Records the longest write outage since the last failover.
     pub(crate) fn note_pause(&mut self) {
         let pause = self.ledger.take_longest_pause();
         if let Some(last) = self.done.last_mut() {
@@ -136,7 +138,7 @@ impl Failovers<'_> {
         let mut sessions = Vec::new();
         for _ in 0..PROBES {
             let mut session = self.client.session().await?;
-            // One that has its database open already, and answers what it is sent at once.
+            // Open the session's database now, so that later reads are answered immediately.
             readers::probe(&mut session, self.ledger, 0).await;
             if session.address() == address {
                 sessions.push(session);
@@ -158,7 +160,7 @@ impl Failovers<'_> {
         }
         sleep(SENT_BEFORE).await;
         self.cluster.node(leader)?.resume()?;
-        // They end within the client's timeout for an answer.
+        // The probes end within the client's response timeout.
         while let Some(ended) = probes.join_next().await {
             ended?;
         }
@@ -170,7 +172,7 @@ impl Failovers<'_> {
         ids.filter(|id| *id != leader).collect()
     }
 
-    /// All that is known of registers: it grows when any of them is written or read.
+    /// Returns the sum of the registers' known values, which grows when a new value is written or read.
     fn known(&self) -> i64 {
         self.ledger.registers.iter().map(|one| one.known()).sum()
     }
@@ -179,7 +181,7 @@ impl Failovers<'_> {
         let to = self.random.choice(self.others(leader)).unwrap_or_default();
         for _ in 0..HANDOVERS {
             let asked = timeout(Duration::from_secs(10), self.client.transfer(to)).await;
-            // What was answered with an error may have come about all the same.
+            // A transfer that returned an error may still have succeeded.
             if matches!(asked, Ok(Ok(()))) || self.cluster.leader().await?.id == to {
                 return Ok(());
             }

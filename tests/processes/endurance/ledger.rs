@@ -1,9 +1,9 @@
-//! What all clients together know, and what none of them may therefore be told.
+//! The ledger: the state that all clients share for checking reads.
 //!
-//! Two kinds of things are written, both of which only grow: registers, each a number that one writer counts up, and the
-//! table of rows, of which the number is counted. So one rule serves for both, a [`Counter`]: a read that begins after a
-//! number was acknowledged, or after another read has returned it, returns that number or a later one, and never one that
-//! was not sent yet. That is linearizability, as far as something that only grows can break it.
+//! Two kinds of monotonic values are written: registers, each of which one writer increments, and the row count of a
+//! table. One rule, implemented by [`Counter`], covers both. A read that starts after a value was acknowledged, or was
+//! returned by another read, must return that value or a later one, and never a value that has not been sent yet. For
+//! monotonic values, this is linearizability.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -11,40 +11,40 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// How many registers there are.
+/// The number of registers.
 pub(crate) const REGISTERS: usize = 4;
-/// So much that is wrong is kept for the report.
+/// The maximum number of findings that are kept for the report.
 const MAX_FINDINGS: usize = 20;
 
-/// A number that only grows.
+/// A monotonically increasing value.
 #[derive(Debug, Default)]
 pub(crate) struct Counter {
-    /// The last one that was sent.
+    /// The last value that was sent.
     sent: AtomicI64,
-    /// The largest one that was acknowledged, or returned by a read.
+    /// The largest value that was acknowledged or returned by a read.
     known: AtomicI64,
 }
 
 impl Counter {
-    /// So many more are about to be sent. Returns the number that makes.
+    /// Records that an increase by `more` is about to be sent, and returns the resulting value.
     pub(crate) fn send(&self, more: i64) -> i64 {
         self.sent.fetch_add(more, Ordering::SeqCst) + more
     }
 
-    /// The cluster has said that it is there.
+    /// Records a value that the cluster has acknowledged or returned.
     pub(crate) fn learn(&self, number: i64) {
         self.known.fetch_max(number, Ordering::SeqCst);
     }
 
-    /// What is known now: a read that begins now may not return less.
+    /// Returns the lower bound for a read that starts now.
     pub(crate) fn known(&self) -> i64 {
         self.known.load(Ordering::SeqCst)
     }
 
-    /// Whether a read that began when `before` was known may have returned `read`.
+    /// Checks the result `read` of a read whose lower bound was `before`.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a description of the violation.
     pub(crate) fn check(&self, before: i64, read: i64) -> Result<(), String> {
         let sent = self.sent.load(Ordering::SeqCst);
         if read < before {
@@ -62,7 +62,7 @@ impl Counter {
     }
 }
 
-/// When rows were acknowledged, and when for long none.
+/// Tracks the gaps between acknowledged rows.
 #[derive(Debug)]
 struct WriteGaps {
     start: Instant,
@@ -70,16 +70,16 @@ struct WriteGaps {
     longest_ms: AtomicU64,
 }
 
-/// See the [module](self).
+/// The shared state of all writers and readers.
 #[derive(Debug)]
 pub(crate) struct Ledger {
     pub(crate) registers: [Counter; REGISTERS],
     pub(crate) rows: Counter,
     acknowledged: AtomicI64,
-    /// The last row of each writer that was acknowledged: its rowid and what is in it.
+    /// The rowid and the value of each writer's last acknowledged row.
     latest: Vec<Mutex<Option<(i64, i64)>>>,
     pub(crate) reads: AtomicU64,
-    /// Reads that were answered with an error, as may happen whenever leadership moves.
+    /// Reads that returned an error, which is expected during leadership changes.
     pub(crate) failed_reads: AtomicU64,
     pub(crate) updates: AtomicU64,
     gaps: WriteGaps,
@@ -109,7 +109,7 @@ impl Ledger {
         }
     }
 
-    /// The cluster has acknowledged rows of a writer, given as their rowids and what is in them.
+    /// Records a writer's acknowledged rows, given as rowids and values.
     pub(crate) fn acknowledged(&self, writer: usize, rows: &[(i64, i64)]) {
         let count = i64::try_from(rows.len()).unwrap_or(0);
         let all = self.acknowledged.fetch_add(count, Ordering::SeqCst) + count;
@@ -127,34 +127,34 @@ impl Ledger {
         u64::try_from(self.gaps.start.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// How many rows were acknowledged.
+    /// Returns the number of acknowledged rows.
     pub(crate) fn acknowledged_rows(&self) -> i64 {
         self.acknowledged.load(Ordering::SeqCst)
     }
 
-    /// The longest time without an acknowledged row since this was asked before, one that lasts still included.
+    /// Returns the longest time without an acknowledged row since the last call, including a gap that is still open.
     pub(crate) fn take_longest_pause(&self) -> Duration {
         let last = self.gaps.last_ms.load(Ordering::SeqCst);
         let lasts = self.now_ms().saturating_sub(last);
         Duration::from_millis(self.gaps.longest_ms.swap(0, Ordering::SeqCst).max(lasts))
     }
 
-    /// A row that was acknowledged to a writer: its rowid and what is in it.
+    /// Returns the rowid and the value of a writer's last acknowledged row.
     pub(crate) fn latest_of(&self, writer: usize) -> Option<(i64, i64)> {
         self.latest.get(writer).and_then(|latest| *latest.lock())
     }
 
-    /// Tells all clients to end.
+    /// Signals all clients to stop.
     pub(crate) fn end(&self) {
         self.ends.store(true, Ordering::SeqCst);
     }
 
-    /// Whether clients are to go on.
+    /// Returns whether clients should continue.
     pub(crate) fn is_running(&self) -> bool {
         !self.ends.load(Ordering::SeqCst)
     }
 
-    /// Something is wrong.
+    /// Records a violation.
     pub(crate) fn report(&self, finding: String) {
         let mut findings = self.findings.lock();
         if findings.len() < MAX_FINDINGS {
@@ -163,12 +163,12 @@ impl Ledger {
         self.found.notify_one();
     }
 
-    /// Waits until something is wrong.
+    /// Waits until a violation is recorded.
     pub(crate) async fn found(&self) {
         self.found.notified().await;
     }
 
-    /// What is wrong so far.
+    /// Returns the violations recorded so far.
     pub(crate) fn findings(&self) -> Vec<String> {
         self.findings.lock().clone()
     }

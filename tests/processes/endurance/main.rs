@@ -1,25 +1,28 @@
-//! A cluster of real processes under load for minutes, and a failover every half of one.
+//! Endurance test: a cluster of real processes under load for several minutes, with a failover every 30 seconds.
 //!
 //! ```sh
 //! cargo build --release -p ferrolite -p ferrolite-processes && target/release/ferrolite-endurance
 //! ```
 //!
-//! starts three nodes on loopback, on a real disk below the target directory. Sixty-four clients write and sixteen read
-//! ([`writers`], [`readers`]), while the leader is killed, suspended, or hands over, in turn ([`failovers`]), and the nodes'
-//! memory is watched ([`memory`]). What must hold, holds throughout or is looked at in the end:
+//! This starts three nodes on loopback, with their data on a real disk under the target directory. 64 clients write and
+//! 16 read ([`writers`], [`readers`]), while the leader is in turn killed, suspended or made to transfer leadership
+//! ([`failovers`]), and the nodes' memory is sampled ([`memory`]). These properties are checked during or after the
+//! run:
 //!
-//! - *No wrong read.* No reader is told less than was known before it asked, or what was not written ([`ledger`]).
-//! - *No lost row, and none too many.* Every acknowledged row is there, once, where its writer was told that it is; nothing
-//!   that was refused is there; what is of unknown outcome is there at most once, and two rows of one transaction both or
-//!   neither ([`checks`]).
-//! - *The same files.* Once stopped, all nodes have the same file, page for page; stock SQLite finds nothing wrong with it,
-//!   and `ferrolite verify` finds nothing wrong with any directory. No node has ended by itself, or logged an error.
-//! - *Writes go on.* Never was no row acknowledged for longer than [`failovers`] allows.
-//! - *Memory is flat*, by the bound that [`memory`] states.
+//! - *No stale or invalid read.* No read returns less than was known when it started, or a value that was never written
+//!   ([`ledger`]).
+//! - *No lost or extra row.* Each acknowledged row exists once, with the acknowledged rowid. No rejected row exists. A
+//!   row with an unknown outcome exists at most once, and of the two rows of a transaction, both exist or neither does
+//!   ([`checks`]).
+//! - *Identical files.* After shutdown, all nodes have the same file, page for page. `sqlite3`, which must be
+//!   installed, accepts the file, and `ferrolite verify` accepts every data directory. No node has exited unexpectedly
+//!   or logged an error.
+//! - *Availability.* No write outage is longer than [`failovers`] allows.
+//! - *Stable memory*, within the bound that [`memory`] defines.
 //!
-//! A wrong read ends the run at once. Ctrl-C ends it early: what was done until then is checked all the same, unless there is
-//! a second Ctrl-C. The exit status is 0 if all held, 1 if not, and then the nodes' directories are kept, and 2 if it could
-//! not be run.
+//! An invalid read ends the run immediately. Ctrl-C ends the load early and still runs the checks; a second Ctrl-C
+//! skips them. The exit status is 0 if all checks passed, 1 if one failed, and 2 if the test could not be run. After a
+//! failure, the data directories are kept.
 
 mod checks;
 mod failovers;
@@ -47,7 +50,7 @@ use crate::memory::{Samples, Watcher, mib};
 use crate::writers::{Outcome, WriterLog};
 
 const NODES: u64 = 3;
-/// How often the progress is shown where nobody watches a terminal.
+/// The interval between progress lines if standard error is not a terminal.
 const LINE_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Parser)]
@@ -101,7 +104,7 @@ async fn main() -> ExitCode {
     .await
 }
 
-/// Says whether all held.
+/// Returns whether all checks passed.
 async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<bool> {
     let own = std::env::current_exe()?;
     let beside = own.parent().ok_or("this program is nowhere")?;
@@ -148,7 +151,7 @@ async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<boo
     Ok(false)
 }
 
-/// Starts the nodes, with everything they write below `root`.
+/// Starts the nodes, with all their files under `root`.
 async fn start(program: &Path, root: &Path) -> Result<Cluster> {
     let mut cluster = Cluster::new(short_timeouts());
     for id in 1..=NODES {
@@ -167,7 +170,7 @@ async fn start(program: &Path, root: &Path) -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// Clients that do not wait for a late answer: its outcome is unknown.
+/// Returns a client builder with short timeouts. A request that times out has an unknown outcome.
 fn short_timeouts() -> Builder {
     Client::builder()
         .answer_timeout(Duration::from_secs(2))
@@ -175,7 +178,7 @@ fn short_timeouts() -> Builder {
         .retry_deadline(Duration::from_secs(30))
 }
 
-/// The nodes whose processes have ended, though nobody asked them to.
+/// Describes the nodes that have exited unexpectedly.
 fn unexpected_exits(cluster: &mut Cluster) -> Result<Vec<String>> {
     let mut ended = Vec::new();
     for node in cluster.nodes_mut() {
@@ -186,7 +189,7 @@ fn unexpected_exits(cluster: &mut Cluster) -> Result<Vec<String>> {
     Ok(ended)
 }
 
-/// What came of the load.
+/// The results of the load phase.
 struct Load {
     ran: Duration,
     ledger: Arc<Ledger>,
@@ -325,7 +328,7 @@ impl Load {
     }
 }
 
-/// Shows how far it is, for as long as it is waited for.
+/// Shows progress until the future is dropped.
 async fn show_progress(ledger: &Ledger, samples: &Samples, begun: Instant, lasts: Duration) {
     let terminal = std::io::stderr().is_terminal();
     let (mut rows_before, mut shown) = (0, begun);
@@ -353,7 +356,7 @@ async fn show_progress(ledger: &Ledger, samples: &Samples, begun: Instant, lasts
             nodes.join(", "),
         );
         let mut err = std::io::stderr().lock();
-        // Where nobody can be told, nobody is.
+        // Progress output is best effort.
         let _ = match terminal {
             true => write!(err, "\r{text}\x1b[K"),
             false => writeln!(err, "{text}"),
@@ -362,7 +365,7 @@ async fn show_progress(ledger: &Ledger, samples: &Samples, begun: Instant, lasts
     }
 }
 
-/// Checks all that is left to check, and returns all that was found wrong.
+/// Runs the final checks, and returns all violations of the run.
 async fn check(cluster: &mut Cluster, program: &Path, load: &Load) -> (Option<Tally>, Vec<String>) {
     let mut wrong = load.ledger.findings();
     if load.count(|outcome| matches!(outcome, Outcome::Acknowledged(_))) == 0 {

@@ -1,9 +1,10 @@
-//! How much memory the nodes have in use while they work, and whether that grows.
+//! Memory sampling and leak detection.
 //!
-//! Leading takes more than following, and a node that was just started, or has never led, needs far less than it will for ever
-//! after. So what is judged is the largest of the nodes, whichever that is: memory is *flat* if the median of the last minute is
-//! at most [`GROWTH_PERCENT`] above that of the third. In the first two caches fill, and it is one node that leads; what grows
-//! with the number of rows, or with every failover, goes on growing. What each role had in use is shown beside it.
+//! A leader needs more memory than a follower, and a node that has just started or has never been the leader needs far
+//! less than it will later. The check therefore uses the largest node at each sample. Memory is *stable* if the median
+//! of the last minute is at most [`GROWTH_PERCENT`] above the median of the third minute. The first two minutes are
+//! excluded, because caches fill and only one node has been the leader. A leak per row or per failover keeps growing
+//! after that. The usage of each role is also reported.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -17,17 +18,17 @@ use tokio::time::sleep;
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(2);
 const MINUTE: Duration = Duration::from_secs(60);
-/// The minute that others are held against begins here.
+/// The start of the baseline minute.
 const SETTLED: Duration = Duration::from_secs(120);
-/// In a shorter run that minute and the last are too close to each other to say anything.
+/// In a shorter run, the baseline and the last minute are too close for a comparison.
 const SHORTEST_RUN: Duration = Duration::from_secs(300);
-/// See the [module](self).
+/// The allowed growth from the baseline to the last minute.
 pub(crate) const GROWTH_PERCENT: u64 = 25;
 
-/// What a node had in use at a moment.
+/// A node's resident memory at one time.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sample {
-    /// Since the load began.
+    /// The time since the load started.
     at: Duration,
     pub(crate) node: u64,
     pub(crate) leads: bool,
@@ -35,19 +36,19 @@ pub(crate) struct Sample {
     pub(crate) kib: u64,
 }
 
-/// Looks at the nodes, whatever else is done to them meanwhile.
+/// Samples the nodes, across restarts and other faults.
 #[derive(Debug, Clone)]
 pub(crate) struct Watcher {
-    /// Number, address and memory of each.
+    /// The ID, address and memory handle of each node.
     nodes: Vec<(u64, String, Memory)>,
     status_client: Client,
 }
 
 impl Watcher {
-    /// Of the nodes that there are now.
+    /// Creates a watcher for the cluster's current nodes.
     ///
     /// # Errors
-    /// When there are none.
+    /// Returns an error if the cluster has no nodes.
     pub(crate) fn of(cluster: &Cluster) -> Result<Self> {
         let nodes = cluster.nodes();
         Ok(Self {
@@ -61,7 +62,7 @@ impl Watcher {
         })
     }
 
-    /// What the nodes say about themselves that answer, and the memory that they have in use, in KiB.
+    /// Returns the status and the resident memory, in KiB, of each node that responds.
     async fn look(&self) -> Vec<(Status, u64)> {
         let mut seen = Vec::new();
         for (id, address, memory) in &self.nodes {
@@ -79,7 +80,7 @@ impl Watcher {
 pub(crate) struct Samples(Arc<Mutex<Vec<Sample>>>);
 
 impl Samples {
-    /// Takes samples, until it is dropped.
+    /// Takes samples until the future is dropped.
     pub(crate) async fn take(self, watcher: Watcher, begun: Instant) {
         loop {
             let at = begun.elapsed();
@@ -101,14 +102,14 @@ impl Samples {
         look(&mut self.0.lock())
     }
 
-    /// The last sample of each node, by the node's number.
+    /// Returns the last sample of each node, ordered by ID.
     pub(crate) fn latest(&self) -> Vec<Sample> {
         let mut latest = BTreeMap::new();
         self.all(|samples| latest.extend(samples.iter().map(|sample| (sample.node, *sample))));
         latest.into_values().collect()
     }
 
-    /// How many terms somebody led in.
+    /// Returns the number of terms in which a leader was observed.
     pub(crate) fn terms(&self) -> usize {
         let led = |samples: &mut Vec<Sample>| {
             let leaders = samples.iter().filter(|sample| sample.leads);
@@ -119,7 +120,7 @@ impl Samples {
         self.all(led).len()
     }
 
-    /// What a role had in use, between two moments.
+    /// Returns the samples of the leader or of the followers in a time range.
     fn of(&self, leads: bool, from: Duration, to: Duration) -> Vec<(Duration, u64)> {
         self.all(|samples| {
             let wanted =
@@ -129,7 +130,7 @@ impl Samples {
         })
     }
 
-    /// What the largest node had in use, between two moments.
+    /// Returns the samples of the largest node in a time range.
     fn largest(&self, from: Duration, to: Duration) -> Vec<(Duration, u64)> {
         self.all(|samples| {
             let mut largest: BTreeMap<Duration, u64> = BTreeMap::new();
@@ -144,7 +145,7 @@ impl Samples {
         })
     }
 
-    /// A line for each minute, and one about how it grew; with an error if it is not flat.
+    /// Returns a report with one line per minute and a summary, and a violation if memory is not stable.
     pub(crate) fn report(&self, ran: Duration) -> (String, Vec<String>) {
         let mut text = String::new();
         let mut wrong = Vec::new();
@@ -192,14 +193,14 @@ impl Samples {
     }
 }
 
-/// The middle one.
+/// Returns the median.
 fn median(samples: Vec<(Duration, u64)>) -> Option<u64> {
     let mut kib: Vec<u64> = samples.into_iter().map(|(_, kib)| kib).collect();
     kib.sort_unstable();
     kib.get(kib.len() / 2).copied()
 }
 
-/// By how much it grew, in KiB a minute: the line with the least squares.
+/// Returns the growth in KiB per minute, by a least-squares fit.
 fn slope(samples: &[(Duration, u64)]) -> f64 {
     let points = samples.iter();
     let points: Vec<(f64, f64)> = points
@@ -218,7 +219,7 @@ fn slope(samples: &[(Duration, u64)]) -> f64 {
     if squares > 0.0 { both / squares } else { 0.0 }
 }
 
-/// An amount in MiB, for people.
+/// Formats an amount in MiB.
 pub(crate) fn mib(kib: Option<u64>) -> String {
     kib.map_or("—".to_owned(), |kib| {
         format!("{:.1}", kib as f64 / 1024.0)

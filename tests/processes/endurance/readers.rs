@@ -1,7 +1,7 @@
-//! Clients that read without a pause, and hold every answer against what was known before they asked.
+//! Readers, which read continuously and check each result against what was known when the read started.
 //!
-//! Most reads are small: a register, or a row that was just acknowledged, found by the rowid that its writer was told. Some
-//! count the last few hundred rows, some read twice in one transaction, and the first reader now and then counts all rows.
+//! Most reads are small: a register, or a recently acknowledged row by its rowid. Some count the last few hundred rows,
+//! some read twice in one transaction, and the first reader periodically counts all rows.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,9 +13,9 @@ use tokio::task::JoinHandle;
 use crate::ledger::{Counter, Ledger};
 use ferrolite_processes::Result;
 
-/// How often all rows are counted.
+/// The interval between counts of all rows.
 const WHOLE_COUNTS_EVERY: Duration = Duration::from_secs(10);
-/// So many of the last rows are counted otherwise.
+/// The number of recent rows that the other counts cover.
 const COUNTED_ROWS: i64 = 500;
 
 const REGISTER: &str = "SELECT number FROM registers WHERE id = ?";
@@ -24,13 +24,13 @@ const ROW: &str = "SELECT number FROM rows WHERE rowid = ?";
 const LAST_ROWS: &str = "SELECT count(*), max(rowid) FROM rows WHERE rowid > ?";
 const ALL_ROWS: &str = "SELECT count(*), max(rowid) FROM rows";
 
-/// What came of a read: the error of one that was not answered, or what is wrong with the answer.
+/// The result of a read. The outer error is a failed request, and the inner error is a violation.
 type Read = Result<Result<(), String>, Error>;
 
-/// A reader at work, until all are told to end.
+/// Starts a reader that runs until the load ends.
 ///
 /// # Errors
-/// When it cannot connect.
+/// Returns an error if the reader cannot connect.
 pub(crate) async fn start(
     builder: &Builder,
     ledger: &Arc<Ledger>,
@@ -39,7 +39,7 @@ pub(crate) async fn start(
     seed: u64,
 ) -> Result<JoinHandle<()>> {
     let reader = Reader {
-        // To count all rows may take longer than anything else here.
+        // Counting all rows needs a longer timeout than the other reads.
         patient: match reader {
             0 => Some(patient(builder).await?),
             _ => None,
@@ -59,7 +59,7 @@ async fn patient(builder: &Builder) -> Result<Client, Error> {
 
 struct Reader {
     client: Client,
-    /// Of the reader that counts all rows.
+    /// A client with a long timeout, for the reader that counts all rows.
     patient: Option<Client>,
     ledger: Arc<Ledger>,
     writers: usize,
@@ -99,7 +99,7 @@ impl Reader {
         Ok(of_register(register, counter, before, read))
     }
 
-    /// Two looks in one transaction see the same, whatever is written in between.
+    /// Two reads in one transaction must return the same value, despite concurrent writes.
     async fn register_twice(&mut self) -> Read {
         let register = self.a_register();
         let Some(counter) = self.ledger.registers.get(register) else {
@@ -178,7 +178,7 @@ fn note(ledger: &Ledger, read: Read) {
     }
 }
 
-/// Reads a register over a connection that may be to a node which does not lead any more.
+/// Reads a register over a connection whose node may no longer be the leader.
 pub(crate) async fn probe(session: &mut Session, ledger: &Ledger, register: usize) {
     let Some(counter) = ledger.registers.get(register) else {
         return;

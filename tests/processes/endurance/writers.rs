@@ -1,8 +1,8 @@
-//! Clients that write without a pause, and remember what they were told about each row.
+//! Writers, which write continuously and record the outcome of each row.
 //!
-//! Each row holds a number that nobody else uses, and the table has no key: a row that was written twice is there twice.
-//! The first writers also count up a register each, after every row. The last of every sixteen writes its rows two at a
-//! time, in explicit transactions. Half of the others send their statement as text, half prepare it.
+//! Each row holds a unique number, and the table has no key, so a row that is written twice appears twice. The first
+//! writers also increment one register each after every row. Every sixteenth writer inserts two rows at a time in
+//! explicit transactions. Half of the others use a prepared statement, and half send SQL text.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,55 +16,55 @@ use tokio::time::sleep;
 use crate::ledger::{Ledger, REGISTERS};
 use ferrolite_processes::Result;
 
-/// Numbers of rows that each writer may use.
+/// The size of each writer's range of row numbers.
 const ROWS_PER_WRITER: usize = 10_000_000;
-/// One in so many writes in explicit transactions.
+/// One in this many writers uses explicit transactions.
 const ONE_IN: usize = 16;
-/// Whoever was refused waits so long before the next row.
+/// The delay after a rejected write.
 const REFUSAL_BACKOFF: Duration = Duration::from_millis(20);
-/// So many different reasons of refusals are told apart.
+/// The maximum number of distinct rejection reasons that are counted.
 const MAX_REASONS: usize = 20;
 
 const INSERT: &str = "INSERT INTO rows VALUES (?, randomblob(40))";
-/// A write that was given up for lost may still come later, and then must not undo what came after it.
+/// A write that timed out may still be applied later, and must not undo newer writes.
 const UPDATE: &str = "UPDATE registers SET number = ?1 WHERE id = ?2 AND number < ?1";
 
-/// What a writer was told about a row.
+/// The outcome of writing a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// It is there, as the row of this rowid.
+    /// The row exists with this rowid.
     Acknowledged(i64),
-    /// It may be there or not.
+    /// The row may or may not exist.
     Unknown,
-    /// It is not there.
+    /// The row does not exist.
     Refused,
 }
 
-/// What a writer was told about its rows, in the order of their numbers.
+/// The outcomes of a writer's rows, ordered by row number.
 #[derive(Debug, Default)]
 pub(crate) struct WriterLog {
     pub(crate) outcomes: Vec<Outcome>,
-    /// Whether rows were written two at a time, the first of which has an even place.
+    /// Whether rows were written in pairs, each starting at an even index.
     pub(crate) pairs: bool,
-    /// Why rows were refused, and how often.
+    /// The number of rejections, by reason.
     pub(crate) refusals: BTreeMap<String, u64>,
 }
 
-/// The number of a writer's row.
+/// Returns the number of a writer's row.
 pub(crate) fn number(writer: usize, index: usize) -> i64 {
     i64::try_from(writer * ROWS_PER_WRITER + index).unwrap_or(i64::MAX)
 }
 
-/// Whose row it is that has this number, and which of its rows.
+/// Splits a row number into the writer and the index among its rows.
 pub(crate) fn writer_and_index(number: i64) -> Option<(usize, usize)> {
     let number = usize::try_from(number).ok()?;
     Some((number / ROWS_PER_WRITER, number % ROWS_PER_WRITER))
 }
 
-/// Makes the tables.
+/// Creates the tables.
 ///
 /// # Errors
-/// What the cluster says.
+/// Returns the error of the first statement that fails.
 pub(crate) async fn make_tables(client: &Client) -> Result<()> {
     client
         .execute("CREATE TABLE rows(number INTEGER, noise BLOB)", ())
@@ -84,10 +84,10 @@ pub(crate) async fn make_tables(client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// A writer at work, until all are told to end.
+/// Starts a writer that runs until the load ends.
 ///
 /// # Errors
-/// When it cannot connect.
+/// Returns an error if the writer cannot connect.
 pub(crate) async fn start(
     builder: &Builder,
     ledger: &Arc<Ledger>,
@@ -169,7 +169,7 @@ impl Writer {
         Ok(rowids)
     }
 
-    /// Remembers what became of rows.
+    /// Records the outcome of a write.
     async fn note(&mut self, first: i64, rows: usize, written: Result<Vec<i64>, Error>) {
         let outcomes = &mut self.log.outcomes;
         match written {

@@ -1,4 +1,4 @@
-//! Several nodes, and what is asked of and done to all of them.
+//! A cluster of node processes, and operations on all of them.
 
 use std::collections::BTreeMap;
 
@@ -7,17 +7,17 @@ use tokio::task::JoinSet;
 
 use crate::{Node, Result, Status, eventually};
 
-/// Nodes. Their processes are killed when it is dropped.
+/// A set of nodes, whose processes are killed on drop.
 #[derive(Debug)]
 pub struct Cluster {
     nodes: BTreeMap<u64, Node>,
     clients: Builder,
-    /// Asks single nodes; it does not matter which of them it takes for the leader.
+    /// A client for requests to individual nodes. Its view of the leader is irrelevant.
     status_client: Option<Client>,
 }
 
 impl Cluster {
-    /// A cluster without nodes. Its clients are made as `clients` says, which names no servers.
+    /// Creates an empty cluster. `clients` configures its clients and must not name any servers.
     #[must_use]
     pub fn new(clients: Builder) -> Self {
         Self {
@@ -27,15 +27,15 @@ impl Cluster {
         }
     }
 
-    /// Takes in a node, and does not start it.
+    /// Adds a node without starting it.
     pub fn add(&mut self, node: Node) -> &mut Node {
         self.nodes.entry(node.id).insert_entry(node).into_mut()
     }
 
-    /// Takes in a node and starts it: the first founds the cluster, the others join it.
+    /// Adds a node and starts it. The first node bootstraps the cluster, and the others join it.
     ///
     /// # Errors
-    /// When it does not start.
+    /// Returns an error if the node does not start.
     pub async fn start(&mut self, node: Node) -> Result<()> {
         let servers = self.addresses().join(",");
         let node = self.add(node);
@@ -50,61 +50,61 @@ impl Cluster {
         Ok(())
     }
 
-    /// Kills a node's process and forgets the node.
+    /// Kills a node's process and removes the node from this set.
     pub fn discard(&mut self, id: u64) {
         drop(self.nodes.remove(&id));
     }
 
-    /// The nodes, by their numbers.
+    /// Iterates over the nodes in order of ID.
     pub fn nodes(&self) -> impl Iterator<Item = &Node> {
         self.nodes.values()
     }
 
-    /// Likewise.
+    /// Iterates mutably over the nodes in order of ID.
     pub fn nodes_mut(&mut self) -> impl Iterator<Item = &mut Node> {
         self.nodes.values_mut()
     }
 
-    /// A node.
+    /// Returns a node.
     ///
     /// # Errors
-    /// When there is none of that number.
+    /// Returns an error if there is no node with this ID.
     pub fn node(&mut self, id: u64) -> Result<&mut Node> {
         let found = self.nodes.get_mut(&id);
         found.ok_or_else(|| format!("there is no node {id}").into())
     }
 
-    /// The numbers of the nodes whose processes run.
+    /// Returns the IDs of the running nodes.
     #[must_use]
     pub fn running(&self) -> Vec<u64> {
         let running = self.nodes().filter(|node| node.is_running());
         running.map(|node| node.id).collect()
     }
 
-    /// The addresses of the nodes.
+    /// Returns the addresses of the nodes.
     #[must_use]
     pub fn addresses(&self) -> Vec<String> {
         self.nodes().map(|node| node.address.clone()).collect()
     }
 
-    /// A client of the cluster, in the making.
+    /// Returns a client builder for the cluster.
     pub fn builder(&self) -> Builder {
         self.clients.clone().servers(self.addresses())
     }
 
-    /// A client to ask single nodes with. There is one once the first node serves.
+    /// Returns a client for requests to individual nodes. It exists once the first node is serving.
     #[must_use]
     pub fn status_client(&self) -> Option<&Client> {
         self.status_client.as_ref()
     }
 
-    /// What a node says about itself, if it answers.
+    /// Returns a node's status, if it responds.
     pub async fn status(&self, id: u64) -> Option<Status> {
         let node = self.nodes.get(&id).filter(|node| node.is_running())?;
         Status::ask(self.status_client()?, id, &node.address).await
     }
 
-    /// What the nodes say about themselves that answer.
+    /// Returns the status of each node that responds.
     pub async fn statuses(&self) -> Vec<Status> {
         let mut asked = JoinSet::new();
         for node in self.nodes().filter(|node| node.is_running()) {
@@ -116,30 +116,30 @@ impl Cluster {
         asked.join_all().await.into_iter().flatten().collect()
     }
 
-    /// The node that says it serves as the leader, if one does.
+    /// Returns the status of the node that reports being the serving leader, if any.
     pub async fn leader_now(&self) -> Option<Status> {
         self.leader_now_among(&self.running()).await
     }
 
-    /// The same among some nodes: after a recovery there can be two clusters, each with its leader.
+    /// Considers only the given nodes, because after a recovery there can be two clusters, each with a leader.
     async fn leader_now_among(&self, ids: &[u64]) -> Option<Status> {
         let known = self.statuses().await.into_iter();
         let serving = known.filter(|status| status.serves && ids.contains(&status.id));
         serving.max_by_key(|status| status.term)
     }
 
-    /// Waits until a node serves as the leader, and returns what it says about itself.
+    /// Waits for a serving leader and returns its status.
     ///
     /// # Errors
-    /// When none does in time.
+    /// Returns an error on timeout.
     pub async fn leader(&self) -> Result<Status> {
         self.leader_among(&self.running()).await
     }
 
-    /// Waits until one of these nodes serves as the leader, and returns what it says about itself.
+    /// Waits until one of these nodes is a serving leader, and returns its status.
     ///
     /// # Errors
-    /// When none does in time.
+    /// Returns an error on timeout.
     pub async fn leader_among(&self, ids: &[u64]) -> Result<Status> {
         eventually("a leader that serves", async || {
             Ok(self.leader_now_among(ids).await)
@@ -147,10 +147,10 @@ impl Cluster {
         .await
     }
 
-    /// Waits until all running nodes that keep data have applied the same, when nobody writes any more.
+    /// Waits until all running nodes that store data have applied the whole log. Writes must have stopped.
     ///
     /// # Errors
-    /// When that does not come about.
+    /// Returns an error on timeout.
     pub async fn settled(&self) -> Result<()> {
         eventually("all nodes have applied everything", async || {
             let leader = self.leader().await?;
@@ -162,10 +162,10 @@ impl Cluster {
         .await
     }
 
-    /// Ends all that was done to processes, and waits until all are ready.
+    /// Resumes or restarts all nodes, and waits until they are ready.
     ///
     /// # Errors
-    /// When a node does not start, or has ended by itself.
+    /// Returns an error if a node does not start or has exited unexpectedly.
     pub async fn revive(&mut self) -> Result<()> {
         for node in self.nodes_mut() {
             node.resume()?;
@@ -182,10 +182,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Stops all nodes as an operator would, the leader last, so that all have the same in their files.
+    /// Shuts all nodes down gracefully, the leader last, so that their files are identical.
     ///
     /// # Errors
-    /// When one does not end as it should.
+    /// Returns an error if a node does not exit successfully in time.
     pub async fn stop(&mut self) -> Result<()> {
         self.settled().await?;
         let leader = self.leader().await?.id;

@@ -1,4 +1,4 @@
-//! The files of nodes that have stopped: whether they are the same, and in order.
+//! Comparison and integrity checks of the files of stopped nodes.
 
 use std::fs::File;
 use std::io::{BufReader, Read};
@@ -12,10 +12,10 @@ use crate::{Cluster, Node, Result};
 
 const PAGE_BYTES: usize = 4096;
 
-/// The file of a database on the first node, and how those of the others differ from it.
+/// Returns the first node's file of a database, and how the other nodes' files differ from it.
 ///
 /// # Errors
-/// When there is no node, or no such database.
+/// Returns an error if the cluster is empty or the database name is invalid.
 pub fn compare(cluster: &Cluster, database: &str) -> Result<(PathBuf, Vec<String>)> {
     let files: Result<Vec<PathBuf>> = cluster
         .nodes()
@@ -28,10 +28,10 @@ pub fn compare(cluster: &Cluster, database: &str) -> Result<(PathBuf, Vec<String
     Ok((first, differences))
 }
 
-/// Checks that the files of two nodes are the same, page for page. Returns how many pages they have.
+/// Checks that two database files are identical page for page, and returns their number of pages.
 ///
 /// # Errors
-/// When a file cannot be read, or differs.
+/// Returns an error if a file cannot be read or the files differ.
 pub fn same_pages(one: &Path, other: &Path) -> Result<usize> {
     let (mut left, mut right) = (pages(one)?, pages(other)?);
     let mut page_no = 0;
@@ -63,10 +63,10 @@ fn next_page(file: &mut BufReader<File>) -> Result<Vec<u8>> {
     Ok(page)
 }
 
-/// Has the program check a node's directory.
+/// Runs `ferrolite verify` on a node's data directory.
 ///
 /// # Errors
-/// When it finds something.
+/// Returns an error if the command cannot be run or finds a problem.
 pub async fn verify(program: &Path, node: &Node) -> Result<()> {
     let mut command = Command::new(program);
     let done = command

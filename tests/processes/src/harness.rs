@@ -1,4 +1,4 @@
-//! A program that does something for a while and judges it: how it ends, by itself or by Ctrl-C.
+//! The entry point of the long-running test programs: signal handling and exit status.
 
 use std::process::ExitCode;
 
@@ -7,10 +7,11 @@ use tokio::sync::watch;
 
 use crate::Result;
 
-/// Runs the program `name`, and returns how it is to exit: 0 if `run` says that all held, 1 if not, 2 if it could not be run.
+/// Runs the program `name` and returns its exit status: 0 if `run` returns `true`, 1 if it returns `false`, and 2 on
+/// error.
 ///
-/// `run` is told how often it was interrupted, by Ctrl-C or SIGTERM. The first time asks it to check what was done until then;
-/// the second ends it.
+/// `run` receives the number of SIGINT and SIGTERM signals so far. After the first signal, it should stop the load and
+/// run its checks. The second signal cancels it.
 pub async fn run_harness(
     name: &str,
     run: impl AsyncFnOnce(watch::Receiver<u32>) -> Result<bool>,
@@ -33,7 +34,7 @@ pub async fn run_harness(
     }
 }
 
-/// Counts Ctrl-C and SIGTERM.
+/// Counts SIGINT and SIGTERM.
 async fn listen(interrupts: watch::Sender<u32>) {
     let (Ok(mut interrupt), Ok(mut terminate)) = (
         signal(SignalKind::interrupt()),

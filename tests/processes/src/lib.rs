@@ -1,13 +1,13 @@
-//! Clusters of real processes, for programs and tests that put them to the test.
+//! A test harness for clusters of real processes.
 //!
-//! - [`Cluster`]: several nodes, and what is asked of and done to all of them.
-//! - [`Node`]: a process that is started, killed, suspended and stopped, and the directory that outlives it.
-//! - [`Status`]: what a node says about itself.
-//! - [`files`]: whether the files of nodes that have stopped are the same, and in order.
-//! - [`run_harness`](fn@run_harness): how a program ends that puts nodes to the test.
+//! - [`Cluster`] manages several nodes.
+//! - [`Node`] is a process that can be started, killed, suspended and stopped, with its data directory.
+//! - [`Status`] is the state that a node reports.
+//! - [`files`] compares and verifies the files of stopped nodes.
+//! - [`run_harness`] handles the signals and the exit status of a test program.
 //!
-//! Every wait has a bound ([`eventually`]). There are two such programs: `ferrolite-chaos`, which `tests/processes/chaos/run` gives
-//! networks and disks of its own, and `ferrolite-endurance`. The third user is `tests/cluster`.
+//! Every wait has a timeout ([`eventually`]). The harness is used by `tests/cluster`, by `ferrolite-endurance`, and by
+//! `ferrolite-chaos`, which `tests/processes/chaos/run` starts with its own networks and disks.
 
 mod cluster;
 pub mod files;
@@ -24,18 +24,18 @@ pub use harness::run_harness;
 pub use node::{Memory, Node, Program};
 pub use status::Status;
 
-/// The result of anything that may make a run impossible.
+/// The result of an operation whose failure prevents a run.
 pub type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
 
-/// How long anything may take that is waited for; on a machine that is not overloaded all of it takes a fraction of that.
+/// The timeout of every wait. On a machine that is not overloaded, each wait takes a fraction of it.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
-/// Pause between two looks.
+/// The polling interval.
 const POLL: Duration = Duration::from_millis(10);
 
-/// Looks until `poll` finds something, and returns it.
+/// Calls `poll` until it returns a value.
 ///
 /// # Errors
-/// What `poll` fails with, or that it has not found it in time.
+/// Returns the error of `poll`, or an error after [`WAIT_TIMEOUT`].
 pub async fn eventually<T>(
     what: &str,
     mut poll: impl AsyncFnMut() -> Result<Option<T>>,

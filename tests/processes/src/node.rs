@@ -1,4 +1,4 @@
-//! One node: a process, where it is, and the directory that outlives it.
+//! A node process, with its address and its data directory.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -15,17 +15,17 @@ use tokio::net::TcpSocket;
 
 use crate::{Result, eventually};
 
-/// The program `ferrolite`, and what starts it: an emulator, or what puts it into a network namespace.
+/// The `ferrolite` binary and an optional wrapper, such as an emulator or `ip netns exec`.
 #[derive(Debug, Clone, Default)]
 pub struct Program {
-    /// The file.
+    /// The path of the binary.
     pub path: PathBuf,
-    /// Words in front of its path.
+    /// The wrapper command that precedes the path.
     pub runner: Vec<OsString>,
 }
 
 impl Program {
-    /// A command without arguments yet. What our caller has set for himself does not reach it.
+    /// Returns a command without arguments. The caller's `FERROLITE_LOG` and `FERROLITE_SERVERS` are not inherited.
     #[must_use]
     pub fn command(&self) -> Command {
         let path = self.path.as_os_str();
@@ -39,36 +39,37 @@ impl Program {
     }
 }
 
-/// A node. Its process is killed when this is dropped.
+/// A node, whose process is killed on drop.
 #[derive(Debug)]
 pub struct Node {
-    /// Its number.
+    /// The node ID.
     pub id: u64,
-    /// Where it serves, `HOST:PORT`.
+    /// The node's address, as `HOST:PORT`.
     pub address: String,
-    /// What it keeps.
+    /// The data directory.
     pub directory: PathBuf,
-    /// What it is started with.
+    /// The program to run.
     pub program: Program,
-    /// Further arguments, at each start.
+    /// Additional arguments for every start.
     pub arguments: Vec<String>,
-    /// Variables of its environment.
+    /// Additional environment variables.
     pub environment: Vec<(String, OsString)>,
-    /// Whether Ctrl-C at our terminal does not reach its process. Then we have to end it.
+    /// Whether the process has its own process group. Ctrl-C in the terminal then does not reach it, so the harness
+    /// must stop it.
     pub has_own_process_group: bool,
     out: PathBuf,
     log: PathBuf,
-    /// Keeps the port while no process has it: bound, and not listening.
+    /// A bound socket that is not listening, which reserves the port while no process uses it.
     port: Option<TcpSocket>,
     child: Option<Child>,
-    /// Of the process, for those who watch it; 0 while there is none.
+    /// The process ID, shared with [`Memory`] handles. It is 0 while there is no process.
     pid: Arc<AtomicU32>,
     is_suspended: bool,
     is_ending: bool,
 }
 
-/// Takes a port of the system's choice. The socket is bound and does not listen, which keeps others off the port, and lets a node
-/// have it.
+/// Reserves an ephemeral port. The socket is bound but not listening, so the port is not assigned again, yet a node can
+/// bind it.
 fn reserve() -> Result<(TcpSocket, String)> {
     let port = TcpSocket::new_v4()?;
     port.set_reuseaddr(true)?;
@@ -78,7 +79,7 @@ fn reserve() -> Result<(TcpSocket, String)> {
 }
 
 impl Node {
-    /// A node that has not been started yet. What it prints and logs goes to the directory `logs`.
+    /// Creates a node without starting it. Its output and its log go to the directory `logs`.
     #[must_use]
     pub fn new(
         id: u64,
@@ -105,10 +106,10 @@ impl Node {
         }
     }
 
-    /// A node on the loopback interface that has not been started yet, with everything it writes below `root`.
+    /// Creates a node on the loopback interface without starting it, with all its files under `root`.
     ///
     /// # Errors
-    /// When there is no port for it.
+    /// Returns an error if no port can be reserved.
     pub fn on_loopback(id: u64, root: &Path, program: Program) -> Result<Self> {
         let (port, address) = reserve()?;
         let directory = root.join(format!("node-{id}"));
@@ -117,10 +118,10 @@ impl Node {
         Ok(node)
     }
 
-    /// Gives a node on the loopback interface another port, for its next start.
+    /// Assigns a loopback node a new port for its next start.
     ///
     /// # Errors
-    /// When it runs, or there is no other port.
+    /// Returns an error if the node is running or no port can be reserved.
     pub fn relocate(&mut self) -> Result<()> {
         if self.is_running() {
             return Err(format!("node {} has its port", self.id).into());
@@ -130,7 +131,7 @@ impl Node {
         Ok(())
     }
 
-    /// The command that starts it.
+    /// Returns the command that starts the node.
     #[must_use]
     pub fn command(&self) -> Command {
         let mut command = self.program.command();
@@ -143,10 +144,10 @@ impl Node {
         command
     }
 
-    /// Starts the process and does not wait for it.
+    /// Starts the process without waiting for it.
     ///
     /// # Errors
-    /// When it runs already, or the program cannot be started.
+    /// Returns an error if the node is already running or the program cannot be started.
     pub fn spawn(&mut self, how: &[&str]) -> Result<()> {
         if self.is_running() {
             return Err(format!("node {} runs already", self.id).into());
@@ -169,7 +170,7 @@ impl Node {
         Ok(())
     }
 
-    /// The line with which the process has said that it is ready.
+    /// Returns the `ready:` line, if the process has printed it.
     #[must_use]
     pub fn ready_line(&self) -> Option<String> {
         let printed = std::fs::read_to_string(&self.out).unwrap_or_default();
@@ -178,10 +179,10 @@ impl Node {
         line.map(str::to_owned)
     }
 
-    /// Waits until the process has said that it is ready, and returns the line.
+    /// Waits for the `ready:` line and returns it.
     ///
     /// # Errors
-    /// When it ends instead, or takes too long.
+    /// Returns an error if the process exits first, or on timeout.
     pub async fn ready(&mut self) -> Result<String> {
         let what = format!("the ready line of node {}", self.id);
         eventually(&what, async || {
@@ -194,22 +195,22 @@ impl Node {
         .await
     }
 
-    /// Whether there is a process.
+    /// Returns whether the node has a process.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.child.is_some()
     }
 
-    /// Whether it was asked to end, and has not been started since.
+    /// Returns whether [`terminate`](Self::terminate) has been called since the last start.
     #[must_use]
     pub fn is_ending(&self) -> bool {
         self.is_ending
     }
 
-    /// How the process has ended, if it has and this was not asked before.
+    /// Returns the exit status if the process has exited. Each exit is reported once.
     ///
     /// # Errors
-    /// When the system does not say.
+    /// Returns an error if the process cannot be queried.
     pub fn exited(&mut self) -> Result<Option<ExitStatus>> {
         let Some(child) = &mut self.child else {
             return Ok(None);
@@ -221,10 +222,10 @@ impl Node {
         Ok(status)
     }
 
-    /// Waits until the process has ended.
+    /// Waits until the process has exited.
     ///
     /// # Errors
-    /// When it does not end in time.
+    /// Returns an error on timeout.
     pub async fn ended(&mut self) -> Result<ExitStatus> {
         let what = format!("the end of node {}", self.id);
         eventually(&what, async || self.exited()).await
@@ -236,10 +237,10 @@ impl Node {
         self.child.take()
     }
 
-    /// Ends the process as a crash would.
+    /// Kills the process with SIGKILL, which simulates a crash.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Returns an error if the process cannot be killed or reaped.
     pub fn kill(&mut self) -> Result<()> {
         if let Some(mut child) = self.forget_process() {
             child.kill()?;
@@ -248,10 +249,10 @@ impl Node {
         Ok(())
     }
 
-    /// Suspends the process, and waits until none of its threads runs.
+    /// Suspends the process and waits until all its threads have stopped.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Returns an error if the signal cannot be sent, or on timeout.
     pub async fn suspend(&mut self) -> Result<()> {
         self.signal(Signal::STOP)?;
         self.is_suspended = true;
@@ -260,7 +261,7 @@ impl Node {
         eventually(&what, async || {
             let mut running = std::fs::read_dir(&threads)?.flatten().filter(|thread| {
                 let stat = std::fs::read_to_string(thread.path().join("stat"));
-                // The state comes after the name in parentheses. A thread that has just ended has none.
+                // The state follows the parenthesized name. A thread that has just exited has no `stat` file.
                 stat.is_ok_and(|stat| ![") T ", ") Z "].iter().any(|state| stat.contains(state)))
             });
             Ok(running.next().is_none().then_some(()))
@@ -268,10 +269,10 @@ impl Node {
         .await
     }
 
-    /// Lets the process go on, if it was suspended.
+    /// Resumes the process if it is suspended.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Returns an error if the signal cannot be sent.
     pub fn resume(&mut self) -> Result<()> {
         match std::mem::take(&mut self.is_suspended) {
             true => self.signal(Signal::CONT),
@@ -279,10 +280,10 @@ impl Node {
         }
     }
 
-    /// Asks the process to end as an operator would.
+    /// Requests a graceful shutdown with SIGTERM.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Returns an error if the signal cannot be sent.
     pub fn terminate(&mut self) -> Result<()> {
         self.is_ending = true;
         self.signal(Signal::TERM)
@@ -291,7 +292,7 @@ impl Node {
     /// Sends a signal to the process, if there is one.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Returns an error if the signal cannot be sent.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         if let Some(child) = &self.child {
             kill_process(Pid::from_child(child), signal)?;
@@ -299,10 +300,10 @@ impl Node {
         Ok(())
     }
 
-    /// Lets the process have at most this many files and connections open from now on.
+    /// Sets the file descriptor limit of the running process.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Returns an error if the node is not running or `prlimit` fails.
     pub fn limit_descriptors(&self, limit: u64) -> Result<()> {
         let child = self.child.as_ref().ok_or("the node does not run")?;
         let limits = Rlimit {
@@ -313,22 +314,23 @@ impl Node {
         Ok(())
     }
 
-    /// A file of the system's account of the process.
+    /// Returns the path of a file in the process's `/proc` directory.
     fn proc_file(&self, file: &str) -> PathBuf {
         let pid = self.pid.load(Ordering::Relaxed).to_string();
         ["/proc", &pid, file].iter().collect()
     }
 
-    /// How much of one processor the process uses, by the system's account over a while.
+    /// Measures the process's CPU usage for `over`, as a fraction of one core.
     ///
     /// # Errors
-    /// When there is no account of it.
+    /// Returns an error if its `/proc` entry cannot be read.
     pub async fn cpu_usage(&self, over: Duration) -> Result<f64> {
-        /// The unit of the account: `USER_HZ`, which is 100 on every Linux.
+        /// `USER_HZ`, the unit of the CPU times, is 100 on Linux.
         const TICKS_PER_SECOND: f64 = 100.0;
         let ticks = || -> Result<f64> {
             let stat = std::fs::read_to_string(self.proc_file("stat"))?;
-            // Fields 14 and 15, counted from the end of the second, which is the program's name in parentheses.
+            // Fields 14 and 15 are the user and system time. Count from the end of field 2, the parenthesized program
+            // name.
             let (_, fields) = stat.rsplit_once(')').ok_or("an account without a name")?;
             let ticks = fields.split_whitespace().skip(11).take(2);
             Ok(ticks.map(str::parse::<f64>).sum::<Result<_, _>>()?)
@@ -338,20 +340,20 @@ impl Node {
         Ok((ticks()? - before) / TICKS_PER_SECOND / begun.elapsed().as_secs_f64())
     }
 
-    /// Looks at the memory of the process, also when it is another one by then.
+    /// Returns a handle for reading the process's memory usage, which stays valid across restarts.
     #[must_use]
     pub fn memory(&self) -> Memory {
         Memory(Arc::clone(&self.pid))
     }
 
-    /// Everything that the node has logged since it was first started.
+    /// Returns the node's log since its first start.
     #[must_use]
     pub fn log(&self) -> String {
         let log = std::fs::read(&self.log).unwrap_or_default();
         String::from_utf8_lossy(&log).into_owned()
     }
 
-    /// The lines that the node has logged as errors since it was first started.
+    /// Returns the error and panic lines in the node's log since its first start.
     #[must_use]
     pub fn errors(&self) -> Vec<String> {
         let is_error = |line: &&str| line.contains("ERROR") || line.contains("panicked");
@@ -359,10 +361,10 @@ impl Node {
         log.lines().filter(is_error).map(str::to_owned).collect()
     }
 
-    /// The file of a database.
+    /// Returns the path of a database file.
     ///
     /// # Errors
-    /// When no database can have that name.
+    /// Returns an error if the database name is invalid.
     pub fn database(&self, name: &str) -> Result<PathBuf> {
         let file = ferrolite_pager::file_name(name)?;
         Ok(self.directory.join("databases").join(file))
@@ -371,23 +373,23 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // Nobody is left to be told that it failed.
+        // An error cannot be reported from `drop`.
         let _ = self.kill();
     }
 }
 
-/// The memory of a node's process, by the system's account.
+/// The memory usage of a node's process, read from `/proc`.
 #[derive(Debug, Clone)]
 pub struct Memory(Arc<AtomicU32>);
 
 impl Memory {
-    /// What it has in use, in KiB. None while there is no process.
+    /// Returns the resident memory in KiB, or `None` while there is no process.
     #[must_use]
     pub fn resident_kib(&self) -> Option<u64> {
         self.field("VmRSS:")
     }
 
-    /// The most that it has had in use so far, in KiB.
+    /// Returns the peak resident memory in KiB.
     #[must_use]
     pub fn peak_kib(&self) -> Option<u64> {
         self.field("VmHWM:")

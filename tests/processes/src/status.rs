@@ -1,4 +1,4 @@
-//! What a node says about itself.
+//! The status that a node reports.
 
 use std::time::Duration;
 
@@ -6,36 +6,36 @@ use ferrolite_client::Client;
 use serde_json::Value;
 use tokio::time::timeout;
 
-/// How long a node may take to answer; a suspended one never does.
+/// The timeout for a status request. A suspended node never responds.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A part of a node's answer to STATUS.
+/// Selected fields of a node's response to STATUS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// Its number.
+    /// The node ID.
     pub id: u64,
-    /// Its role in the cluster: `voter`, `standby` or `spare`.
+    /// The node's role: `voter`, `standby` or `spare`.
     pub role: String,
-    /// Whether it leads.
+    /// Whether the node is the leader.
     pub leads: bool,
-    /// Whether it serves as the leader.
+    /// Whether the node is the leader and serves requests.
     pub serves: bool,
-    /// Its term.
+    /// The current term.
     pub term: u64,
-    /// The first entry of its log.
+    /// The first index in the log.
     pub first: u64,
-    /// The last entry of its log.
+    /// The last index in the log.
     pub last: u64,
-    /// The last entry that it knows to be committed.
+    /// The commit index.
     pub committed: u64,
-    /// The last entry that it has applied.
+    /// The last applied index.
     pub applied: u64,
-    /// Databases that are open for stale reads.
+    /// The databases that are open for stale reads.
     pub open: Vec<String>,
 }
 
 impl Status {
-    /// Asks a node. None if it does not answer in time, or its answer lacks something.
+    /// Requests a node's status. Returns `None` on timeout or if the response is incomplete.
     pub async fn ask(status_client: &Client, id: u64, address: &str) -> Option<Self> {
         let asked = timeout(TIMEOUT, async {
             status_client.node(address).await?.status().await
@@ -61,13 +61,13 @@ impl Status {
         })
     }
 
-    /// Whether it votes.
+    /// Returns whether the node is a voter.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.role == "voter"
     }
 
-    /// Whether it keeps the databases.
+    /// Returns whether the node stores the databases.
     #[must_use]
     pub fn keeps_data(&self) -> bool {
         self.is_voter() || self.role == "standby"
