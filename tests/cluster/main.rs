@@ -1,16 +1,15 @@
-//! Clusters of real processes.
+//! End-to-end tests on clusters of real processes.
 //!
-//! Every test here starts the program `ferrolite` as people do, several times on loopback, and does to it what
-//! happens to programs: it is killed, stopped, suspended, started again, given the wrong directory and talked to
-//! by strangers. What is checked afterwards is what a user was promised, through the client or in the database
-//! files, never what a node has in memory.
+//! The tests start `ferrolite` processes on loopback, and then kill, stop, suspend and restart them, give them the
+//! wrong directory, or send them invalid input. They check the documented guarantees through the client or in the
+//! database files, never through a node's internal state.
 //!
-//! - [`harness`] starts and kills nodes, writes a load, and reads database files without a node.
-//! - The other modules are the tests, one module to a subject.
+//! [`harness`] manages nodes, generates load and reads database files. The other modules contain the tests, grouped by
+//! subject.
 //!
-//! The tests wait for states, never for time to pass: a wait looks again and again until what it waits for is
-//! there, and fails after a bound that a slow machine does not reach. When a test fails, it prints what its nodes
-//! logged. The ports are the system's choice, and nothing leaves the loopback interface.
+//! The tests wait for conditions, not for fixed times: each wait polls, and fails after a timeout that even a slow
+//! machine does not reach. A failed test prints its nodes' logs. Ports are ephemeral, and no traffic leaves the
+//! loopback interface.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,6 +1,6 @@
-//! Strangers at the port.
+//! Invalid input and connection limits.
 //!
-//! Whatever comes, its sender is told what is wrong or shown out, and others are served as before.
+//! A client that sends invalid input gets an error or is disconnected, and other clients are not affected.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ use tokio::time::timeout;
 use crate::harness::raw::open;
 use crate::harness::{Cluster, RawConnection, WAIT_TIMEOUT, eventually};
 
-/// Sends bytes and returns everything that comes back until the server closes the connection.
+/// Sends bytes and returns everything received until the server closes the connection.
 pub(crate) async fn send_and_read(address: &str, bytes: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    // The server may hang up before it has heard everything.
+    // The server may close the connection before it has read everything.
     stream.write_all(bytes).await.ok();
     let mut heard = Vec::new();
     let end = timeout(WAIT_TIMEOUT, stream.read_to_end(&mut heard)).await;
-    // A reset is an end like any other.
+    // A reset counts as closing.
     end.expect("the server ends the connection").ok();
     heard
 }
@@ -38,8 +38,8 @@ async fn assert_serves(client: &Client, expected: &mut i64) {
     assert_eq!(rows, *expected);
 }
 
-/// Protects: a node from what is no client: a browser, noise, a length that nobody has memory for, a greeting that
-/// breaks off, a peer that is none, and crowds that say nothing.
+/// A node withstands another protocol, random bytes, an oversized length, a truncated handshake, a fake peer and many
+/// idle connections.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_input_does_not_affect_other_clients() {
     let mut cluster = Cluster::start(1).await;
@@ -51,13 +51,13 @@ async fn invalid_input_does_not_affect_other_clients() {
         .unwrap();
     let mut rows = 0;
 
-    // What begins with a letter is taken for HTTP.
+    // Input that starts with a letter is treated as HTTP.
     let answer = send_and_read(&address, b"EHLO localhost\r\n\r\n").await;
     let answer = String::from_utf8(answer).unwrap();
     assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
     assert_serves(&client, &mut rows).await;
 
-    // Noise, and noise behind a greeting that is in order.
+    // Random bytes, with and without a valid handshake before them.
     let mut state = 0x2545_f491_4f6c_dd1d_u64;
     for round in 0..40 {
         let mut noise = Vec::new();
@@ -70,7 +70,7 @@ async fn invalid_input_does_not_affect_other_clients() {
             state ^= state << 17;
             noise.extend_from_slice(&state.to_le_bytes());
         }
-        // Sent in full and ended, since noise may be the beginning of a long message.
+        // Shut the write side down, because random bytes may look like the start of a long message.
         let mut stream = TcpStream::connect(&address).await.unwrap();
         stream.write_all(&noise).await.ok();
         stream.shutdown().await.ok();
@@ -80,7 +80,7 @@ async fn invalid_input_does_not_affect_other_clients() {
     }
     assert_serves(&client, &mut rows).await;
 
-    // The longest body that a header can announce, for a request that exists.
+    // A valid request type with the largest body length that a header can announce.
     let mut endless = Version::One.encode().to_vec();
     endless.extend_from_slice(&u32::MAX.to_le_bytes());
     endless.extend_from_slice(&[3, 0, 0, 0]);
@@ -93,7 +93,7 @@ async fn invalid_input_does_not_affect_other_clients() {
     );
     assert_serves(&client, &mut rows).await;
 
-    // A peer that greets as one and then is none.
+    // A peer handshake followed by garbage.
     let mut peer = bytes::BytesMut::from(&Version::One.encode()[..]);
     Request::Connect {
         id: 9,
@@ -105,7 +105,7 @@ async fn invalid_input_does_not_affect_other_clients() {
     send_and_read(&address, &peer).await;
     assert_serves(&client, &mut rows).await;
 
-    // Crowds that say nothing, half a greeting, or half a request.
+    // Many connections that send nothing, part of a handshake, or part of a request.
     let mut silent = Vec::new();
     for count in 0..300 {
         let mut stream = TcpStream::connect(&address).await.unwrap();
@@ -128,7 +128,7 @@ async fn invalid_input_does_not_affect_other_clients() {
     assert!(!log.contains("panicked"), "{log}");
 }
 
-/// Protects: requests that are in order but make no sense get an answer, and the connection goes on.
+/// Well-formed but invalid requests get an error, and the connection stays usable.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_requests_get_an_error() {
     let mut cluster = Cluster::start(1).await;
@@ -183,8 +183,9 @@ async fn invalid_requests_get_an_error() {
     ));
 }
 
-/// Protects: a node at its limit of file descriptors. Clients beyond it are told so at once, in their protocol and by our client,
-/// others are served as before, the cluster can still be asked how it is, and whoever comes when some have gone is served.
+/// At the file descriptor limit, new clients get an immediate error, both on a raw connection and through the Rust
+/// client. Existing clients and membership queries still work, and new clients are served once others have
+/// disconnected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_beyond_the_limit_are_rejected() {
     const LIMIT: u64 = 400;
@@ -218,12 +219,12 @@ async fn clients_beyond_the_limit_are_rejected() {
     let error = late.execute("SELECT 1", params![]).await.unwrap_err();
     assert!(error.to_string().contains("file descriptor"), "{error}");
     assert!(late.cluster().await.is_ok_and(|members| members.len() == 1));
-    // Those who say nothing are not in the way for long.
+    // Connections that send nothing do not block others for long.
     let mut silent = Vec::new();
     for _ in 0..100 {
         silent.push(TcpStream::connect(&address).await.unwrap());
     }
-    // Every database needs descriptors of its own, and so does a log that grows.
+    // Each database needs its own descriptors, and so does a growing log.
     for name in ["a", "b", "c"] {
         let sql = "CREATE TABLE t(a); INSERT INTO t VALUES (zeroblob(3000000))";
         idle[0].call(&open(name, "")).await;
@@ -249,8 +250,8 @@ async fn clients_beyond_the_limit_are_rejected() {
     assert!(cluster.node(1).exited().is_none());
 }
 
-/// Protects: a node whose databases, all with open transactions, have used up its file descriptors. Another database is refused with the reason; those that are
-/// there are written to, the log grows, and the cluster can be asked how it is.
+/// When databases with open transactions have used up the file descriptors, opening another one fails with the reason.
+/// Existing databases stay writable, the log can grow, and status requests work.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn databases_beyond_the_limit_are_refused() {
     const LIMIT: u64 = 120;

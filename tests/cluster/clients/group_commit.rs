@@ -1,4 +1,4 @@
-//! Writes that share transactions, and do not show it; and what is shown of what no quorum holds: nothing.
+//! Group commit is transparent to clients, and uncommitted writes are never visible.
 
 use ferrolite_client::{Client, Error, ErrorCode, Session, Value, params};
 use ferrolite_wire::Response;
@@ -28,14 +28,14 @@ async fn sessions(client: &Client, count: usize) -> Vec<Session> {
     sessions
 }
 
-/// What a session says of its earlier writes, in SQL.
+/// Returns a session's `last_insert_rowid()`, `changes()` and `total_changes()`.
 async fn write_counters(session: &mut Session) -> (i64, i64, i64) {
     let sql = "SELECT last_insert_rowid(), changes(), total_changes()";
     session.query_one(sql, params![]).await.unwrap()
 }
 
-/// Protects: everybody's own outcome. Many write at once, every third what hurts a constraint. Whoever was told of success
-/// has its rows there, once; whoever was told of a failure has none, and of the failure that was its own.
+/// Many clients write concurrently, and every third write violates a constraint. Each successful write is stored once.
+/// Each failed write stores nothing and returns its own error.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_write_has_its_own_outcome() {
     const WRITERS: i64 = 24;
@@ -66,7 +66,7 @@ async fn each_write_has_its_own_outcome() {
                     (written, expected) => panic!("{written:?}, not {expected:?}"),
                 }
             }
-            // Its own last row, whoever has inserted since.
+            // The session's own last rowid, regardless of later inserts by other sessions.
             let none = session.execute("UPDATE t SET writer = writer WHERE id = -1", params![]);
             none.await.unwrap().last_insert_id
         }));
@@ -95,7 +95,8 @@ async fn each_write_has_its_own_outcome() {
     );
 }
 
-/// Protects: sessions. What one is asked about its earlier writes, in SQL, is about its own, though others have run them.
+/// The SQL functions that report on earlier writes refer to the calling session, although a shared session executed the
+/// writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_know_their_own_writes() {
     let cluster = Cluster::start(1).await;
@@ -127,7 +128,7 @@ async fn sessions_know_their_own_writes() {
         "rows by triggers count in all"
     );
     assert_eq!(write_counters(&mut three).await, (0, 1, 20));
-    // And after it has been asked.
+    // The counters stay correct after they have been queried.
     let many = "INSERT INTO t(writer) VALUES (1), (1), (1)";
     assert_eq!(one.execute(many, params![]).await.unwrap().rows_affected, 3);
     assert_eq!(write_counters(&mut one).await, (123, 3, 23));
@@ -141,8 +142,7 @@ async fn sessions_know_their_own_writes() {
     assert_eq!(there, 0, "a temporary table is its session's");
 }
 
-/// Protects: constraints that are checked when a transaction ends. Several writes may share one; whose write hurts such a
-/// constraint is told, and nobody else.
+/// When several writes share a transaction, a deferred constraint violation fails only the write that caused it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_commit_affects_no_other_write() {
     let cluster = Cluster::start(1).await;
@@ -181,8 +181,7 @@ async fn a_failed_commit_affects_no_other_write() {
     assert_eq!(there, written);
 }
 
-/// Protects: rows from statements that fail in the middle. What such a statement has changed is undone, also where it shares
-/// its transaction with writes that succeed.
+/// A statement that fails partway is rolled back, even if it shares its transaction with writes that succeed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_that_fails_half_way_leaves_nothing() {
     let cluster = Cluster::start(1).await;
@@ -218,8 +217,8 @@ async fn a_write_that_fails_half_way_leaves_nothing() {
     assert_eq!(written, 160);
 }
 
-/// Protects: the promise that nobody is shown what may yet be undone. A leader that has lost its quorum answers no write,
-/// shared or not, and no read, on any connection, that could have seen one.
+/// A leader without a quorum acknowledges no write, grouped or not, and returns no read on any connection that could
+/// have seen one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uncommitted_writes_are_invisible() {
     let mut cluster = Cluster::start(3).await;
@@ -235,7 +234,7 @@ async fn uncommitted_writes_are_invisible() {
     let mut readers = Vec::new();
     for _ in 0..4 {
         let mut writer = RawConnection::open_database(&address, "main").await;
-        // The second time it is known, and may be shared.
+        // The second execution is cached and eligible for group commit.
         for _ in 0..2 {
             let answer = writer.exec("INSERT INTO t VALUES (1)").await;
             assert!(matches!(answer, Response::Result { .. }), "{answer:?}");

@@ -1,4 +1,4 @@
-//! What large values cost a node.
+//! Large values: memory usage and transactional behaviour.
 
 use ferrolite_client::Value;
 use ferrolite_wire::{Request, Response};
@@ -15,7 +15,7 @@ fn write(sql: &str, params: Vec<Value>) -> Request {
     }
 }
 
-/// A blob that does not compress.
+/// Returns an incompressible blob.
 fn blob(bytes: usize, seed: u32) -> Vec<u8> {
     let mut state = seed | 1;
     let mut next = || {
@@ -31,7 +31,7 @@ fn is_done(answer: &Response) -> bool {
     matches!(answer, Response::Result { .. })
 }
 
-/// Protects: a small machine whose client writes a large blob, and reads it. Each takes four times its size at most.
+/// Writing or reading a large blob takes at most four times its size in memory, which matters on small machines.
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_blob_takes_four_times_its_size() {
@@ -58,8 +58,8 @@ async fn a_large_blob_takes_four_times_its_size() {
     assert!(taken <= 4 * bytes as u64, "{taken} bytes");
 }
 
-/// Protects: a large value goes into the engine by another way than a small one. It is written whole, once, and like any other write:
-/// by itself, or in its client's transaction; and one that fails leaves nothing behind.
+/// Large values take a different path into the engine. They are still written completely and once, in autocommit mode
+/// or in the client's transaction, and a failed write leaves nothing behind.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_values_are_written_like_small_ones() {
     let mut cluster = Cluster::start(1).await;
@@ -84,7 +84,7 @@ async fn large_values_are_written_like_small_ones() {
     }
     let again = connection.call(&insert(6)).await;
     assert!(matches!(again, Response::Failure { .. }), "{again:?}");
-    // No transaction is left open by it, and none is ended that is the client's.
+    // The failure neither leaves a transaction open nor ends the client's own.
     assert!(is_done(&connection.exec("BEGIN").await));
     assert!(is_done(&connection.call(&insert(7)).await));
     let again = connection.call(&insert(7)).await;

@@ -1,4 +1,4 @@
-//! What programs that were written for dqlite's server rely on.
+//! dqlite protocol behaviour that existing clients rely on.
 
 use ferrolite_client::{ErrorCode, Role, Value, params};
 use ferrolite_wire::{NodesFormat, Request, Response};
@@ -17,8 +17,8 @@ fn numbers(values: &[i64]) -> Vec<Value> {
     values.iter().copied().map(Value::from).collect()
 }
 
-/// Protects: `db.Exec` of several statements. Each takes its own parameters, and what is left over at the end is an error, as
-/// with any SQLite.
+/// In a `db.Exec` with several statements, each statement consumes its own parameters. Surplus parameters are an error,
+/// as in SQLite.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn parameters_span_multiple_statements() {
     let mut cluster = Cluster::start(1).await;
@@ -35,7 +35,7 @@ async fn parameters_span_multiple_statements() {
     let numbered = "INSERT INTO t VALUES (?2, ?1); DELETE FROM t WHERE a = ?";
     assert_eq!(code_of(&exec(numbered, numbers(&[3, 4, 1])).await), None);
     for _ in 0..3 {
-        // Later ones are run from the cache, and by a session that all share.
+        // Repeated executions use the statement cache and the group commit session.
         let insert = "INSERT INTO t VALUES (?, 0)";
         assert_eq!(code_of(&exec(insert, numbers(&[5])).await), None);
         for sql in [insert, "SELECT ?; INSERT INTO t VALUES (?, 0)"] {
@@ -56,7 +56,8 @@ async fn parameters_span_multiple_statements() {
     assert_eq!(rows, Ok(expected));
 }
 
-/// Protects: connections that Go keeps. On this code its driver takes another one, and prepares again.
+/// Unknown statement and database IDs return NOTFOUND, on which the Go driver switches to another pooled connection and
+/// prepares again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn numbers_of_an_earlier_connection_are_not_found() {
     let mut cluster = Cluster::start(1).await;
@@ -82,7 +83,7 @@ async fn numbers_of_an_earlier_connection_are_not_found() {
     }
 }
 
-/// Protects: names with what programs write there for another SQLite driver.
+/// Query parameters in a database name that are meant for another SQLite driver are ignored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn parameters_in_names_are_ignored() {
     let mut cluster = Cluster::start(1).await;
@@ -95,7 +96,7 @@ async fn parameters_in_names_are_ignored() {
     assert_eq!(code_of(&answer), Some(ErrorCode::MISUSE));
 }
 
-/// What a node has of the database, read by itself.
+/// Dumps the database from one node and returns its row count.
 async fn dump(cluster: &mut Cluster, id: u64) -> Option<Vec<Vec<Value>>> {
     let mut connection = RawConnection::open(&cluster.node(id).address).await;
     let name = "main".to_owned();
@@ -110,9 +111,8 @@ async fn dump(cluster: &mut Cluster, id: u64) -> Option<Vec<Vec<Value>>> {
     Some(files::query(&path, "SELECT count(*) FROM t"))
 }
 
-/// Protects: whoever looks after a cluster that has no leader, and programs that save their data when all of them stop. Each node
-/// says who belongs to the cluster, and gives what it has: one that led a moment ago, one that follows, and one that was started
-/// again.
+/// Without a leader, each node still reports the membership and dumps its data, which operators need, as do
+/// applications that save their data when all nodes stop. This covers a former leader, a follower and a restarted node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_without_a_leader_serve_membership_and_dumps() {
     let mut cluster = Cluster::with_options(3, &[]).await;

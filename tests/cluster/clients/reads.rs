@@ -1,4 +1,4 @@
-//! Who answers a query, and with what.
+//! Linearizable reads, and redirection to the leader.
 
 use std::time::Duration;
 
@@ -8,8 +8,7 @@ use ferrolite_wire::{Request, Response};
 use crate::harness::raw::{exec, query};
 use crate::harness::{Cluster, RawConnection, Register, eventually};
 
-/// Protects: a node that does not lead refuses SQL in the words that every dqlite client knows, names the leader,
-/// and goes on answering on the same connection.
+/// A follower rejects SQL with the error that dqlite clients expect, names the leader, and keeps the connection open.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_send_clients_to_the_leader() {
     let mut cluster = Cluster::start(3).await;
@@ -41,8 +40,8 @@ async fn followers_send_clients_to_the_leader() {
     }
 }
 
-/// Protects: linearizability. A leader that was cut off while another was elected does not answer from what it
-/// remembers: not the query that waited for it, and none that comes later.
+/// A leader that was cut off while another was elected returns no stale result, either to a queued query or to a later
+/// one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deposed_leader_gives_no_stale_answer() {
     const NEW: i64 = 2;
@@ -72,7 +71,7 @@ async fn a_deposed_leader_gives_no_stale_answer() {
     cluster.node(old).suspend().await;
     let others: Vec<u64> = (1..=3).filter(|id| *id != old).collect();
     let new = cluster.leader_among(&others).await;
-    // A client of its own, which no connection to the old leader keeps waiting.
+    // Use a new client, which has no connection to the old leader to wait on.
     let address = cluster.node(new).address.clone();
     let client = Client::connect([address]).await.unwrap();
     client
@@ -122,8 +121,8 @@ async fn a_deposed_leader_gives_no_stale_answer() {
     }
 }
 
-/// Protects: linearizability through every way in which leadership moves: handed over, offered to a node that does not
-/// take it, lost by a leader that dies, and lost by one that sleeps and does not know it.
+/// Reads stay linearizable through a leadership transfer, a failed transfer, a leader crash, and a suspended leader
+/// that has not noticed its replacement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_never_go_back() {
     let mut cluster = Cluster::with_options(3, &[]).await;
@@ -159,8 +158,8 @@ async fn reads_never_go_back() {
     register.end().await;
 }
 
-/// Protects: linearizability. A transaction that may write and only reads is a read: a node that leads no more does not answer it
-/// from what its engine remembers, neither the query nor the COMMIT.
+/// A write transaction that only reads must be linearizable too. A deposed leader rejects both its query and its
+/// COMMIT.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deposed_leader_commits_no_stale_transaction() {
     let mut cluster = Cluster::start(3).await;
@@ -174,14 +173,14 @@ async fn a_deposed_leader_commits_no_stale_transaction() {
     let mut within = RawConnection::open_database(&address, "main").await;
     for connection in [&mut before, &mut within] {
         for sql in ["BEGIN IMMEDIATE", "COMMIT"] {
-            // Twice, so that the statements are known and nothing of them is read anew.
+            // Run the query twice, so that the statements are cached and need no further reads.
             let answer = connection.exec(sql).await;
             assert!(matches!(answer, Response::Result { .. }), "{answer:?}");
             let one = connection.query("SELECT v FROM t").await;
             assert_eq!(one, Ok(vec![vec![Value::from(1)]]));
         }
     }
-    // One that has begun already, and has read nothing.
+    // This transaction has begun but has read nothing.
     let begun = within.exec("BEGIN IMMEDIATE").await;
     assert!(matches!(begun, Response::Result { .. }), "{begun:?}");
     let new = (1..=3).find(|id| *id != old).unwrap();

@@ -1,5 +1,4 @@
-//! Reads that may be stale: what a node that follows shows, what it never shows, and what becomes of its readers when the
-//! cluster changes.
+//! Stale reads: what followers return, what they never return, and how cluster changes affect their readers.
 
 mod answers;
 mod changes;
@@ -30,13 +29,13 @@ async fn run(client: &Client, sql: &str) {
     client.execute(sql, params![]).await.unwrap();
 }
 
-/// A reader of a node, however old what it reads may be.
+/// Connects to a node with unlimited staleness.
 async fn reader(cluster: &mut Cluster, id: u64) -> RawConnection {
     let address = cluster.node(id).address.clone();
     RawConnection::open_with(&address, "main", "stale").await
 }
 
-/// Stops the nodes, and holds their files against each other.
+/// Stops the nodes, and compares and verifies their files.
 async fn assert_end(cluster: &mut Cluster) {
     let ids = cluster.running();
     cluster.stop().await;

@@ -1,4 +1,4 @@
-//! SQL that fails, is too large, never ends, or whose client vanishes.
+//! Statements that fail, exceed limits, never finish, or lose their client.
 
 use std::time::Duration;
 
@@ -25,8 +25,7 @@ fn failure(answer: Response) -> (ErrorCode, String) {
     }
 }
 
-/// Protects: a statement that fails costs its client nothing but that statement: not the connection, not an open
-/// transaction, and it leaves nothing behind.
+/// A failed statement leaves no changes, and affects neither the connection nor an open transaction.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failures_leave_connection_and_transaction_intact() {
     let mut cluster = Cluster::start(1).await;
@@ -65,8 +64,8 @@ async fn failures_leave_connection_and_transaction_intact() {
     assert_eq!(rows, Ok(vec![vec![Value::from(2)], vec![Value::from(3)]]));
 }
 
-/// Protects: the disk, and the memory of the leader, from a reader that never ends. It keeps the log from being shortened, up to a
-/// bound; then it is told to begin again, and the log is let go.
+/// A long-running reader holds back log truncation, and so uses the leader's disk and memory, only up to a limit. It
+/// then gets an error, and the log is truncated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_snapshots_expire() {
     let mut cluster = Cluster::with_options(1, &["--log-mib", "1", "--reader-log-mib", "2"]).await;
@@ -87,7 +86,7 @@ async fn old_snapshots_expire() {
         assert!(is_done(&writer.exec(insert).await));
         rows += 1;
         let status = cluster.status(1).await?;
-        // The reader is idle; its next statement tells it, and only then is its snapshot given up.
+        // The reader is idle. Its next statement gets the error, and only then is its snapshot released.
         if cluster.node(1).log().contains("snapshots are given up") {
             let refused = reader.query("SELECT count(*) FROM t").await;
             if refused == Err(ErrorCode::BUSY_SNAPSHOT) {
@@ -97,7 +96,7 @@ async fn old_snapshots_expire() {
         (status.first > seen).then_some(())
     })
     .await;
-    // It is in no transaction any more, and reads what there is now.
+    // The reader's transaction has ended, so it sees the current state.
     assert_eq!(
         reader.query("SELECT count(*) FROM t").await,
         Ok(vec![vec![Value::from(rows)]])
@@ -105,8 +104,8 @@ async fn old_snapshots_expire() {
     failure(reader.exec("COMMIT").await);
 }
 
-/// Protects: the disk from readers that stand still: one in a transaction that says nothing, and one that does not take the rows
-/// it has asked for. The log is let go without their doing, and they are told when they go on.
+/// The log is truncated despite a reader that is idle in a transaction and one that does not fetch its rows. Both get
+/// an error when they continue.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshots_of_idle_readers_expire() {
     const MANY_ROWS: &str = "SELECT hex(zeroblob(5000)) FROM t a, t b, t c, t d";
@@ -141,14 +140,14 @@ async fn snapshots_of_idle_readers_expire() {
     assert_eq!(told, Err(ErrorCode::BUSY_SNAPSHOT));
     let code = eventually("the query ends", async || stalled.rows().await.err()).await;
     assert_eq!(code, ErrorCode::BUSY_SNAPSHOT);
-    // In no transaction any more, both read what there is now.
+    // Their transactions have ended, so both see the current state.
     let now = writer.query(count).await;
     assert_eq!(silent.query(count).await, now);
     assert_eq!(stalled.query(count).await, now);
 }
 
-/// Protects: all clients from one that has begun a transaction and says nothing more. It is disconnected after a while, what it
-/// wrote is rolled back, and the next writer gets its turn; clients that keep nothing from others may be silent.
+/// A client that is idle in a transaction is disconnected after a timeout. Its writes are rolled back, and the next
+/// writer proceeds. Idle clients that block no others stay connected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_transactions_are_ended() {
     let mut cluster = Cluster::with_options(1, &["--idle-transaction-ms", "200"]).await;
@@ -171,8 +170,8 @@ async fn idle_transactions_are_ended() {
     assert_eq!(rows, Ok(vec![vec![Value::from(2)]]));
 }
 
-/// Protects: a transaction larger than the limit is refused with words that say so and name the limit; nothing of it
-/// stays, and the writer's turn is free.
+/// A transaction above the size limit is rejected with a message that names the limit. It leaves no changes and
+/// releases the write lock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn too_large_a_transaction_leaves_nothing() {
     let mut cluster = Cluster::with_options(
@@ -218,10 +217,10 @@ async fn too_large_a_transaction_leaves_nothing() {
             break;
         }
     }
-    // What the engine keeps in memory until the end is too much at the end.
+    // Pages that the engine keeps in memory exceed the limit only at COMMIT.
     let message = match refused {
         Some(message) => {
-            // What comes for it still is not committed by itself.
+            // Later statements of the aborted transaction must not be autocommitted.
             failure(connection.exec("INSERT INTO t VALUES (6, NULL)").await);
             assert!(is_done(&connection.exec("ROLLBACK").await));
             message
@@ -258,8 +257,8 @@ async fn too_large_a_transaction_leaves_nothing() {
     assert_eq!(left, [2, 4, 5], "on another node");
 }
 
-/// Protects: the writer's turn against clients that vanish with it, between two statements and in the middle of one.
-/// The next writer would wait longer than it may, if the turn were not given back.
+/// The write lock is released when its client disconnects, between statements or during one. Otherwise the next writer
+/// would time out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnected_clients_release_the_write_lock() {
     let mut cluster = Cluster::with_options(1, &["--busy-timeout-ms", "4000"]).await;
@@ -297,7 +296,8 @@ async fn disconnected_clients_release_the_write_lock() {
     );
 }
 
-/// Protects: INTERRUPT ends what runs, the answer says so, and the connection goes on; a transaction in which it only read as well.
+/// INTERRUPT ends the running statement with an error. The connection stays usable, and so does a transaction if the
+/// statement only read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interrupts_end_statements() {
     let mut cluster = Cluster::with_options(1, &["--busy-timeout-ms", "4000"]).await;
@@ -323,7 +323,7 @@ async fn interrupts_end_statements() {
     let rows = connection.query("SELECT a FROM t").await;
     assert_eq!(rows, Ok(vec![vec![Value::from(1)]; 3]));
 
-    // Many rows in batches, given up after the first.
+    // Interrupt a streaming query after its first batch.
     let many = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT x FROM c";
     let client = cluster.client().await;
     let mut rows = client.query_stream(many, params![]).await.unwrap();
@@ -335,8 +335,7 @@ async fn interrupts_end_statements() {
         .unwrap();
 }
 
-/// Protects: the processor. A query that never ends does, when nobody waits for it any more, and it does not keep the
-/// node from stopping.
+/// An endless query stops using CPU when its client disconnects, and does not block the node's shutdown.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queries_end_with_their_clients() {
     let mut cluster = Cluster::start(1).await;

@@ -1,4 +1,4 @@
-//! Clients whose transactions meet each other, or the end of their leader.
+//! Concurrent transactions, and transactions during a loss of leadership.
 
 use ferrolite_client::{ErrorCode, Value};
 use ferrolite_wire::Response;
@@ -17,9 +17,9 @@ fn code(answer: &Response) -> Option<ErrorCode> {
     }
 }
 
-/// Protects: what a client is told after its node has lost its office. Only what was under way may have taken effect or not. What
-/// comes later on the same connection is refused, and served again once the node leads again; and what was prepared and written
-/// before counts as before.
+/// After a node loses leadership, only the request in flight has an unknown outcome. Later requests on the connection
+/// are rejected, and are served again once the node regains leadership. Prepared statements and write counters are
+/// preserved.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_connection_outlives_a_leadership() {
     let mut cluster = Cluster::start(3).await;
@@ -49,7 +49,7 @@ async fn a_connection_outlives_a_leadership() {
     }
     cluster.transfer(leader).await;
 
-    // What comes for a transaction that is gone must not be committed by itself.
+    // A statement of a lost transaction must not be autocommitted.
     let refused = within.exec("INSERT INTO t VALUES (10)").await;
     assert_eq!(
         code(&refused),
@@ -74,8 +74,8 @@ async fn a_connection_outlives_a_leadership() {
     assert!(matches!(told[0][1], Value::Integer(2..)), "{told:?}");
 }
 
-/// Protects: transactions of many clients from each other's way to the quorum, and everybody from what may yet be undone. That
-/// a row was inserted is said at once while an earlier transaction is still on its way; what is there is not.
+/// A transaction does not wait for the replication of earlier ones. Its writes are acknowledged immediately, but its
+/// reads must not reveal data that may still be rolled back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transactions_are_pipelined() {
     let mut cluster = Cluster::start(3).await;
@@ -109,7 +109,7 @@ async fn transactions_are_pipelined() {
     assert_eq!(code(&lost), Some(ErrorCode::IOERR_LEADERSHIP_LOST));
 }
 
-/// Protects: programs that read before they write, with a plain BEGIN, and try nothing again.
+/// Applications that read and then write after a plain BEGIN succeed without retries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transactions_that_read_before_they_write_get_through() {
     const CLIENTS: usize = 8;
@@ -138,7 +138,7 @@ async fn transactions_that_read_before_they_write_get_through() {
         });
     }
     let succeeded: usize = clients.join_all().await.into_iter().sum();
-    // Of the first ones of all clients only one can.
+    // Only one of the clients' first transactions can succeed.
     assert!(
         succeeded > CLIENTS * (TRANSACTIONS - 1),
         "{succeeded} of {}",
@@ -148,7 +148,7 @@ async fn transactions_that_read_before_they_write_get_through() {
     assert_eq!(rows, [[Value::from(i64::try_from(succeeded).unwrap())]]);
 }
 
-/// Protects: all writers from one whose client says nothing more in the middle of a transaction.
+/// A writer that goes idle in a transaction is disconnected when others are waiting.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_silent_writer_makes_way_for_others() {
     let options = ["--idle-writer-ms", "100", "--busy-timeout-ms", "60000"];
@@ -166,7 +166,7 @@ async fn a_silent_writer_makes_way_for_others() {
     assert_eq!(rows, Ok(vec![vec![Value::from(2)]]));
 }
 
-/// Protects: everybody from queries that never end. However many there are, others get on.
+/// Other clients make progress, however many endless queries are running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn endless_queries_do_not_hold_up_others() {
     const ENDLESS: &str =
@@ -174,7 +174,7 @@ async fn endless_queries_do_not_hold_up_others() {
     let mut cluster = Cluster::with_options(1, &[]).await;
     let address = cluster.node(1).address.clone();
     let mut endless = Vec::new();
-    // More than there are places, on any machine.
+    // This exceeds the number of workers on any machine.
     let count = 3 * std::thread::available_parallelism().unwrap().get();
     for _ in 0..count {
         let mut connection = RawConnection::open_database(&address, "main").await;

@@ -1,4 +1,4 @@
-//! Several nodes, as tests want them: what goes wrong ends the test.
+//! A cluster wrapper for tests, which panics on errors.
 
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
@@ -8,10 +8,10 @@ use tempfile::TempDir;
 
 use super::{Node, eventually, ferrolite};
 
-/// So many lines of each node's log are shown when a test fails.
+/// The number of lines of each node's log that are printed when a test fails.
 const LAST_LINES: usize = 60;
 
-/// A cluster of processes. They are killed when it is dropped, and their files removed.
+/// A cluster of processes. Dropping it kills them and removes their files.
 #[derive(Debug)]
 pub struct Cluster {
     inner: ferrolite_processes::Cluster,
@@ -34,8 +34,8 @@ impl DerefMut for Cluster {
 }
 
 impl Cluster {
-    /// Starts `count` nodes: the first founds the cluster, the others join it. They are patient with each other, so that
-    /// leadership stays where a test expects it on a machine that does much else.
+    /// Starts `count` nodes: the first bootstraps the cluster, and the others join it. They use long timeouts, so that
+    /// leadership is stable on a busy machine.
     pub async fn start(count: u64) -> Self {
         Self::with_options(count, &["--latency-ms", "50"]).await
     }
@@ -57,54 +57,54 @@ impl Cluster {
         cluster
     }
 
-    /// Where a test may keep files of its own.
+    /// Returns a directory for the test's own files.
     pub fn root(&self) -> &Path {
         self.root.path()
     }
 
-    /// A node with this cluster's options that is not part of it yet.
+    /// Creates a node with this cluster's options, without adding it.
     pub fn make(&self, id: u64) -> ferrolite_processes::Node {
         let root = self.root.path();
         let mut node = ferrolite_processes::Node::on_loopback(id, root, ferrolite()).unwrap();
         node.arguments.clone_from(&self.options);
-        // Whoever interrupts the tests ends the nodes as well.
+        // Ctrl-C then also stops the nodes.
         node.has_own_process_group = false;
         node
     }
 
-    /// Makes a place for a node, and does not start it.
+    /// Adds a node without starting it.
     pub fn add(&mut self, id: u64) -> Node<'_> {
         let node = self.make(id);
         Node(self.inner.add(node))
     }
 
-    /// Starts a new node that joins the cluster, or founds it if it is the first.
+    /// Starts a new node, which joins the cluster or, if it is the first, bootstraps it.
     pub async fn join(&mut self, id: u64) {
         let node = self.make(id);
         self.inner.start(node).await.unwrap();
     }
 
-    /// A node.
+    /// Returns a node.
     pub fn node(&mut self, id: u64) -> Node<'_> {
         Node(self.inner.node(id).unwrap())
     }
 
-    /// A client of the cluster.
+    /// Connects a new client.
     pub async fn client(&self) -> Client {
         self.builder().connect().await.unwrap()
     }
 
-    /// Waits until a node serves as the leader, and returns its number.
+    /// Waits for a serving leader and returns its ID.
     pub async fn leader(&self) -> u64 {
         self.inner.leader().await.unwrap().id
     }
 
-    /// Waits until one of these nodes serves as the leader, and returns its number.
+    /// Waits until one of these nodes is a serving leader, and returns its ID.
     pub async fn leader_among(&self, ids: &[u64]) -> u64 {
         self.inner.leader_among(ids).await.unwrap().id
     }
 
-    /// A running voter that does not lead.
+    /// Returns the ID of a running voter that is not the leader.
     pub async fn follower(&self) -> u64 {
         eventually("a voter that follows", async || {
             let known = self.statuses().await.into_iter();
@@ -116,7 +116,8 @@ impl Cluster {
 
     /// Waits until a node has applied everything that is committed now.
     pub async fn caught_up(&self, id: u64) {
-        // What a client has just been told of is committed; the leader may say so a moment later.
+        // Wait for the leader's last index: its reported commit index may lag behind a commit that a client has just
+        // seen.
         let leader = self.inner.leader().await.unwrap();
         let what = format!("node {id} catches up with node {}", leader.id);
         eventually(&what, async || {
@@ -126,26 +127,26 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until all running members that keep data have applied the same, when nobody writes any more.
+    /// Waits until all running members that store data have applied the whole log. Writes must have stopped.
     pub async fn settled(&self) {
         self.inner.settled().await.unwrap();
     }
 
-    /// Hands leadership to a node, and waits until it serves.
+    /// Transfers leadership to a node and waits until it serves.
     pub async fn transfer(&self, id: u64) {
         let client = self.client().await;
         eventually("leadership is handed over", async || {
             if self.leader().await == id {
                 return Some(());
             }
-            // A transfer may fail and be asked for again: nothing else depends on it.
+            // A failed transfer is harmless and is retried.
             client.transfer(id).await.ok();
             None
         })
         .await;
     }
 
-    /// Makes a node a voter, however often that has to be asked for while leaders come and go.
+    /// Promotes a node to voter, retrying across leadership changes.
     pub async fn promote(&self, id: u64) {
         let client = self.client().await;
         eventually("a voter is made", async || {
@@ -156,7 +157,7 @@ impl Cluster {
         .await;
     }
 
-    /// Removes a node from the cluster, likewise.
+    /// Removes a node from the cluster, retrying across leadership changes.
     pub async fn remove(&self, id: u64) {
         let client = self.client().await;
         eventually("a node is removed", async || {
@@ -167,7 +168,7 @@ impl Cluster {
         .await;
     }
 
-    /// Stops all nodes as an operator would, the leader last, so that all have the same.
+    /// Shuts all nodes down gracefully, the leader last, so that their files are identical.
     pub async fn stop(&mut self) {
         self.inner.stop().await.unwrap();
     }

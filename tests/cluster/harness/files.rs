@@ -1,4 +1,4 @@
-//! Database files of nodes that have stopped, read by the SQL engine alone.
+//! Direct access to the database files of stopped nodes, through a standalone SQL engine.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +12,7 @@ use ferrolite_wal::view::{FramePlace, PageSource, WalView};
 const PAGE_BYTES: u32 = 4096;
 const MAX_VIEW_BYTES: u64 = 64 << 20;
 
-/// A file with no log beside it.
+/// A page source for a database file without a log.
 struct FileAlone(Arc<PageFile>);
 
 impl PageSource for FileAlone {
@@ -33,8 +33,8 @@ impl PageSource for FileAlone {
     }
 }
 
-/// The byte that says by which journal a file is written, and the one after it by which it is read: 1 for a rollback
-/// journal, 2 for a write-ahead log. <https://www.sqlite.org/fileformat2.html#file_format_version_numbers>
+/// The offset of the file format's write version, which the read version follows: 1 for a rollback journal, 2 for a
+/// write-ahead log. <https://www.sqlite.org/fileformat2.html#file_format_version_numbers>
 const JOURNAL_AT: u64 = 18;
 const WRITE_AHEAD: [u8; 2] = [2, 2];
 
@@ -53,7 +53,7 @@ pub fn query(path: &Path, sql: &str) -> Vec<Vec<Value>> {
     rows
 }
 
-/// Makes a database file by running statements, as a program would that knows nothing of clusters.
+/// Creates a database file by running statements, as a standalone application would.
 pub fn create(path: &Path, statements: &[&str]) {
     let file = Arc::new(PageFile::open(path).unwrap());
     let database = open(path, &file);
@@ -94,7 +94,7 @@ fn owned(value: ValueRef<'_>) -> Value {
     }
 }
 
-/// Checks that a database file is whole, by the engine's own check.
+/// Checks a database file with the engine's `PRAGMA integrity_check`.
 pub fn assert_sound(path: &Path) {
     let found = query(path, "PRAGMA integrity_check");
     assert_eq!(found, vec![vec![Value::from("ok")]], "{}", path.display());

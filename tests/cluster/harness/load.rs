@@ -1,9 +1,9 @@
-//! Clients that write without a pause, and remember what they were told about each row.
+//! Write load: clients that write continuously and record the outcome of each row.
 //!
-//! Each row has a number that nobody else uses, and the table has no key: a row that was written twice is there
-//! twice. After the load has ended, [`Tally::check`] holds what the table has against what the writers were told:
-//! what was acknowledged is there once, what was refused is not there, and what was neither may be there once.
-//! Every other row is written in a transaction together with a second one, of the same number in another table.
+//! Each row has a unique number, and the table has no key, so a row that is written twice appears twice. After the load
+//! has ended, [`Tally::check`] compares the table with the outcomes: an acknowledged row exists once, a rejected row
+//! does not exist, and a row with an unknown outcome exists at most once. Every second row is written in a transaction
+//! together with a row of the same number in another table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::eventually;
 
 const ROWS_PER_WRITER: i64 = 1_000_000;
 
-/// What the writers were told.
+/// The outcomes of the writes.
 #[derive(Debug, Default)]
 pub struct Tally {
     acknowledged: BTreeSet<i64>,
@@ -25,7 +25,7 @@ pub struct Tally {
     refused: BTreeMap<i64, String>,
 }
 
-/// Writers at work.
+/// Running writers.
 #[derive(Debug)]
 pub struct Load {
     ends: Arc<AtomicBool>,
@@ -34,10 +34,10 @@ pub struct Load {
 }
 
 impl Load {
-    /// Makes the tables, where they are not there yet, and sets `writers` to work on clients from `builder`. Loads
-    /// on the same tables are told apart by their `number`.
+    /// Creates any missing tables and starts `writers` clients from `builder`. Loads on the same tables need different
+    /// values of `number`.
     pub async fn start(builder: &Builder, number: i64, writers: i64) -> Self {
-        // Where an answer does not come by then, it is not waited for: its outcome is unknown.
+        // A request that times out has an unknown outcome.
         let builder = builder.clone().answer_timeout(Duration::from_secs(2));
         let client = builder.clone().connect().await.unwrap();
         for table in ["single", "paired"] {
@@ -79,7 +79,7 @@ impl Load {
         }
     }
 
-    /// Waits until so many more rows were acknowledged: the cluster is seen to work.
+    /// Waits until `rows` more rows are acknowledged, which shows that the cluster makes progress.
     pub async fn proceed(&self, rows: u64) {
         let goal = self.acknowledged.load(Ordering::Relaxed) + rows;
         let what = format!("{rows} more rows are acknowledged");
@@ -89,7 +89,7 @@ impl Load {
         .await;
     }
 
-    /// Ends the writers, and returns what they were told.
+    /// Stops the writers and returns their outcomes.
     pub async fn end(self) -> Tally {
         self.ends.store(true, Ordering::Relaxed);
         let mut all = Tally::default();
@@ -118,19 +118,19 @@ async fn write(client: &Client, id: i64) -> Result<(), Error> {
 }
 
 impl Tally {
-    /// Takes in what another load was told.
+    /// Merges the outcomes of another load.
     pub fn add(&mut self, other: Self) {
         self.acknowledged.extend(other.acknowledged);
         self.unknown.extend(other.unknown);
         self.refused.extend(other.refused);
     }
 
-    /// How many rows were acknowledged.
+    /// Returns the number of acknowledged rows.
     pub fn acknowledged(&self) -> usize {
         self.acknowledged.len()
     }
 
-    /// Checks what the cluster has.
+    /// Checks the rows in the cluster.
     pub async fn check(&self, client: &Client) {
         let count = "SELECT id, count(*) FROM single GROUP BY id";
         let single: Vec<(i64, i64)> = client.query(count, params![]).await.unwrap();
@@ -139,7 +139,7 @@ impl Tally {
         self.compare(single, paired);
     }
 
-    /// Checks what a database file of a node that has stopped holds.
+    /// Checks the rows in the database file of a stopped node.
     pub fn check_file(&self, path: &std::path::Path) {
         let count = |table: &str| -> Vec<(i64, i64)> {
             let sql = format!("SELECT id, count(*) FROM {table} GROUP BY id");

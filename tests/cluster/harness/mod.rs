@@ -1,10 +1,10 @@
-//! What the tests are made with.
+//! The test harness.
 //!
-//! - [`Cluster`] and [`Node`]: those of `ferrolite-processes`, whose errors end a test.
-//! - [`Load`]: clients that write, and remember what they were told.
-//! - [`Register`]: a number that is written and read, and may only be read as it was written.
-//! - [`files`]: database files, read without a node.
-//! - [`RawConnection`]: the client protocol without a client that finds the leader by itself.
+//! - [`Cluster`] and [`Node`] wrap the types of `ferrolite-processes` and panic on errors.
+//! - [`Load`] runs writers and records their outcomes.
+//! - [`Register`] checks that reads of a counter are linearizable.
+//! - [`files`] reads database files without a node.
+//! - [`RawConnection`] speaks the client protocol to one server, without leader discovery.
 
 mod cluster;
 pub mod files;
@@ -20,10 +20,10 @@ pub use node::{Node, ferrolite, finished, program, text};
 pub use raw::RawConnection;
 pub use register::Register;
 
-/// Looks until `poll` finds something, and returns it.
+/// Calls `poll` until it returns a value.
 ///
 /// # Panics
-/// When it has not found it in time.
+/// Panics after [`WAIT_TIMEOUT`].
 pub async fn eventually<T>(what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
     let found = ferrolite_processes::eventually(what, async || Ok(poll().await));
     found.await.unwrap()

@@ -1,4 +1,4 @@
-//! One node, as tests want it: what goes wrong ends the test.
+//! A node wrapper for tests, which panics on errors, and helpers for running the program.
 
 use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
@@ -7,10 +7,10 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 use ferrolite_processes::Program;
 use rustix::process::{Pid, Signal, kill_process};
 
-/// What starts the program under test, in front of its path: an emulator, where the tests were built for another machine.
+/// The environment variable with a wrapper command for the program, such as an emulator for cross-compiled tests.
 const RUNNER: &str = "FERROLITE_RUNNER";
 
-/// The program under test, as nodes are started with it.
+/// Returns the program under test, including its wrapper.
 pub fn ferrolite() -> Program {
     let runner = std::env::var(RUNNER).unwrap_or_default();
     Program {
@@ -19,15 +19,15 @@ pub fn ferrolite() -> Program {
     }
 }
 
-/// The program under test.
+/// Returns a command that runs the program under test.
 pub fn program() -> Command {
     ferrolite().command()
 }
 
-/// Runs a command to its end.
+/// Runs a command to completion.
 ///
 /// # Panics
-/// When it does not end in time.
+/// Panics on timeout.
 pub async fn finished(command: &mut Command) -> Output {
     let child = command
         .stdin(Stdio::null())
@@ -46,7 +46,7 @@ pub async fn finished(command: &mut Command) -> Output {
     }
 }
 
-/// What a program wrote, as text.
+/// Converts a program's output to a string.
 pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
@@ -70,12 +70,12 @@ impl DerefMut for Node<'_> {
 }
 
 impl Node<'_> {
-    /// Gives the node another port, for its next start.
+    /// Assigns the node a new port for its next start.
     pub fn relocate(&mut self) {
         self.0.relocate().unwrap();
     }
 
-    /// Starts the process and does not wait for it.
+    /// Starts the process without waiting for it.
     pub fn spawn(&mut self, how: &[&str]) {
         self.0.spawn(how).unwrap();
     }
@@ -91,7 +91,7 @@ impl Node<'_> {
         self.ready().await
     }
 
-    /// How the process has ended, if it has.
+    /// Returns the exit status if the process has exited.
     pub fn exited(&mut self) -> Option<ExitStatus> {
         self.0.exited().unwrap()
     }
@@ -101,44 +101,44 @@ impl Node<'_> {
         self.0.signal(signal).unwrap();
     }
 
-    /// Lets the process have at most this many files and connections open from now on.
+    /// Sets the file descriptor limit of the running process.
     pub fn limit_descriptors(&self, limit: u64) {
         self.0.limit_descriptors(limit).unwrap();
     }
 
-    /// The most memory that the process has had so far, in bytes.
+    /// Returns the peak resident memory of the process, in bytes.
     #[cfg(target_os = "linux")]
     pub fn peak_memory(&self) -> u64 {
         self.memory().peak_kib().unwrap() << 10
     }
 
-    /// Suspends the process, and waits until none of its threads runs.
+    /// Suspends the process and waits until all its threads have stopped.
     pub async fn suspend(&mut self) {
         self.0.suspend().await.unwrap();
     }
 
-    /// Lets a suspended process go on.
+    /// Resumes a suspended process.
     pub fn resume(&mut self) {
         self.0.resume().unwrap();
     }
 
-    /// Ends the process as a crash would.
+    /// Kills the process, which simulates a crash.
     pub fn kill(&mut self) {
         self.0.kill().unwrap();
     }
 
-    /// Asks the process to end, and waits until it has.
+    /// Sends SIGTERM and waits for the process to exit.
     pub async fn terminate(&mut self) -> ExitStatus {
         self.0.terminate().unwrap();
         self.ended().await
     }
 
-    /// Waits until the process has ended.
+    /// Waits for the process to exit.
     pub async fn ended(&mut self) -> ExitStatus {
         self.0.ended().await.unwrap()
     }
 
-    /// The file of a database.
+    /// Returns the path of a database file.
     pub fn database(&self, name: &str) -> PathBuf {
         self.0.database(name).unwrap()
     }

@@ -1,7 +1,7 @@
-//! The client protocol on one connection to one server, whether it leads or not.
+//! A raw client protocol connection to one server, whether or not it is the leader.
 //!
-//! `ferrolite-client` goes to the leader by itself and takes its requests back when it is dropped. Here a test
-//! says to whom it talks, sends requests without waiting for answers, and vanishes without a word.
+//! `ferrolite-client` finds the leader automatically and cancels its requests when it is dropped. With a raw
+//! connection, a test chooses the server, pipelines requests, and can disconnect abruptly.
 
 use std::os::fd::OwnedFd;
 
@@ -16,7 +16,7 @@ use super::WAIT_TIMEOUT;
 
 const MAX_ANSWER_BYTES: u64 = 1 << 30;
 
-/// A connection that has said which protocol it speaks.
+/// A connection that has sent its protocol version.
 #[derive(Debug)]
 pub struct RawConnection {
     stream: TcpStream,
@@ -47,12 +47,13 @@ impl RawConnection {
         }
     }
 
-    /// Connects and opens a database, which becomes the connection's number 0.
+    /// Connects and opens a database, which gets ID 0.
     pub async fn open_database(address: &str, name: &str) -> Self {
         Self::open_with(address, name, "").await
     }
 
-    /// Likewise, with a VFS: `stale` or `stale:MILLISECONDS` for reads that may be stale.
+    /// Like [`open_database`](Self::open_database), with a VFS name: `stale` or `stale:MILLISECONDS` enables stale
+    /// reads.
     pub async fn open_with(address: &str, name: &str, vfs: &str) -> Self {
         let mut connection = Self::open(address).await;
         let answer = connection.call(&open(name, vfs)).await;
@@ -67,10 +68,10 @@ impl RawConnection {
         self.stream.write_all(&out).await.unwrap();
     }
 
-    /// The next answer.
+    /// Receives the next response.
     ///
     /// # Errors
-    /// When the server closes the connection.
+    /// Returns an error if the server closes the connection.
     pub async fn next(&mut self) -> std::io::Result<Response> {
         loop {
             match take_message(&mut self.received, MAX_ANSWER_BYTES).unwrap() {
@@ -86,7 +87,7 @@ impl RawConnection {
         }
     }
 
-    /// Sends a request and returns its first answer.
+    /// Sends a request and returns its first response.
     pub async fn call(&mut self, request: &Request) -> Response {
         self.send(request).await;
         self.next().await.unwrap()
@@ -97,13 +98,13 @@ impl RawConnection {
         self.call(&exec(sql)).await
     }
 
-    /// Runs a query on the open database for its first rows.
+    /// Runs a query on the open database and returns the first batch of rows.
     pub async fn query(&mut self, sql: &str) -> Result<Vec<Vec<Value>>, ErrorCode> {
         self.send(&query(sql)).await;
         self.rows().await
     }
 
-    /// The rows that the next answer holds, or why there are none.
+    /// Receives the next response as rows or an error code.
     pub async fn rows(&mut self) -> Result<Vec<Vec<Value>>, ErrorCode> {
         match self.next().await.unwrap() {
             Response::Rows(batch) => Ok(batch.rows),
@@ -113,7 +114,7 @@ impl RawConnection {
     }
 }
 
-/// The request that opens a database.
+/// Builds a request that opens a database.
 pub fn open(name: &str, vfs: &str) -> Request {
     Request::Open {
         name: name.to_owned(),
@@ -122,7 +123,7 @@ pub fn open(name: &str, vfs: &str) -> Request {
     }
 }
 
-/// The request that runs statements.
+/// Builds a request that runs statements.
 pub fn exec(sql: &str) -> Request {
     Request::ExecSql {
         db: 0,
@@ -131,7 +132,7 @@ pub fn exec(sql: &str) -> Request {
     }
 }
 
-/// The request for rows.
+/// Builds a query request.
 pub fn query(sql: &str) -> Request {
     Request::QuerySql {
         db: 0,

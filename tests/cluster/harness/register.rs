@@ -1,8 +1,8 @@
-//! One number, written by one client and read by several, and what the reads may return.
+//! A linearizability check on a register with one writer and several readers.
 //!
-//! The writer counts up. A read that begins after a number was acknowledged, or after another read has returned it,
-//! returns that number or a later one, and never one that was not sent yet: that is linearizability, as far as a
-//! register with one writer can break it.
+//! The writer increments the register. A read that starts after a value was acknowledged, or was returned by another
+//! read, must return that value or a later one, and never a value that has not been sent yet. For a register with one
+//! writer, this is linearizability.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -13,20 +13,20 @@ use tokio::task::JoinHandle;
 
 use super::eventually;
 
-/// A write that was given up for lost may still come later, and then must not undo what came after it.
+/// A write that timed out may still be applied later, and must not undo newer writes.
 const UPDATE: &str = "UPDATE register SET number = ?1 WHERE number < ?1";
 
 #[derive(Debug, Default)]
 struct Numbers {
-    /// Sent by the writer, the last one.
+    /// The last value that the writer sent.
     sent: AtomicI64,
-    /// Acknowledged to the writer or returned by a read, the largest one.
+    /// The largest value that was acknowledged or returned by a read.
     known: AtomicI64,
     reads: AtomicU64,
     ends: AtomicBool,
 }
 
-/// The writer and the readers at work.
+/// The running writer and readers.
 #[derive(Debug)]
 pub struct Register {
     numbers: Arc<Numbers>,
@@ -34,7 +34,7 @@ pub struct Register {
 }
 
 impl Register {
-    /// Makes the register and sets a writer and `readers` to work.
+    /// Creates the register, and starts one writer and `readers` readers.
     pub async fn start(builder: &Builder, readers: usize) -> Self {
         let builder = builder.clone().answer_timeout(Duration::from_secs(2));
         let client = builder.clone().connect().await.unwrap();
@@ -85,7 +85,7 @@ impl Register {
         Self { numbers, clients }
     }
 
-    /// Waits until a number that is not sent yet has been read, and some more reads were answered.
+    /// Waits until a value newer than any sent so far is known, and more reads have succeeded.
     pub async fn proceed(&self) {
         let number = self.numbers.sent.load(Ordering::SeqCst) + 1;
         let reads = self.numbers.reads.load(Ordering::SeqCst) + 50;
@@ -96,10 +96,10 @@ impl Register {
         .await;
     }
 
-    /// Ends the clients.
+    /// Stops the clients.
     ///
     /// # Panics
-    /// When a read returned what it may not.
+    /// Panics if a read violated linearizability.
     pub async fn end(self) {
         self.numbers.ends.store(true, Ordering::SeqCst);
         for client in self.clients {

@@ -1,11 +1,11 @@
-//! Certificates and users, as an operator manages them with the program's commands.
+//! Management of certificates and users with the program's commands.
 
 use std::fs;
 use std::path::Path;
 
 use crate::harness::{Cluster, finished, program, text};
 
-/// Runs a command in `root` with the certificate of `holder`. The error is what it has printed.
+/// Runs a command in `root` with the certificate of `holder`. On failure, returns its standard error.
 async fn run(root: &Path, address: &str, holder: &str, line: &str) -> Result<(), String> {
     let mut command = program();
     command.current_dir(root).args(line.split(' '));

@@ -1,4 +1,4 @@
-//! The program, as it is typed.
+//! The command-line interface.
 
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
@@ -21,7 +21,7 @@ async fn with_input(mut command: Command, input: &str) -> Output {
     let input = input.to_owned();
     let pid = Pid::from_child(&child);
     let output = tokio::task::spawn_blocking(move || {
-        // A program that has read enough closes its end.
+        // The program may close its input early.
         stdin.write_all(input.as_bytes()).ok();
         drop(stdin);
         child.wait_with_output()
@@ -35,7 +35,7 @@ async fn with_input(mut command: Command, input: &str) -> Output {
     }
 }
 
-/// Runs a command that must succeed, and returns what it writes.
+/// Runs a command that must succeed, and returns its standard output.
 async fn succeeds(command: &mut Command) -> String {
     let output = finished(command).await;
     assert!(
@@ -46,8 +46,8 @@ async fn succeeds(command: &mut Command) -> String {
     text(&output.stdout)
 }
 
-/// Protects: the README's first command. SQL on standard input is run on a cluster that appears and disappears, the
-/// status says whether all of it succeeded, and with --data-dir the data is there the next time.
+/// The README's first command runs SQL from standard input on a temporary cluster. The exit status reports whether all
+/// statements succeeded, and `--data-dir` keeps the data between runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn playground_runs_sql_from_standard_input() {
     let mut playground = program();
@@ -99,7 +99,7 @@ async fn playground_runs_sql_from_standard_input() {
     );
 }
 
-/// Protects: an orderly stop. The leader hands over before it goes, ends with status 0, and writing goes on.
+/// On SIGTERM, the leader transfers leadership and exits with status 0, and writes continue.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sigterm_hands_leadership_over() {
     let mut cluster = Cluster::start(3).await;
@@ -127,7 +127,7 @@ async fn sigterm_hands_leadership_over() {
     cluster.caught_up(leader).await;
 }
 
-/// Protects: what an operator sees of replication: the counters of the consensus, and from the leader where each peer is.
+/// `status` shows the Raft counters and, for the leader, the replication state of each peer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_shows_what_the_consensus_counts() {
     let cluster = Cluster::start(3).await;
@@ -146,8 +146,8 @@ async fn status_shows_what_the_consensus_counts() {
     .await;
 }
 
-/// Protects: the commands that an operator has, with answers that programs can read. A node that was started without a
-/// word about a cluster waits to be added, gets each role, leads, and others leave.
+/// The `cluster` commands work and print JSON. A node started without `--join` waits to be added, takes each role and
+/// becomes the leader, and another node is removed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_commands_change_the_members() {
     let mut cluster = Cluster::start(3).await;
@@ -217,7 +217,7 @@ async fn cluster_commands_change_the_members() {
     succeeds(program().args(["status", "--servers", &servers])).await;
 }
 
-/// Protects: the address of port 0, for a program that starts nodes and has to find them.
+/// With port 0, the ready line contains the assigned port, so that a parent process can find the node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn port_zero_reports_the_actual_port() {
     let mut cluster = Cluster::with_options(0, &[]).await;
@@ -233,12 +233,12 @@ async fn port_zero_reports_the_actual_port() {
     assert!(node.ended().await.success());
 }
 
-/// Protects: addresses by which nobody else reaches the node. Who gives one is told what to give instead.
+/// Peers cannot reach a wildcard address, so it is rejected with a hint about what to specify.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unspecified_address_is_rejected() {
     let mut cluster = Cluster::with_options(0, &[]).await;
-    // Who listens on one address of a port keeps it from everybody else who wants all of them. So nothing is ever open to the
-    // network, not even if the program took such an address.
+    // Listening on one address of the port blocks a wildcard bind. Nothing is exposed to the network, even if the
+    // program accepted the address.
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     for host in ["0.0.0.0", "[::]", "0", "[::ffff:0.0.0.0]"] {
@@ -257,7 +257,8 @@ async fn an_unspecified_address_is_rejected() {
     }
 }
 
-/// Protects: clusters of another size, and programs that give roles themselves: a node that joins does not wait for one then.
+/// The flags set the number of voters and standbys, or disable role management. A joining node then does not wait for a
+/// role.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn roles_follow_the_flags() {
     for (flags, given) in [
@@ -278,7 +279,7 @@ async fn roles_follow_the_flags() {
     }
 }
 
-/// Protects: `ferrolite status | head -1`, and every command like it, from a panic.
+/// `ferrolite status | head -1` and similar pipelines must not panic.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_closed_stdout_causes_no_panic() {
     let cluster = Cluster::start(1).await;
@@ -291,7 +292,7 @@ async fn a_closed_stdout_causes_no_panic() {
     assert!(!printed.contains("panicked"), "{printed}");
 }
 
-/// Has a node sort more than the engine keeps in memory.
+/// Runs a sort that is too large for the engine to keep in memory.
 async fn assert_sorts(address: &str) {
     let client = ferrolite_client::Client::connect([address]).await.unwrap();
     let statement =
@@ -301,8 +302,8 @@ async fn assert_sorts(address: &str) {
     assert_eq!(sorted, 20000);
 }
 
-/// Protects: a system without a place for temporary files, where the engine wants one for much that it sorts. They go below the
-/// data directory; what a run that was killed has left there goes with the next one, and an orderly end leaves nothing.
+/// If the system has no temporary directory, large sorts use one under the data directory. Files left by a killed run
+/// are removed at the next start, and a clean shutdown leaves none.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn temporary_files_fall_back_to_the_data_directory() {
     let mut cluster = Cluster::with_options(0, &[]).await;
@@ -322,7 +323,7 @@ async fn temporary_files_fall_back_to_the_data_directory() {
     assert_eq!(count(), 0);
 }
 
-/// Protects: a container whose files are read-only, `/tmp` among them. Nobody can make a file in `/proc`, not even root.
+/// A read-only `/tmp`, as in some containers, is simulated with `/proc`, where not even root can create a file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn temporary_files_go_where_they_can_be_written() {
     let mut cluster = Cluster::with_options(0, &[]).await;
@@ -332,8 +333,8 @@ async fn temporary_files_go_where_they_can_be_written() {
     assert_sorts(&node.address).await;
 }
 
-/// Protects: the way in and the way out. What comes out is what went in, by rows, and by bytes when it goes round
-/// again; all nodes have it; and an import that cannot succeed says why and leaves nothing.
+/// An export has the same rows as the imported file, and a second round trip has the same bytes. All nodes store the
+/// import. A failed import reports the reason and leaves nothing behind.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn import_and_export_keep_everything() {
     let mut cluster = Cluster::start(3).await;
@@ -421,7 +422,7 @@ async fn import_and_export_keep_everything() {
         files::query(&file, "SELECT count(*) FROM city"),
         vec![vec![Value::from(101)]]
     );
-    // A node's file differs from what is exported in two bytes, which say that it belongs to a log.
+    // A node's file differs from an export in the two bytes that mark WAL mode.
     let mut bytes = std::fs::read(&second).unwrap();
     bytes[18..20].fill(2);
     std::fs::write(&second, bytes).unwrap();
@@ -431,8 +432,7 @@ async fn import_and_export_keep_everything() {
     }
 }
 
-/// Protects: an import is there as a whole or not at all. The leader dies in the middle of one; nothing of it is to be
-/// seen, and the next attempt succeeds.
+/// An import is atomic. If the leader crashes during one, nothing of it is visible, and the next attempt succeeds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_interrupted_import_leaves_nothing() {
     let mut cluster = Cluster::start(3).await;

@@ -1,12 +1,12 @@
-//! Nodes inside a program of one's own.
+//! Nodes that are embedded in an application.
 
 use ferrolite_client::{Client, params};
 use ferrolite_node::Node;
 
 use crate::harness::eventually;
 
-/// Protects: what most users do. Three nodes in one process form a cluster, and it outlives the loss of its leader,
-/// which is dropped without a farewell and comes back later.
+/// Three nodes in one process form a cluster. It survives the loss of its leader, which is dropped without a shutdown
+/// and restarted later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_in_one_process_survives_its_leader() {
     let root = tempfile::tempdir().unwrap();
@@ -23,7 +23,7 @@ async fn a_cluster_in_one_process_survives_its_leader() {
         nodes.push(builder.start().await.unwrap());
     }
     let addresses: Vec<String> = nodes.iter().map(|node| node.address().to_owned()).collect();
-    // A write whose answer is lost with the leader is sent again; the key sees to it that it counts once.
+    // A write whose response is lost with the leader is retried. The primary key makes it idempotent.
     let builder = Client::builder().servers(addresses).database("app");
     let client = builder.retry_writes(true).connect().await.unwrap();
     let insert = "INSERT OR IGNORE INTO t VALUES (?)";
@@ -42,7 +42,7 @@ async fn a_cluster_in_one_process_survives_its_leader() {
         .unwrap();
     assert_eq!(sum, 3);
 
-    // The dropped node lets go of its directory and its port a moment later.
+    // The dropped node releases its directory and its port asynchronously.
     let again = eventually("the dropped node starts again", async || {
         Node::builder(id, address.clone(), directory(id))
             .start()
@@ -59,7 +59,7 @@ async fn a_cluster_in_one_process_survives_its_leader() {
     })
     .await;
     eventually("it leads", async || {
-        // Asked for again: the leader may not have heard from it yet.
+        // Retry, because the leader may not have heard from the node yet.
         client.transfer(id).await.ok();
         again.is_serving().then_some(())
     })

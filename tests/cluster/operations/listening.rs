@@ -1,4 +1,4 @@
-//! Nodes that listen elsewhere than where others look for them.
+//! Listen addresses that differ from the advertised address.
 
 use std::io::{BufRead, BufReader};
 use std::os::linux::net::SocketAddrExt;
@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::{Cluster, RawConnection, eventually, finished, program, text};
 
-/// Takes connections at `address` to the socket at `inside`, as a router or a container's host does.
+/// Forwards connections from `address` to the Unix socket `inside`, like a NAT router or a container host.
 async fn forward(address: &str, inside: PathBuf) {
     let listener = tokio::net::TcpListener::bind(address).await.unwrap();
     tokio::spawn(async move {
@@ -26,8 +26,8 @@ async fn forward(address: &str, inside: PathBuf) {
     });
 }
 
-/// Protects: clusters behind NAT and in containers, also those that move there node by node. Everybody, clients too, finds the nodes
-/// at addresses where none of them listens.
+/// A cluster works behind NAT or in containers, and can move there one node at a time. Peers and clients reach the
+/// nodes at addresses on which no node listens.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_behind_forwarded_ports() {
     let mut cluster = Cluster::start(2).await;
@@ -58,19 +58,19 @@ async fn a_cluster_behind_forwarded_ports() {
         .unwrap();
     let leader = cluster.leader().await;
     cluster.node(leader).kill();
-    // What forwards takes requests for a node that is gone, so nobody knows what became of one.
+    // The forwarder accepts requests for a node that is down, so their outcome is unknown.
     let insert = "INSERT INTO t SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM t)";
     eventually("the others go on", async || {
         client.execute(insert, params![]).await.ok()
     })
     .await;
-    // What it has left of its socket is in nobody's way.
+    // The stale socket file does not prevent a restart.
     cluster.node(leader).start(&[]).await;
     cluster.caught_up(leader).await;
     cluster.stop().await;
 }
 
-/// A process that does not outlive its test.
+/// A process that is killed on drop.
 struct Guarded(Child);
 
 impl Drop for Guarded {
@@ -80,7 +80,7 @@ impl Drop for Guarded {
     }
 }
 
-/// Starts a program as systemd does, with listening sockets as its descriptors 3 and 4.
+/// Starts a program with systemd socket activation, passing listening sockets as descriptors 3 and 4.
 fn activated(command: &Command, tcp: std::net::TcpListener, unix: UnixListener) -> Guarded {
     let script = "exec 3<&0 4<&2 </dev/null 2>/dev/null; LISTEN_FDS=2 LISTEN_PID=$$ exec \"$@\"";
     let mut shell = Command::new("sh");
@@ -93,7 +93,7 @@ fn activated(command: &Command, tcp: std::net::TcpListener, unix: UnixListener) 
     Guarded(shell.stdout(Stdio::piped()).spawn().unwrap())
 }
 
-/// The socket at a place, in the words of `--listen`.
+/// Connects to an endpoint given in the syntax of `--listen`.
 fn connect(endpoint: &str) -> std::os::fd::OwnedFd {
     if let Some(path) = endpoint.strip_prefix("unix:") {
         UnixStream::connect(path).unwrap().into()
@@ -105,8 +105,8 @@ fn connect(endpoint: &str) -> std::os::fd::OwnedFd {
     }
 }
 
-/// Protects: several places at once, of all kinds, some of them opened by systemd; a name that nobody can resolve yet; and what is
-/// left of the sockets in the file system: those of systemd only.
+/// A node listens on several endpoints of all kinds, including sockets from systemd, with an advertised name that does
+/// not resolve yet. After shutdown, only systemd's socket files remain.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_kinds_of_listen_addresses() {
     let root = tempfile::tempdir().unwrap();
@@ -145,7 +145,7 @@ async fn all_kinds_of_listen_addresses() {
         let leads = |answer: &Response| matches!(answer, Response::Leader { address, .. } if address == "db-1.invalid:9001");
         assert!(leads(&answer), "{endpoint}: {answer:?}");
         if endpoint.starts_with("unix:") || endpoint.starts_with('@') {
-            // Nobody reaches the node by its name, which is all that it knows of itself.
+            // The commands work although the node's advertised name is unreachable.
             let mut shell = program();
             shell.args(["--servers", endpoint, "shell", "main", "SELECT 42"]);
             let printed = finished(&mut shell).await;
@@ -168,7 +168,7 @@ async fn all_kinds_of_listen_addresses() {
     assert!(exists("given.sock") && !exists("own.sock"));
 }
 
-/// Protects: who mistypes a place, or forgets the socket unit, is told what to give.
+/// A mistyped endpoint or a missing socket unit causes an error with a hint.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_listen_addresses() {
     let mut cluster = Cluster::with_options(0, &[]).await;

@@ -1,20 +1,20 @@
-//! A node that was away, or that is new, gets what it missed.
+//! Catch-up of new and lagging nodes, from the log or from a snapshot.
 
 use ferrolite_client::{Client, NodeInfo, params};
 
 use crate::harness::{Cluster, Load, eventually, files};
 
-/// What a node logs when it gets the pages and not the entries.
+/// The log message of a node that receives a snapshot instead of entries.
 const RECEIVES: &str = "receiving a snapshot";
-/// So many rows are written at a time, one an entry, until the log has let go of what a node missed.
+/// The number of rows per round, one per entry. Rounds repeat until the entries that a node missed have been truncated.
 const ROWS: i64 = 1000;
-/// Large enough that checkpoints happen, without which the log would keep everything.
+/// Large enough to trigger checkpoints, without which the log is never truncated.
 const ROW_BYTES: i64 = 4000;
-/// So many times at most; a checkpoint may be late.
+/// The maximum number of rounds, which allows for late checkpoints.
 const MAX_ROUNDS: i64 = 40;
 const WRITERS: i64 = 8;
 
-/// Little log is kept, so that a node soon misses some. The leader says what it hears of the files of others.
+/// A short log makes a node miss entries quickly. The debug level makes the leader log its peers' file positions.
 const OPTIONS: [&str; 6] = [
     "--latency-ms",
     "50",
@@ -48,7 +48,7 @@ async fn write(client: &Client, first: i64, rows: i64, row_bytes: i64) {
     }
 }
 
-/// Protects: a node that was away for a while gets the entries that it missed, and can lead with them.
+/// A node that was down briefly receives the missed entries, and can then be the leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_the_log() {
     let mut cluster = Cluster::start(3).await;
@@ -70,8 +70,8 @@ async fn from_the_log() {
     );
 }
 
-/// Protects: a node that was away for longer than the log reaches gets the pages that have changed since, and a node that is
-/// new all pages; both can lead with them, and end with the same files as all others.
+/// A node that lags behind the log receives the changed pages, and a new node receives all pages. Both can then be the
+/// leader, and end up with the same files as the others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_a_snapshot() {
     let mut cluster = Cluster::with_options(3, &OPTIONS).await;
@@ -141,11 +141,11 @@ async fn from_a_snapshot() {
     assert_same_files(&mut cluster).await;
 }
 
-/// Protects: the disk of a leader, one of whose followers is gone. Nothing is kept for a node that does not answer but what the
-/// option says; not even for the snapshot that it would be sent.
+/// The leader retains no more log than configured for an unreachable follower, not even for the snapshot that it would
+/// send.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_node_keeps_no_log() {
-    /// Some checkpoints' worth, and files for reuse.
+    /// Enough for a few checkpoints and for recycled segment files.
     const ENOUGH_BYTES: u64 = 24 << 20;
     const REWRITE: &str = "UPDATE t SET body = randomblob(4000)";
     let mut cluster = Cluster::with_options(3, &["--log-mib", "1"]).await;
@@ -161,7 +161,7 @@ async fn a_dead_node_keeps_no_log() {
     eventually("the log is short", async || {
         client.execute(REWRITE, params![]).await.unwrap();
         let files = std::fs::read_dir(&log).unwrap();
-        // One that is gone meanwhile takes no room.
+        // A file may have been removed since it was listed.
         let lengths = files.filter_map(|file| Some(file.unwrap().metadata().ok()?.len()));
         (lengths.sum::<u64>() < ENOUGH_BYTES).then_some(())
     })
@@ -172,9 +172,8 @@ async fn a_dead_node_keeps_no_log() {
     assert_eq!(contents(&client).await.0, 500);
 }
 
-/// Protects: nodes that are sent pages in the middle of small changes, of which the log has only what differs from what
-/// was there before. The log of such a node begins behind most of it, and still tells all that the node needs: it goes on
-/// with it, starts again with it after a crash, and leads.
+/// Nodes receive a snapshot during small updates, which the log stores as deltas. Their logs start after most of the
+/// base pages, and must still be sufficient for replication, crash recovery and leadership.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_a_snapshot_under_small_changes() {
     let options = ["--latency-ms", "50", "--log-mib", "1"];
@@ -221,8 +220,8 @@ async fn from_a_snapshot_under_small_changes() {
     }
 }
 
-/// Protects: a new node that dies in the middle of a snapshot that is larger than what may be on its way at once. What it had
-/// is no use to it, and what was on its way is for a process that is gone; it gets all of it once more.
+/// A new node crashes while it receives a snapshot that is larger than the send window. The partial snapshot and the
+/// chunks in flight are useless to the new process, which receives the whole snapshot again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_a_snapshot_that_is_cut_off() {
     const FILL: &str = "INSERT INTO t(body) WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1500) \
@@ -257,7 +256,7 @@ async fn from_a_snapshot_that_is_cut_off() {
     assert_same_files(&mut cluster).await;
 }
 
-/// Waits until a node has looked at what came with a snapshot.
+/// Waits until a node has validated the databases of a snapshot.
 async fn wait_for_snapshot_validation(cluster: &mut Cluster, id: u64) {
     eventually("the databases of a snapshot are looked at", async || {
         let log = cluster.node(id).log();
@@ -267,7 +266,7 @@ async fn wait_for_snapshot_validation(cluster: &mut Cluster, id: u64) {
     .await;
 }
 
-/// Whether the logs of all running nodes begin after this index.
+/// Returns whether the logs of all running nodes start after this index.
 async fn all_begin_after(cluster: &Cluster, index: u64) -> bool {
     for id in cluster.running() {
         let status = eventually("a node says how it is", async || cluster.status(id).await).await;
@@ -278,8 +277,8 @@ async fn all_begin_after(cluster: &Cluster, index: u64) -> bool {
     true
 }
 
-/// Protects: a node whose disk has damaged what it once wrote down. It says so, takes that part from its peers again, and
-/// is as good as before; what it has lost is lost to nobody.
+/// A node with a corrupt log reports the corruption, fetches the affected entries from its peers and recovers fully. No
+/// data is lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_log_corruption() {
     let mut cluster = Cluster::start(3).await;
@@ -291,7 +290,7 @@ async fn after_log_corruption() {
     cluster.node(damaged).kill();
     let segment = segments(&cluster.node(damaged).directory.join("log")).swap_remove(0);
     let mut bytes = std::fs::read(&segment).unwrap();
-    // In the middle of what was written, and so neither at the file's beginning nor in a write that did not finish.
+    // Corrupt the middle of the written data, which is neither the header nor a torn write.
     let written = bytes.iter().rposition(|byte| *byte != 0).unwrap();
     bytes[written / 2] ^= 0x40;
     std::fs::write(&segment, bytes).unwrap();
@@ -307,15 +306,15 @@ async fn after_log_corruption() {
     assert_same_files(&mut cluster).await;
 }
 
-/// Protects: a node whose newest segment of the log is empty, or gone, as a power cut leaves it. Nobody knows how much was in it;
-/// the node starts all the same, and gets it from the others.
+/// After a power loss, the newest log segment may be empty or missing. The node cannot know how much it held, but
+/// starts and fetches the entries from its peers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_its_newest_segment() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     create(&client).await;
     for (round, is_gone) in [(0, false), (1, true)] {
-        // More than a segment holds.
+        // More than one segment holds.
         write(&client, round * 2000, 2000, 4000).await;
         let damaged = cluster.follower().await;
         cluster.caught_up(damaged).await;
@@ -335,7 +334,7 @@ async fn without_its_newest_segment() {
     assert_same_files(&mut cluster).await;
 }
 
-/// The segments of a log, the oldest first.
+/// Returns the segments of a log, oldest first.
 fn segments(log: &std::path::Path) -> Vec<std::path::PathBuf> {
     let files = std::fs::read_dir(log).unwrap();
     let mut segments: Vec<_> = files
@@ -346,7 +345,7 @@ fn segments(log: &std::path::Path) -> Vec<std::path::PathBuf> {
     segments
 }
 
-/// Protects: a node that comes back under another address. It tells the cluster, which then finds it there.
+/// A node that restarts at a new address announces it to the cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn under_another_address() {
     let mut cluster = Cluster::start(3).await;
@@ -354,7 +353,7 @@ async fn under_another_address() {
     create(&client).await;
     for moves in [cluster.leader().await, cluster.follower().await] {
         cluster.node(moves).kill();
-        // A client of before may still talk to the one that was killed, and lose an answer.
+        // An earlier client may still be connected to the killed node and lose a response.
         let client = cluster.client().await;
         write(&client, moves as i64 * 100, 100, 100).await;
         cluster.node(moves).relocate();
@@ -379,7 +378,7 @@ async fn create(client: &Client) {
     client.execute(sql, params![]).await.unwrap();
 }
 
-/// Stops the nodes and holds their files against each other.
+/// Stops the nodes and compares their files.
 async fn assert_same_files(cluster: &mut Cluster) {
     let ids = cluster.running();
     cluster.stop().await;

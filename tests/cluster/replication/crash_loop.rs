@@ -1,19 +1,18 @@
-//! One node that dies again and again.
+//! Crash recovery of a single node.
 
 use crate::harness::{Cluster, Load, files};
 
 const ROUNDS: u64 = 200;
 
-/// Protects: what one disk alone has to keep. The only node of a cluster is killed in the middle of its work, two
-/// hundred times, after a different amount of work each time; whatever it acknowledged before any of these deaths is
-/// there in the end, and once.
+/// The only node of a cluster is killed under load 200 times, after a different amount of work each time. Every
+/// acknowledged row exists exactly once at the end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_survive_two_hundred_crashes() {
-    // Little is written between two checkpoints, so that deaths fall into checkpoints as well.
+    // Checkpoints are frequent, so that some crashes happen during one.
     let mut cluster = Cluster::with_options(1, &["--log-mib", "1"]).await;
     let load = Load::start(&cluster.builder(), 0, 4).await;
     for round in 0..ROUNDS {
-        // From hardly anything to some checkpoints.
+        // The amount ranges from almost nothing to several checkpoints.
         load.proceed(1 + round * 37 % 101).await;
         cluster.node(1).kill();
         cluster.node(1).start(&[]).await;

@@ -1,4 +1,4 @@
-//! Lost and restored disks must not lead to a second cluster, or to a node that mixes two histories.
+//! Divergence: lost and restored disks must not lead to a second cluster, or to a node that mixes two histories.
 
 use std::process::Command;
 
@@ -58,7 +58,8 @@ async fn the_same_options_everywhere_create_one_cluster() {
     assert_eq!(client.cluster().await.unwrap().len(), 3);
     run(&cluster, "CREATE TABLE t(a)").await;
 
-    // Node 1 loses its disk while the others are down: it waits for them, and is then told to rejoin.
+    // Node 1 loses its disk while the others are down. It waits for them, and then exits with instructions for
+    // rejoining.
     cluster.node(2).kill();
     cluster.node(3).kill();
     lose_disk(&mut cluster, 1);
@@ -182,7 +183,7 @@ async fn a_contradicted_node_stops() {
     }
 }
 
-/// The leader has dropped the entries in question, and has been restarted since.
+/// The leader has truncated the conflicting entries, and has been restarted since.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_contradicted_node_accepts_no_snapshot() {
     let mut cluster = with_a_restored_voter().await;

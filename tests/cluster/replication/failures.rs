@@ -1,11 +1,11 @@
-//! Nodes die, come back, join and leave while clients write.
+//! Durability under load while nodes crash, restart, join and leave.
 
 use std::time::Duration;
 
 use crate::harness::{Cluster, Load, Tally, eventually, files};
 
-/// Protects: an acknowledged row outlives whatever happens to a minority, and members may come and go meanwhile;
-/// no row is there twice or against what its writer was told, and no transaction by halves.
+/// Acknowledged rows survive failures of a minority and concurrent membership changes. No row is duplicated or
+/// contradicts its reported outcome, and no transaction is partial.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_survive_failures_and_membership_changes() {
     let mut cluster = Cluster::with_options(3, &[]).await;
@@ -41,8 +41,8 @@ async fn rows_survive_failures_and_membership_changes() {
     assert_end(&mut cluster, &[("main", &tally)]).await;
 }
 
-/// Protects: what a leader had under way when it lost its office. It is suspended in the middle of the load and wakes up
-/// in a cluster that has gone on without it; what it wrote and nobody else has is undone, and was acknowledged to nobody.
+/// The leader is suspended under load and resumes after another has been elected. Its unreplicated writes are rolled
+/// back and were never acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_survive_suspended_leaders() {
     let mut cluster = Cluster::with_options(3, &[]).await;
@@ -61,8 +61,8 @@ async fn rows_survive_suspended_leaders() {
     assert_end(&mut cluster, &[("main", &tally)]).await;
 }
 
-/// Protects: what a quorum has written is on disks and not only in memories. Everything dies at once, three times,
-/// while two databases share the log.
+/// Committed writes are on disk, not only in memory. All nodes crash at once, three times, while two databases share
+/// the log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_survive_a_crash_of_all_nodes() {
     let mut cluster = Cluster::with_options(3, &[]).await;
@@ -76,7 +76,7 @@ async fn rows_survive_a_crash_of_all_nodes() {
         for load in &loads {
             load.proceed(100).await;
         }
-        // Suspended first, they all stop in the middle of what they do, at about the same time.
+        // Suspending the nodes first stops them all in the middle of their work at about the same time.
         for id in 1..=3 {
             cluster.node(id).suspend().await;
         }
@@ -106,8 +106,8 @@ async fn rows_survive_a_crash_of_all_nodes() {
     .await;
 }
 
-/// Protects: recovery that is itself interrupted. Nodes die and fall asleep while others are still coming back, two at
-/// a time as well, so that the cluster stands still now and then; the order comes from a fixed seed.
+/// Recovery is itself interrupted. Nodes crash or are suspended while others are still recovering, sometimes two at
+/// once so that the cluster stalls. A fixed seed determines the order.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_survive_overlapping_failures() {
     let mut cluster = Cluster::with_options(3, &[]).await;
@@ -150,8 +150,7 @@ async fn rows_survive_overlapping_failures() {
     assert_end(&mut cluster, &[("main", &tally)]).await;
 }
 
-/// Protects: a transaction that is too large for one entry of the log is there as a whole or not at all, whatever dies
-/// in the middle of it.
+/// A transaction that spans several log entries is atomic, even if the leader crashes in the middle of it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_transactions_are_whole_or_absent() {
     const ROWS: i64 = 100;
@@ -177,7 +176,7 @@ async fn large_transactions_are_whole_or_absent() {
             let client = client.clone();
             async move { client.execute(insert, (id, ROWS)).await }
         });
-        // Killed at different points: before the first entry is there, with some, and with all.
+        // Kill the leader at different points: before the first entry, after some entries, and after all.
         eventually("the transaction is so far", async || {
             let done = under_way.is_finished();
             let last = cluster.status(leader).await?.last;
@@ -210,7 +209,7 @@ async fn large_transactions_are_whole_or_absent() {
     assert_end(&mut cluster, &[]).await;
 }
 
-/// Holds the leader's answers and every node's file against what the writers of each database were told.
+/// Compares the leader's query results and each node's file with the recorded outcomes of each database.
 async fn assert_end(cluster: &mut Cluster, tallies: &[(&str, &Tally)]) {
     for (name, tally) in tallies {
         let rows = tally.acknowledged();

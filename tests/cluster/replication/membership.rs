@@ -1,4 +1,4 @@
-//! Who belongs to a cluster, in which role, and where it is found.
+//! Membership: adding and removing nodes, roles, and address changes.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 
 use crate::harness::{Cluster, eventually, finished, program, text};
 
-/// Nobody listens there.
+/// An address on which nothing listens.
 const UNUSED_ADDRESS: &str = "127.0.0.1:9";
 
 async fn roles(client: &Client) -> Option<BTreeMap<u64, Role>> {
@@ -21,7 +21,7 @@ async fn roles(client: &Client) -> Option<BTreeMap<u64, Role>> {
     )
 }
 
-/// Waits until the members have these roles, from node 1 on.
+/// Waits until the members have exactly these roles.
 async fn have_roles(client: &Client, wanted: &[(u64, Role)]) {
     let wanted: BTreeMap<u64, Role> = wanted.iter().copied().collect();
     eventually(&format!("the members are {wanted:?}"), async || {
@@ -30,8 +30,8 @@ async fn have_roles(client: &Client, wanted: &[(u64, Role)]) {
     .await;
 }
 
-/// Protects: a cluster from a typing error. The node that was to vote is nowhere; others are changed meanwhile, it is removed at
-/// once, and whoever asked for its vote is told.
+/// A node with a mistyped address cannot become a voter. Other membership changes continue, the node can be removed
+/// immediately, and the pending promotion returns an error.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_that_never_starts() {
     let cluster = Cluster::start(3).await;
@@ -56,7 +56,7 @@ async fn a_voter_that_never_starts() {
     have_roles(&client, &[(1, Voter), (2, Voter), (3, Voter), (9, Spare)]).await;
 }
 
-/// Protects: whoever looks after the machine of a node that was removed. Nobody tells the node, and it has to find out.
+/// A removed node is not notified. It must detect the removal itself and log it for the operator.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_node_logs_its_removal() {
     let mut cluster = Cluster::with_options(3, &[]).await;
@@ -75,7 +75,7 @@ async fn a_removed_node_logs_its_removal() {
     }
 }
 
-/// Protects: small machines, from a cluster that looks for a node for ever which was removed.
+/// The leader stops dialling a removed node, which would waste resources on small machines.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_nodes_are_not_dialled() {
     let mut cluster = Cluster::start(1).await;
@@ -98,7 +98,7 @@ async fn removed_nodes_are_not_dialled() {
     .await;
 }
 
-/// Protects: a node under a service manager that reloads it, or in a terminal that is closed.
+/// A node survives SIGHUP, which a service manager sends on reload and a terminal sends when it is closed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hangup_ends_no_node() {
     let mut cluster = Cluster::start(1).await;
@@ -112,8 +112,8 @@ async fn a_hangup_ends_no_node() {
     assert!(cluster.node(1).exited().is_none());
 }
 
-/// Protects: three copies of everything. Nodes that start together do not all take the last place for a voter, and whoever is
-/// left over takes the place of one that is removed, without being asked. What was assigned by hand stays.
+/// The cluster keeps three voters. Nodes that join concurrently do not all take the last voter slot, and a standby
+/// automatically replaces a removed voter. Manually assigned roles are kept.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn roles_as_the_cluster_needs_them() {
     let mut cluster = Cluster::start(1).await;
@@ -147,8 +147,8 @@ async fn roles_as_the_cluster_needs_them() {
     client.assign(standbys[0], Role::Voter).await.unwrap();
 }
 
-/// Protects: a cluster that nobody watches. A standby takes the place of a voter that is gone, and keeps it when that is back. So does
-/// the one that is back, in its turn: it need not be told again that it leaves its role to the cluster.
+/// A standby replaces an unreachable voter and stays a voter when that node returns. The returned node can later
+/// replace another voter, because it remembers that its role is managed automatically.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_voter_is_replaced() {
     let mut cluster = Cluster::with_options(4, &[]).await;
@@ -171,13 +171,13 @@ async fn a_dead_voter_is_replaced() {
     }
 }
 
-/// Protects: members without a vote, to whom nobody speaks where they are. They tell the cluster that they have moved.
+/// Non-voting members announce their new address, although no node contacts them there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_vote_under_another_address() {
     let mut cluster = Cluster::start(4).await;
     let client = cluster.client().await;
     client.assign(4, Role::Standby).await.unwrap();
-    // A node that dies before it has an entry does not know whom to tell.
+    // A node that crashes before its first entry does not know which peers to notify.
     cluster.caught_up(4).await;
     for role in [Role::Standby, Role::Spare] {
         client.assign(4, role).await.unwrap();
@@ -194,8 +194,8 @@ async fn without_a_vote_under_another_address() {
     }
 }
 
-/// Protects: a cluster that moves to another network. All nodes have new addresses, and no node knows another's; one of them is
-/// told where the others are. Before that, status lists them all, though nobody leads.
+/// All nodes move to new addresses, as in a network migration, and one of them is given the others' addresses. Until
+/// then, `status` lists all nodes although there is no leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_under_other_addresses() {
     let mut cluster = Cluster::with_options(3, &[]).await;

@@ -1,11 +1,11 @@
-//! What the leader computed is what every node has.
+//! Page replication: every node stores exactly what the leader computed.
 
 use ferrolite_client::{Row, Value, params};
 
 use crate::harness::{Cluster, files};
 
-/// Protects: replication of pages and not of statements. What depends on chance, on the clock and on the connection
-/// comes out once, and every node's file has that, page for page, when a stock program could open it.
+/// Pages are replicated, not statements. Values that depend on randomness, the clock or the connection are computed
+/// once, and every node's file has them, page for page, after shutdown.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_has_the_same_rows() {
     let mut cluster = Cluster::start(3).await;

@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::harness::{Cluster, eventually};
 
-/// Stands in front of a node, and can discard or delay what is sent.
+/// A proxy in front of a node, which can drop or delay traffic.
 #[derive(Default)]
 struct Proxy {
     accepted: AtomicU64,
@@ -58,7 +58,7 @@ impl Proxy {
         }
     }
 
-    /// Silences the connections so far for good. Later ones work.
+    /// Permanently silences the existing connections. New connections work.
     fn silence(&self) {
         self.silent_before.store(self.accepted.load(SeqCst), SeqCst);
     }

@@ -1,4 +1,4 @@
-//! Disks that change what they were given.
+//! Detection and repair of corrupt pages.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -29,7 +29,7 @@ async fn insert(client: &Client, rows: i64) {
         .unwrap();
 }
 
-/// Changes a bit in the middle of a page.
+/// Flips a bit in the middle of a page.
 fn corrupt(path: &Path, page_no: u64) {
     let file = File::options().read(true).write(true).open(path).unwrap();
     let at = (page_no - 1) * PAGE_BYTES + 2000;
@@ -45,8 +45,8 @@ pub async fn verify(directory: &Path) -> (Option<i32>, String) {
     (output.status.code(), text(&output.stdout))
 }
 
-/// Protects: databases from disks that rot. A page of one node changes on the disk; `verify` names it, and once the node
-/// runs it finds it by itself, gets the page from its log or from another node, and is as it was.
+/// `verify` names the corrupt pages of a stopped node. Once it runs, the node detects them and repairs them from its
+/// log or from a peer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corrupt_pages_are_repaired() {
     let mut cluster = Cluster::with_options(3, &["--latency-ms", "50", "--log-mib", "1"]).await;
@@ -54,7 +54,7 @@ async fn corrupt_pages_are_repaired() {
     let sql = "CREATE TABLE t(id INTEGER PRIMARY KEY, body BLOB)";
     client.execute(sql, params![]).await.unwrap();
     insert(&client, 200).await;
-    // More than the logs keep, so that the first of the pages are nowhere but in the files.
+    // Write more than the log retains, so that the first pages exist only in the database files.
     let follower = cluster.follower().await;
     eventually("the log lets go of the first pages", async || {
         insert(&client, 100).await;
@@ -102,8 +102,8 @@ async fn corrupt_pages_are_repaired() {
     files::assert_same(&database, &cluster.node(other).database("main"));
 }
 
-/// Protects: clients from wrong answers. The page of a node that is alone cannot be put back; what needs it fails, and
-/// says that the disk is the reason, and everything else works.
+/// A single node cannot repair a page. Queries that need the page fail with an I/O error instead of returning wrong
+/// data, and other queries work.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unrepairable_page_is_an_error() {
     let mut cluster = Cluster::with_options(1, &["--log-mib", "1"]).await;
@@ -121,7 +121,7 @@ async fn an_unrepairable_page_is_an_error() {
     corrupt(&cluster.node(1).database("main"), 5);
     cluster.node(1).start(&[]).await;
     let client = cluster.client().await;
-    // A page of blobs: counting the rows may do without, reading all of them does not.
+    // The page holds blobs. A row count may not need it, but reading all values does.
     let whole = "SELECT sum(instr(body, x'00')) FROM t";
     let failed = client
         .query_one::<(i64,)>(whole, params![])

@@ -1,7 +1,7 @@
-//! Directories and ports that a node cannot have, or must not touch.
+//! Startup errors for unusable data directories and ports.
 //!
-//! Each attempt ends with a status that is not 0 and a sentence that says what is wrong; nothing is written, and
-//! the node that the directory belongs to starts again with everything it had.
+//! Each attempt exits with a non-zero status and an explanation. Nothing is written, and the node that owns the
+//! directory restarts with all its data.
 
 use std::fs::{self, File, Permissions};
 use std::net::TcpListener;
@@ -16,9 +16,9 @@ use rustix::io::{FdFlags, fcntl_setfd};
 
 use crate::harness::{Cluster, RawConnection, eventually, ferrolite, finished, program, text};
 
-/// Every file of a node begins with a magic, a version and a checksum of these.
+/// Each file of a node starts with a magic number, a version and a checksum of both.
 const PREFIX_BYTES: usize = 16;
-/// Files of fixed values are so long, and hold copies of the prefix at multiples of a quarter of that.
+/// The size of a slot file, which holds a copy of the prefix in each quarter.
 const SLOT_FILE_BYTES: usize = 16384;
 
 fn serve(id: u64, address: &str, directory: &Path) -> Command {
@@ -39,7 +39,7 @@ fn with_serve(mut command: Command, id: u64, address: &str, directory: &Path) ->
     command
 }
 
-/// Runs a command that must fail, and returns what it says.
+/// Runs a command that must fail, and returns its error message.
 async fn refused(command: &mut Command) -> String {
     let output = finished(command).await;
     let printed = text(&output.stderr);
@@ -49,7 +49,7 @@ async fn refused(command: &mut Command) -> String {
         !text(&output.stdout).contains("ready"),
         "{command:?} said that it serves"
     );
-    // The last line is the error; what comes before it is the log.
+    // The last line is the error, and the earlier lines are the log.
     printed.lines().last().unwrap_or_default().to_owned()
 }
 
@@ -59,8 +59,8 @@ fn assert_contains(printed: &str, words: &[&str]) {
     }
 }
 
-/// Protects: the cluster from a node that goes on confirming what it does not keep. The data directory is deleted under it, and
-/// it ends, and says why.
+/// A node must not acknowledge writes that it does not store. If its data directory is deleted, it exits with the
+/// reason.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_directory_ends_the_node() {
     let mut cluster = one_node_with_a_row().await;
@@ -94,7 +94,7 @@ async fn assert_has_the_row(cluster: &Cluster) {
     assert_eq!(value, 7);
 }
 
-/// Protects: two nodes never share a directory, at one time or one after the other; that would be one vote cast twice.
+/// Two nodes never use the same directory, concurrently or in sequence, because one vote would be cast twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_another_node_or_in_use() {
     let mut cluster = one_node_with_a_row().await;
@@ -112,8 +112,8 @@ async fn of_another_node_or_in_use() {
     assert_has_the_row(&cluster).await;
 }
 
-/// Protects: a voter that lost its directory does not come back under its old id as if nothing had happened: it
-/// has voted, and no longer knows for whom. It is told what to do, and after a removal it may join again.
+/// A voter that has lost its directory has forgotten its votes, so it cannot return under its old ID. The error
+/// explains the remedy, and the node can join again after it has been removed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_a_voter_that_lost_it() {
     let mut cluster = Cluster::start(3).await;
@@ -133,7 +133,7 @@ async fn of_a_voter_that_lost_it() {
     assert_eq!(members.len(), 3);
 }
 
-/// Protects: a directory that cannot be made or written is named, with the system's reason.
+/// The error for a directory that cannot be created or written names the directory and the system's reason.
 #[tokio::test]
 async fn that_cannot_be_written() {
     let root = tempfile::tempdir().unwrap();
@@ -146,7 +146,7 @@ async fn that_cannot_be_written() {
     let printed = refused(serve(1, "127.0.0.1:0", &file.join("below")).arg("--bootstrap")).await;
     assert_contains(&printed, &["below"]);
 
-    // Permissions do not hold for root; nobody makes directories here.
+    // Not even root can create a directory here.
     let forbidden = Path::new("/proc/self/data");
     let printed = refused(serve(1, "127.0.0.1:0", forbidden).arg("--bootstrap")).await;
     assert_contains(&printed, &["/proc/self/data"]);
@@ -154,7 +154,8 @@ async fn that_cannot_be_written() {
     fs::create_dir(&locked).unwrap();
     fs::set_permissions(&locked, Permissions::from_mode(0o500)).unwrap();
     let mut command = serve(1, "127.0.0.1:0", &locked);
-    // The unprivileged user may be unable to reach the binary by its path, so it is started through an inherited descriptor.
+    // Root bypasses permissions, so the node then runs as an unprivileged user. That user may be unable to reach the
+    // binary by its path, so it is started through an inherited descriptor.
     let binary = File::open(ferrolite().path).unwrap();
     if rustix::process::geteuid().is_root() {
         const UNPRIVILEGED: u32 = 65534;
@@ -170,8 +171,7 @@ async fn that_cannot_be_written() {
     assert_contains(&printed, &["locked", "ermission"]);
 }
 
-/// Protects: a program that is older than the directory leaves it alone, and says that it is older; damage is told
-/// apart from that.
+/// The program does not modify files of a newer format, and reports them differently from corrupt files.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_a_newer_format_or_corrupt() {
     let mut cluster = one_node_with_a_row().await;
@@ -219,7 +219,7 @@ fn files_below(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// The same file as the next version of the program would write it; nothing if the file has no version.
+/// Returns the file with its format version incremented, or `None` if it has no version.
 fn of_next_version(good: &[u8]) -> Option<Vec<u8>> {
     let prefix = good.get(..PREFIX_BYTES)?;
     let number = |at: usize| u32::from_le_bytes(prefix[at..at + 4].try_into().unwrap());
@@ -239,7 +239,7 @@ fn of_next_version(good: &[u8]) -> Option<Vec<u8>> {
     Some(newer)
 }
 
-/// Protects: a port that somebody has is named, with what to do, and the directory stays usable.
+/// The error for a port in use names the address and the remedy, and the directory stays usable.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_a_port_in_use() {
     let mut cluster = one_node_with_a_row().await;
@@ -253,8 +253,8 @@ async fn with_a_port_in_use() {
     assert_has_the_row(&cluster).await;
 }
 
-/// Protects: a cluster against a node of another one that turns up at a member's address, as after a mistaken copy of
-/// a directory: neither takes a word from the other, and both say why.
+/// A node of another cluster appears at a member's address, as after a mistaken copy of a directory. Both sides reject
+/// each other and log the reason.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_another_cluster() {
     let mut cluster = Cluster::start(3).await;
@@ -305,7 +305,7 @@ async fn of_another_cluster() {
         .unwrap();
     assert_eq!(rows, 1);
 
-    // Its cluster knows it by the wrong address for a moment, and a client would be sent there.
+    // The node's cluster briefly has the wrong address for it, and would redirect a client there.
     other.node(1).start(&[]).await;
     other.leader().await;
     let mut connection = RawConnection::open_database(&other.node(1).address, "main").await;
@@ -313,7 +313,7 @@ async fn of_another_cluster() {
     assert_eq!(rows, Ok(vec![vec![Value::from(7)]]));
 }
 
-/// Protects: options that make no sense are refused before anything is made.
+/// Invalid options are rejected before anything is created.
 #[tokio::test]
 async fn with_invalid_options() {
     let root = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! A database that is deleted is gone: from all nodes, for all clients, and for good.
+//! Database deletion, which is permanent and applies to all nodes and all clients.
 
 use std::path::{Path, PathBuf};
 
@@ -8,13 +8,13 @@ use ferrolite_wire::{Request, Response};
 use crate::harness::raw::{RawConnection, exec};
 use crate::harness::{Cluster, eventually, files, finished, program, text};
 
-/// Little log is kept, so that a node soon misses some.
+/// A short log makes a node miss entries quickly.
 const OPTIONS: [&str; 4] = ["--latency-ms", "50", "--log-mib", "4"];
-/// Writes a few MB, in which checkpoints happen.
+/// Writes a few MB, which triggers checkpoints.
 const FILL: &str = "INSERT INTO t(body) WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000) \
      SELECT randomblob(4000) FROM n";
 const CREATE: &str = "CREATE TABLE t(id INTEGER PRIMARY KEY, body BLOB)";
-/// So often at most is that done until the log has let go of something.
+/// The maximum number of fills until the log is truncated.
 const MAX_FILLS: u32 = 40;
 
 async fn client_of(cluster: &Cluster, database: &str) -> Client {
@@ -30,13 +30,13 @@ async fn run(client: &Client, sql: &str) {
     client.execute(sql, params![]).await.unwrap();
 }
 
-/// The databases that clients are told of.
+/// Returns the database names that clients see.
 pub async fn names(client: &Client) -> Vec<String> {
     let listed = client.databases().await.unwrap();
     listed.into_iter().map(|database| database.name).collect()
 }
 
-/// What a node has of a database: its file, and all that lies beside it.
+/// Returns a node's files of a database: the database file and its auxiliary files.
 fn remaining_files(cluster: &mut Cluster, id: u64, database: &str) -> Vec<PathBuf> {
     let file = cluster.node(id).database(database);
     let name = file.file_name().unwrap().to_str().unwrap().to_owned();
@@ -52,7 +52,7 @@ fn remaining_files(cluster: &mut Cluster, id: u64, database: &str) -> Vec<PathBu
     paths.filter(is_of).collect()
 }
 
-/// Waits until a node has nothing of a database on its disk.
+/// Waits until a node has no files of a database.
 pub async fn gone_from(cluster: &mut Cluster, id: u64, database: &str) {
     let what = format!("node {id} has nothing of {database}");
     eventually(&what, async || {
@@ -63,8 +63,8 @@ pub async fn gone_from(cluster: &mut Cluster, id: u64, database: &str) {
     .await;
 }
 
-/// Protects: a deleted database goes from the disks of all nodes soon, without any other writes; also from one that is down
-/// then, for so long that it gets pages and not the entry; and the next database of that name has nothing of it.
+/// A deleted database soon disappears from all disks, without further writes. This includes a node that is down for
+/// long enough to need a snapshot. A new database of the same name is empty.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_every_node() {
     let mut cluster = Cluster::with_options(3, &OPTIONS).await;
@@ -125,7 +125,7 @@ async fn from_every_node() {
     }
 }
 
-/// Whether a file of the node's directory has this text.
+/// Returns whether any file under `directory` contains `text`.
 fn has_text(directory: &Path, text: &str) -> bool {
     std::fs::read_dir(directory).unwrap().any(|item| {
         let path = item.unwrap().path();
@@ -140,8 +140,8 @@ fn has_text(directory: &Path, text: &str) -> bool {
     })
 }
 
-/// Protects: what was in a deleted database is in no file of any node soon after, not in the log either, though nobody writes;
-/// nor of a node that was down meanwhile, once it is back. What the other databases have stays, on all nodes.
+/// The contents of a deleted database soon disappear from all files, including the log, on an idle cluster and on a
+/// node that was down at the time. Other databases are unaffected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_trace() {
     const SECRET: &str = "the recipe of the soup";
@@ -185,8 +185,8 @@ async fn without_a_trace() {
     }
 }
 
-/// Protects: a leader that is killed while it deletes. The database is there on all nodes, or on none; and where the client was
-/// told that it is gone, it is.
+/// If the leader crashes during a deletion, the database exists on all nodes or on none. An acknowledged deletion
+/// always takes effect.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn is_atomic_when_the_leader_crashes() {
     let mut cluster = Cluster::start(3).await;
@@ -201,7 +201,7 @@ async fn is_atomic_when_the_leader_crashes() {
             let (main, name) = (main.clone(), name.clone());
             async move { main.drop_database(&name).await }
         });
-        // Each round at another moment: before the request, or after the first, second, … thing that is seen of it.
+        // Kill the leader at a different point of the request in each round.
         for _ in 0..round * 50 {
             tokio::task::yield_now().await;
         }
@@ -212,7 +212,7 @@ async fn is_atomic_when_the_leader_crashes() {
         let is_there = names(&main).await.contains(&name);
         match deleted {
             Ok(()) => assert!(!is_there),
-            // Sent again to the next leader, after the first had done it.
+            // The request was retried on the next leader after the first had completed it.
             Err(Error::Server { code, .. }) if code == ErrorCode::DQLITE_NOTFOUND => {
                 assert!(!is_there);
             }
@@ -232,7 +232,7 @@ async fn is_atomic_when_the_leader_crashes() {
     }
 }
 
-/// Protects: clients that have the database open when it is deleted are told so, once, and then find a new one.
+/// Clients that have the database open get one error when it is deleted, and then find a new, empty database.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_open_connections() {
     let mut cluster = Cluster::start(3).await;
@@ -264,7 +264,7 @@ async fn with_open_connections() {
         };
         assert_eq!(code, ErrorCode::READONLY_DBMOVED);
         assert!(message.contains("the database a was deleted"), "{message}");
-        // And hung up on, so that nobody keeps such a connection for others.
+        // The connection is closed, so that no pool reuses it.
         connection.send(&exec("SELECT 1")).await;
         assert!(connection.next().await.is_err());
     }
@@ -280,7 +280,7 @@ async fn with_open_connections() {
     );
 }
 
-/// Protects: the statement that dqlite has for it.
+/// dqlite's `PRAGMA delete_database` is supported.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn as_dqlite_does() {
     let mut cluster = Cluster::start(1).await;
@@ -308,7 +308,7 @@ async fn as_dqlite_does() {
     assert_eq!(connection.query(tables).await, count(0));
     assert_eq!(connection.exec(CREATE).await.name(), "RESULT");
 
-    // Statement by statement, prepared, and for its rows.
+    // The same with separate statements: the pragma as a query, and a prepared COMMIT.
     connection.exec("BEGIN IMMEDIATE").await;
     assert_eq!(connection.query("PRAGMA delete_database").await, Ok(vec![]));
     let prepare = Request::Prepare {
@@ -329,7 +329,7 @@ async fn as_dqlite_does() {
     gone_from(&mut cluster, 1, "a").await;
 }
 
-/// Protects: a database that no engine can open.
+/// A database that the engine cannot open can be deleted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn that_cannot_be_opened() {
     let mut cluster = Cluster::start(1).await;
@@ -340,7 +340,7 @@ async fn that_cannot_be_opened() {
     let mut bytes = std::fs::read(&file).unwrap();
     bytes[..200].fill(0x55);
     std::fs::write(&file, bytes).unwrap();
-    // Without them the page is taken for what it is.
+    // Without the checksums, the corrupt page is accepted as it is.
     std::fs::remove_file(format!("{}-sums", file.display())).unwrap();
     cluster.node(1).start(&[]).await;
     assert!(broken.execute("SELECT 1", params![]).await.is_err());
@@ -349,7 +349,7 @@ async fn that_cannot_be_opened() {
     run(&client_of(&cluster, "broken").await, CREATE).await;
 }
 
-/// Protects: the command. A person is asked, a script has to say so, and a misspelt name deletes nothing.
+/// The `drop` command requires confirmation, or `--yes` in a script, and a misspelt name deletes nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn by_a_command() {
     let mut cluster = Cluster::start(1).await;
@@ -393,8 +393,8 @@ async fn by_a_command() {
     gone_from(&mut cluster, 1, "shop").await;
 }
 
-/// Protects: a name that was only misspelt. Once nobody has it open any more the database is closed, and its file goes; one in which
-/// something was written is closed as well, and opened again with all that it had.
+/// A database that was opened by a misspelt name and never written is removed once it is closed. A database with data
+/// is closed too, and reopens with its contents.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn that_was_never_written() {
     let mut cluster = Cluster::with_options(1, &["--stale-idle-ms", "100"]).await;

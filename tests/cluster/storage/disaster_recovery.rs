@@ -1,4 +1,4 @@
-//! A majority is gone for good, and an operator goes on with what is left.
+//! Disaster recovery with `ferrolite recover` after the permanent loss of a majority.
 
 use std::path::Path;
 use std::process::Output;
@@ -20,8 +20,8 @@ async fn rows(client: &Client) -> i64 {
         .unwrap()
 }
 
-/// Protects: the way out after a disaster. One of three nodes is left; it goes on as a cluster of its own with everything
-/// that it held, takes new nodes, and is disturbed by none of the old ones, should they come back after all.
+/// The last of three nodes becomes a new cluster with all its data. It accepts new nodes, and is unaffected if the old
+/// nodes return.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_three_is_left() {
     let mut cluster = Cluster::start(3).await;
@@ -72,7 +72,7 @@ async fn one_of_three_is_left() {
         .await
         .unwrap();
 
-    // The others, with what they had. They are a majority of the old cluster, and elect a leader of their own.
+    // Restart the other nodes with their old data. They are a majority of the old cluster, and elect their own leader.
     for &id in &gone {
         cluster.node(id).spawn(&[]);
     }
@@ -99,7 +99,7 @@ async fn one_of_three_is_left() {
         cluster.discard(id);
     }
 
-    // New nodes join, and one of them can go on alone with what it was given.
+    // New nodes join, and one of them can serve the replicated data without the recovered node.
     for id in [4, 5] {
         cluster.join(id).await;
         cluster.promote(id).await;
@@ -116,7 +116,7 @@ async fn one_of_three_is_left() {
     );
 }
 
-/// Protects: a directory that goes on under the ids of other nodes.
+/// A recovered directory can be started under the IDs of other nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn others_start_on_copies() {
     let mut cluster = Cluster::start(1).await;
@@ -130,7 +130,7 @@ async fn others_start_on_copies() {
     let voters = ["--voters", &voters.join(","), "--copies", "--yes"];
     let printed = recover(&left, &voters).await;
     assert!(printed.status.success(), "{}", text(&printed.stderr));
-    // One of them does with an empty directory.
+    // One of the nodes starts with an empty directory.
     std::fs::rename(&left, &cluster.node(2).directory).unwrap();
     cluster.discard(1);
     for id in [3, 2] {
@@ -140,7 +140,7 @@ async fn others_start_on_copies() {
     cluster.stop().await;
 }
 
-/// Protects: directories that are none, or hold nothing, from being made into clusters.
+/// `recover` rejects a directory that is not a data directory or has never held data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_to_recover() {
     let root = tempfile::tempdir().unwrap();

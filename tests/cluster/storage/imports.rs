@@ -1,7 +1,7 @@
-//! Files of other programs, and backups that followers give.
+//! Import of external SQLite files, and backups from followers.
 //!
-//! What is imported is what was in the file, or it is refused and nothing has changed. A database that cannot be used, because
-//! a release took it in that did not look, can be saved and replaced.
+//! An import stores exactly the contents of the file, or it is rejected and changes nothing. An unusable database that
+//! an earlier release imported without validation can be exported and replaced.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -38,7 +38,7 @@ async fn count(client: &Client, sql: &str) -> i64 {
     number
 }
 
-/// Makes a file with an index whose order only an application knows.
+/// Creates a file with an index that uses an application-defined collation.
 fn collated(path: &Path) {
     files::create(
         path,
@@ -54,8 +54,8 @@ fn collated(path: &Path) {
     std::fs::write(path, bytes).unwrap();
 }
 
-/// Makes a file as SQLite does with `PRAGMA auto_vacuum`, but for the content of the pointer map, which an engine that does not
-/// know it has neglected.
+/// Creates a file like one from SQLite with `PRAGMA auto_vacuum`, but with a pointer map that was not maintained, as by
+/// an engine without auto-vacuum support.
 fn auto_vacuum(path: &Path) {
     files::create(
         path,
@@ -67,7 +67,7 @@ fn auto_vacuum(path: &Path) {
         ],
     );
     let mut bytes = std::fs::read(path).unwrap();
-    // The only free page is page 2, where a pointer map begins: it is one now. 4 is the largest root.
+    // The only free page is page 2, which becomes the pointer map. The largest root page is 4.
     assert_eq!(bytes[32..40], [0, 0, 0, 2, 0, 0, 0, 1]);
     bytes[32..40].fill(0);
     bytes[52..56].copy_from_slice(&4_u32.to_be_bytes());
@@ -75,7 +75,7 @@ fn auto_vacuum(path: &Path) {
     std::fs::write(path, bytes).unwrap();
 }
 
-/// Protects: the database that was to be replaced, from a file that cannot be used in its place.
+/// A rejected import leaves the database that it was to replace unchanged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refused_file_changes_nothing() {
     let cluster = Cluster::start(1).await;
@@ -95,7 +95,7 @@ async fn a_refused_file_changes_nothing() {
         "{printed}"
     );
 
-    // The way out that it names leads out, under a new name as well.
+    // The remedy in the error message works, also under a new name.
     assert!(!import(&servers, &own, "fresh").await.status.success());
     let mut command = program();
     command.arg("import").arg(&own);
@@ -128,7 +128,7 @@ async fn a_refused_file_changes_nothing() {
     assert_eq!(count(&client, "SELECT count(*) FROM t").await, 2);
 }
 
-/// The first page of a database of two, announced as one that is to be called `name`.
+/// Starts importing a two-page database as `name`, and sends only its first page.
 async fn half(connection: &mut RawConnection, name: &str, page: &[u8]) -> Response {
     let announced = Request::Import {
         name: name.to_owned(),
@@ -144,7 +144,7 @@ async fn half(connection: &mut RawConnection, name: &str, page: &[u8]) -> Respon
     connection.call(&pages).await
 }
 
-/// Protects: the list of databases, and the disks of all nodes, from imports that come to nothing, however they end.
+/// However an import fails, it leaves nothing in the list of databases or on any node's disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_import_leaves_nothing() {
     let mut cluster = Cluster::start(3).await;
@@ -200,8 +200,8 @@ async fn a_failed_import_leaves_nothing() {
     }
 }
 
-/// Protects: files with `auto_vacuum`, and those that a release before this one took in as they were. They are used, changed, and
-/// saved, and are sound.
+/// Files with `auto_vacuum` can be read, written and exported, and stay valid. This includes files that an earlier
+/// release imported unchanged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn auto_vacuum_databases_become_ordinary() {
     let mut cluster = Cluster::start(1).await;
@@ -223,14 +223,14 @@ async fn auto_vacuum_databases_become_ordinary() {
             .await
             .unwrap();
         let copy = cluster.root().join(format!("{name}.copy"));
-        // The program checks every page.
+        // The export checks every page.
         succeeds(&mut export(&["export"], &servers, name, &copy)).await;
         files::assert_sound(&copy);
         assert_eq!(std::fs::read(&copy).unwrap()[52..56], [0; 4]);
     }
 }
 
-/// Protects: the data of a database that the engine cannot read, and the way out of it.
+/// A database that the engine cannot read can still be exported and replaced.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unusable_database_can_be_exported_and_replaced() {
     let mut cluster = Cluster::start(1).await;
@@ -239,7 +239,7 @@ async fn an_unusable_database_can_be_exported_and_replaced() {
     let own = cluster.root().join("collated.sqlite");
     collated(&own);
     std::fs::copy(&own, cluster.node(1).database("old")).unwrap();
-    // There was a time when names could have this.
+    // Earlier releases allowed such names.
     std::fs::copy(&own, cluster.node(1).database("old?stale")).unwrap();
     cluster.node(1).start(&[]).await;
     let client = cluster.client().await.with_database("old");
@@ -252,7 +252,7 @@ async fn an_unusable_database_can_be_exported_and_replaced() {
     for name in ["old", "old?stale"] {
         let copy = cluster.root().join(format!("{name}.copy"));
         succeeds(&mut export(&["export"], &servers, name, &copy)).await;
-        // The copy differs in two bytes, which say that the database belongs to a log.
+        // The copy differs in the two bytes that mark WAL mode.
         let mut bytes = std::fs::read(&copy).unwrap();
         bytes[18..20].fill(2);
         assert!(bytes == std::fs::read(&own).unwrap());
@@ -264,8 +264,8 @@ async fn an_unusable_database_can_be_exported_and_replaced() {
     assert_eq!(count(&client, "SELECT count(*) FROM t").await, 0);
 }
 
-/// Protects: the leader from the work of backups, and clients of dqlite that ask any node for a DUMP. A row that was acknowledged
-/// is in the backup.
+/// Followers serve backups, which offloads the leader, and DUMP requests, which dqlite clients send to any node. A
+/// backup contains all acknowledged rows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_give_backups() {
     let mut cluster = Cluster::start(3).await;

@@ -1,4 +1,4 @@
-//! Files that hold a cluster's data are private to their owner, although the umask would let others read them.
+//! File permissions: data files are private to their owner, even if the umask would let others read them.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -1,4 +1,4 @@
-//! `ferrolite restore` out of a backup of which something is lost.
+//! `ferrolite restore` from an incomplete or corrupt backup.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use ferrolite_client::{Client, Value, params};
 
 use crate::harness::{Cluster, eventually, files, finished, program, text};
 
-/// A backup of three runs of a node, each of which adds a row. The result has the last piece of the log that each run has shipped.
+/// Creates a backup from three runs of a node, each of which adds a row. Returns the last log object of each run.
 async fn three_runs(cluster: &mut Cluster, bucket: &Path) -> Vec<PathBuf> {
     let mut node = cluster.add(1);
     let mut pieces = Vec::new();
@@ -50,7 +50,7 @@ async fn restore(bucket: &Path, file: &Path, moment: &[&str]) -> Output {
     finished(command.args(["--database", "app"]).args(moment)).await
 }
 
-/// Asks for the last state, which has to be refused, and then for what is offered. The result is what the refusal said.
+/// Requests the latest state, which must fail, and then the state that the error suggests. Returns the error message.
 async fn refused_with_an_offer(bucket: &Path) -> String {
     let file = bucket.with_file_name("app.sqlite");
     let refused = restore(bucket, &file, &["--last"]).await;
@@ -63,7 +63,7 @@ async fn refused_with_an_offer(bucket: &Path) -> String {
     printed
 }
 
-/// Protects: who restores after a disaster from taking an old state for the newest.
+/// After a disaster, an old state must not be mistaken for the latest one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_state_before_a_gap_is_not_the_latest() {
     let mut cluster = Cluster::with_options(0, &[]).await;
@@ -74,7 +74,7 @@ async fn the_state_before_a_gap_is_not_the_latest() {
     assert!(printed.contains("are missing"), "{printed}");
 }
 
-/// Protects: the same where only reading shows the loss; and that nothing is offered which needs the damaged piece.
+/// The same applies to corruption, which only reading reveals. The suggested state does not need the corrupt object.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corrupt_objects_are_not_offered() {
     let mut cluster = Cluster::with_options(0, &[]).await;

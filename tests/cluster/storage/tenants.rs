@@ -1,4 +1,4 @@
-//! A database per tenant: many more databases than a node can keep open.
+//! Multi-tenancy: many more databases than a node can keep open.
 
 use ferrolite_client::ErrorCode;
 use ferrolite_wire::{Request, Response, Value};
@@ -42,7 +42,7 @@ async fn assert_complete(address: &str, vfs: &str) {
     }
 }
 
-/// Protects: writes, failover and stale reads with more databases than descriptors.
+/// Writes, failover and stale reads work with more databases than descriptors.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failover_with_more_databases_than_descriptors() {
     let mut cluster = Cluster::start(3).await;
@@ -64,7 +64,7 @@ async fn failover_with_more_databases_than_descriptors() {
     assert_complete(&cluster.node(5 - leader).address.clone(), "stale").await;
 }
 
-/// Protects: snapshots of more databases than descriptors, both complete ones and those of changed pages.
+/// Full and incremental snapshots work with more databases than descriptors.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshots_of_more_databases_than_descriptors() {
     let options = ["--latency-ms", "50", "--log-mib", "1", "--voters", "1"];
@@ -101,7 +101,7 @@ async fn snapshots_of_more_databases_than_descriptors() {
     assert_complete(&cluster.node(2).address.clone(), "stale").await;
 }
 
-/// Protects: what clients have in their sessions while the node closes databases.
+/// Session state survives when the node closes databases.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_survive_eviction() {
     let mut cluster = Cluster::with_options(1, &["--max-open-databases", "2"]).await;
@@ -159,7 +159,8 @@ async fn sessions_survive_eviction() {
     );
 }
 
-/// Protects: one connection that opens more databases than there are descriptors for, and HTTP sessions in their pool.
+/// Neither a connection that opens more databases than there are descriptors, nor pooled HTTP sessions, keep databases
+/// open.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_sessions_do_not_keep_databases_open() {
     let mut cluster = Cluster::start(1).await;
@@ -190,7 +191,7 @@ async fn idle_sessions_do_not_keep_databases_open() {
     assert_eq!(number(&mut connection, "SELECT a FROM t").await, 0);
 }
 
-/// Protects: a cluster whose leader has no descriptor left, and so cannot accept a client.
+/// A leader that is out of descriptors cannot accept clients, so it transfers leadership.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_descriptors_hands_over() {
     let mut cluster = Cluster::start(3).await;

@@ -1,4 +1,4 @@
-//! What a node that follows answers: which statements, how old, what of it no quorum holds, and how a client finds one.
+//! Follower reads: allowed statements, staleness bounds, uncommitted data, and server selection by the client.
 use std::time::{Duration, Instant};
 
 use ferrolite_client::{ErrorCode, StaleClient, Staleness, Value, params};
@@ -8,8 +8,8 @@ use super::{failure, integer, is_done, reader, run};
 use crate::harness::raw::{exec, open, query};
 use crate::harness::{Cluster, RawConnection, eventually, finished, program, text};
 
-/// Protects: what is committed can be read on a node that follows, however a client says that it wants to; with a bound of
-/// nothing at all it is the newest. Who does not say so is sent to the leader as ever, and so are all writes.
+/// A follower serves committed data for each way of requesting stale reads, and the latest data with a bound of zero.
+/// Other connections and all writes are redirected to the leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_follower_answers() {
     let mut cluster = Cluster::start(3).await;
@@ -80,7 +80,7 @@ async fn what_a_follower_answers() {
     assert_eq!(newest.query("SELECT a FROM t").await, Ok(integer(50)));
 }
 
-/// Protects: the setting as a statement, on a node that follows and on the leader; what it is set to is what holds.
+/// `PRAGMA ferrolite_staleness` reports and changes the bound, on a follower and on the leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn staleness_pragma() {
     const ASK: &str = "PRAGMA ferrolite_staleness";
@@ -110,7 +110,7 @@ async fn staleness_pragma() {
     assert_eq!(code, ErrorCode::ERROR, "{message}");
     assert!(is_done(&reader.exec("COMMIT").await));
 
-    // As a prepared statement, and what was prepared before goes on.
+    // The pragma also works as a prepared statement, and earlier prepared statements stay valid.
     let mut prepared = Vec::new();
     for sql in [
         "SELECT count(*) FROM t",
@@ -146,7 +146,7 @@ async fn staleness_pragma() {
     reader.send(&run(prepared[0])).await;
     assert_eq!(reader.rows().await, Ok(integer(0)));
 
-    // On the leader it is a connection like any other, but for what its reads wait for.
+    // On the leader, the setting changes only what reads wait for.
     let address = cluster.node(leader).address.clone();
     let mut on_leader = RawConnection::open_database(&address, "main").await;
     assert_eq!(on_leader.query(ASK).await, text("off"));
@@ -169,8 +169,8 @@ async fn staleness_pragma() {
     );
 }
 
-/// Protects: everybody from what no quorum holds. A leader that is cut off takes a write that it cannot commit; no reader of
-/// any kind is shown that, neither as long as it takes itself for the leader nor afterwards.
+/// An isolated leader appends a write that it cannot commit. No reader sees that write, either before or after the
+/// leader steps down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uncommitted_writes_are_invisible() {
     let mut cluster = Cluster::start(3).await;
@@ -229,7 +229,7 @@ async fn uncommitted_writes_are_invisible() {
     for id in &others {
         cluster.node(*id).resume();
     }
-    // The next leader has the entry, or has not.
+    // The next leader may or may not have the entry.
     let client = cluster.client().await;
     let count: i64 = client
         .query_one("SELECT count(*) FROM t", params![])
@@ -244,8 +244,8 @@ async fn uncommitted_writes_are_invisible() {
     }
 }
 
-/// Protects: a bound is kept or said to be broken, in time. With no leader nobody can tell how old a node's state is: with a
-/// bound reads fail by then, without one they go on. Once there is a leader again, so do all.
+/// A staleness bound is met, or the read fails in time. Without a leader, the age of a node's state is unknown, so
+/// bounded reads start to fail while unbounded ones continue. All reads work again once there is a leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bounds_are_kept() {
     let mut cluster =
@@ -263,7 +263,7 @@ async fn bounds_are_kept() {
     for reader in [&mut bounded, &mut patient, &mut unlimited] {
         assert_eq!(reader.query(sql).await, Ok(integer(1)));
     }
-    // A state that is young enough is read without asking anybody.
+    // A state within the bound is read without contacting other nodes.
     assert!(is_done(
         &patient.exec("PRAGMA ferrolite_staleness = 500000").await
     ));
@@ -304,7 +304,7 @@ async fn bounds_are_kept() {
     .await;
 }
 
-/// Protects: the Rust client, which finds a server to read from whoever leads, and whether or not anybody does.
+/// The Rust client finds a server to read from, whichever node is the leader and even without a leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_client_finds_a_server() {
     let mut cluster = Cluster::with_options(3, &["--busy-timeout-ms", "300"]).await;
@@ -333,7 +333,7 @@ async fn the_client_finds_a_server() {
     let refused = refused.unwrap_err();
     assert!(refused.is_not_leader(), "{refused}");
 
-    // Its server dies, and then everybody but one.
+    // Kill the client's server, and then all nodes but one.
     let address = newest.server().unwrap();
     let used = (1..=3)
         .find(|id| cluster.node(*id).address == address)

@@ -1,4 +1,4 @@
-//! What becomes of the databases that are open for readers: closed when nobody reads, changed by others, given up.
+//! Databases that are open for stale reads: idle closing, concurrent changes, and expiry of snapshots.
 use std::time::Duration;
 
 use ferrolite_client::{ErrorCode, Value, params};
@@ -8,8 +8,8 @@ use super::{assert_end, failure, integer, is_done, reader, run};
 use crate::harness::raw::query;
 use crate::harness::{Cluster, RawConnection, eventually, files, finished, program, text};
 
-/// Protects: the memory of nodes that nobody reads from any more, also where connections stay open; those go on later, with
-/// what they have prepared.
+/// A database without recent reads is closed to free memory, even if connections stay open. Their prepared statements
+/// still work afterwards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_databases_are_closed() {
     let options = ["--latency-ms", "50", "--stale-idle-ms", "300"];
@@ -42,7 +42,7 @@ async fn idle_databases_are_closed() {
         quiet.send(&run).await;
         assert_eq!(quiet.rows().await, Ok(integer(count)));
         if count == 1 {
-            // A transaction is not left alone.
+            // An open transaction keeps the database open.
             tokio::time::sleep(Duration::from_millis(1500)).await;
             assert_eq!(cluster.status(follower).await.unwrap().open, ["main"]);
             assert_eq!(busy.query("SELECT count(*) FROM t").await, Ok(integer(0)));
@@ -57,7 +57,7 @@ async fn idle_databases_are_closed() {
     assert_eq!(busy.query("SELECT count(*) FROM t").await, Ok(integer(3)));
 }
 
-/// Protects: what changes a whole database, seen by readers with prepared statements: its schema, its pages' order, and all of it.
+/// Prepared statements of readers survive schema changes, VACUUM and the replacement of the whole database.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schema_vacuum_and_import() {
     let mut cluster = Cluster::start(3).await;
@@ -92,7 +92,7 @@ async fn schema_vacuum_and_import() {
     run(&client, "ALTER TABLE t ADD COLUMN b DEFAULT 2").await;
     newest.send(&again).await;
     assert_eq!(newest.rows().await, row(&[1, 2]));
-    // A transaction of several parts, given up and committed, and the table's pages at other places.
+    // Roll back and then commit a multi-part transaction. Afterwards, VACUUM moves the table's pages.
     for end in ["ROLLBACK", "COMMIT"] {
         let mut transaction = client.transaction().await.unwrap();
         for _ in 0..3 {
@@ -117,7 +117,7 @@ async fn schema_vacuum_and_import() {
     let checked = newest.query("PRAGMA integrity_check").await;
     assert_eq!(checked, Ok(vec![vec![Value::from("ok")]]));
 
-    // Another database in its place, whose tables have the same names and other pages.
+    // Replace the database with one that has the same table names on different pages.
     let file = cluster.root().join("import.sqlite");
     files::create(
         &file,
@@ -147,8 +147,8 @@ async fn schema_vacuum_and_import() {
     assert_end(&mut cluster).await;
 }
 
-/// Protects: the log, and so the disk, from readers of a node that follows. Their snapshots are given up when they keep too much,
-/// and other databases of the node are written on meanwhile.
+/// A follower's readers cannot retain the log indefinitely: their snapshots expire when they hold back too much. Other
+/// databases on the node are written meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_snapshots_expire() {
     let options = [

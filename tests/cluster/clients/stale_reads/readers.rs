@@ -1,4 +1,4 @@
-//! Readers that go on while leaders come and go, nodes are killed, and snapshots take the place of the files.
+//! Stale readers during leadership changes, crashes and snapshot installation.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -11,7 +11,7 @@ use crate::harness::raw::query;
 use crate::harness::{Cluster, Load, RawConnection, eventually};
 use crate::storage::corruption::verify;
 
-/// Readers that each go on as long as they can, and see time pass in one direction.
+/// Readers that run continuously and check that their reads are monotonic.
 struct Readers {
     ends: Arc<AtomicBool>,
     reads: Arc<AtomicU64>,
@@ -19,7 +19,7 @@ struct Readers {
 }
 
 impl Readers {
-    /// Readers of the tables of a [`Load`], some with a bound, one of them each on a connection of its own to each node.
+    /// Starts readers of the tables of a [`Load`]. Each node gets one connection per staleness bound.
     async fn start(cluster: &mut Cluster, ids: &[u64]) -> Self {
         let mut readers = Self {
             ends: Arc::default(),
@@ -38,7 +38,7 @@ impl Readers {
         readers
     }
 
-    /// Waits until so many more reads were answered.
+    /// Waits for `reads` more successful reads.
     async fn proceed(&self, reads: u64) {
         let goal = self.reads.load(Ordering::Relaxed) + reads;
         eventually("readers go on", async || {
@@ -55,7 +55,7 @@ impl Readers {
     }
 }
 
-/// How many rows there are, and how many that have only half of their transaction.
+/// Returns the number of rows and the number of partial transactions.
 const ROWS: &str = "SELECT (SELECT count(*) FROM single), (SELECT count(*) FROM single WHERE id % 2 = 1) - \
                     (SELECT count(*) FROM paired)";
 
@@ -89,7 +89,7 @@ async fn read_on(
         connection.send(&request).await;
         let row = match connection.rows().await {
             Ok(rows) => rows.into_iter().next().unwrap(),
-            // A node that does not know how far the cluster is, or is about to lead it, says so.
+            // A node returns these errors if it does not know the commit index or is about to become the leader.
             Err(ErrorCode::BUSY_TOO_STALE | ErrorCode::BUSY) => continue,
             Err(code) => panic!("{who}: {code}"),
         };
@@ -103,8 +103,8 @@ async fn read_on(
     }
 }
 
-/// Protects: readers through every change of leadership. Each has one connection and one prepared statement; it sees whole
-/// transactions, never goes back, and needs to know nothing of who leads.
+/// Readers keep one connection and one prepared statement through all leadership changes. They see only whole
+/// transactions, never go back in time, and need not know the leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readers_outlast_leaders() {
     let mut cluster = Cluster::with_options(3, &["--log-mib", "1"]).await;
@@ -136,8 +136,8 @@ async fn readers_outlast_leaders() {
     assert_end(&mut cluster).await;
 }
 
-/// Protects: the files of a node that is read from. It is killed again and again, at moments at which its engine is on the way
-/// from the log into the file; each time it has the same as the others.
+/// A follower with readers is killed repeatedly while its engine is moving from the log to the database file. Its files
+/// end up identical to those of the other nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_read_from_is_killed() {
     let mut cluster = Cluster::with_options(3, &["--log-mib", "1"]).await;
@@ -150,7 +150,7 @@ async fn a_node_that_is_read_from_is_killed() {
         assert!(is_done(&reader.exec("BEGIN").await));
         assert!(reader.query(ROWS).await.is_ok());
         let client = cluster.client().await;
-        // Checkpoints happen, as far as the reader lets them.
+        // These writes trigger checkpoints, as far as the reader allows.
         for _ in 0..6 {
             run(&client, "CREATE TABLE IF NOT EXISTS large(body)").await;
             run(&client, "INSERT INTO large VALUES (randomblob(300000))").await;
@@ -173,8 +173,8 @@ async fn a_node_that_is_read_from_is_killed() {
     assert_end(&mut cluster).await;
 }
 
-/// Protects: a reader of a node that was away for longer than the log reaches. Its files are replaced under it; it goes on with
-/// what the node has then, and never goes back.
+/// A snapshot replaces the files of a lagging node while it has readers. They continue with the new state and never go
+/// back in time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_under_readers() {
     const INSERT: &str = "INSERT INTO t VALUES (randomblob(60000))";
@@ -200,7 +200,7 @@ async fn a_snapshot_under_readers() {
             rows += 1;
         }
         for id in (1..=3).filter(|id| *id != away) {
-            // Some of it may have reached the sleeping node's sockets.
+            // Some entries may have reached the suspended node's socket buffers.
             if cluster.status(id).await?.first <= has + IN_SOCKETS {
                 return None;
             }
