@@ -1,8 +1,8 @@
-//! Prints what clients do, one statement a line, as JSON: for trying the grammar on a database by hand.
+//! Prints generated statements as JSON lines, for trying the grammar on a database by hand.
 //!
-//! `cargo run -p ferrolite-workloads --example steps -- SEED CLIENTS MAX_STEPS`. The clients take turns, step by step. A line is
-//! an object with `client`, `transactional`, `last` (of its step), `kind`, `productions`, `sql` and `params`; blobs are
-//! objects with their bytes in hexadecimal.
+//! Usage: `cargo run -p ferrolite-workloads --example steps -- SEED CLIENTS STEPS`. The clients take turns, one step
+//! each. Each line is an object with `client`, `transactional`, `last` (in its step), `kind`, `productions`, `sql` and
+//! `params`. A blob is an object with its bytes in hexadecimal.
 
 use std::io::{BufWriter, stdout};
 

@@ -1,16 +1,16 @@
-//! The checkers: whether what clients saw can be.
+//! Consistency checkers, which decide whether a history is valid.
 //!
-//! Each takes the operations of a [`History`](crate::History) and knows nothing of how they were done. None passes what it could
-//! not decide.
+//! Each checker receives the operations of a [`History`](crate::History) and knows nothing about how they were
+//! executed. A history that cannot be decided does not pass.
 //!
-//! | checker | what it judges |
+//! | checker | operations |
 //! |---|---|
-//! | [`linearizable`] | single values that are read, written, and compared and set |
+//! | [`linearizable`] | reads, writes and compare-and-set on registers |
 //! | [`serializable`] | transactions that append to lists and read them |
 //! | [`bank`] | transfers between accounts |
-//! | [`set`] | elements that are added to a set that is read whole |
-//! | [`long_fork`] | keys that are written once, and read in groups |
-//! | [`monotonic`] | counters |
+//! | [`set`] | additions to a set, and reads of the whole set |
+//! | [`long_fork`] | write-once keys that are read in groups |
+//! | [`monotonic`] | increments and reads of counters |
 
 pub mod bank;
 mod growing;
@@ -25,10 +25,11 @@ mod test_histories;
 use std::error::Error;
 use std::fmt;
 
-/// Makes the anomalies and their names.
+/// Defines the anomalies and their display names.
 macro_rules! anomalies {
     ($($(#[$doc:meta])* $anomaly:ident $name:literal)*) => {
-        /// What is wrong with a history. The names that begin with G are those of Adya's thesis ("Weak consistency", 1999).
+        /// A kind of consistency violation. The names that start with G are from Adya's thesis ("Weak consistency",
+        /// 1999).
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         #[non_exhaustive]
         pub enum Anomaly {
@@ -46,58 +47,58 @@ macro_rules! anomalies {
 }
 
 anomalies! {
-    /// It was not found out whether anything is.
+    /// The checker could not decide whether the history is valid.
     Undecided "undecided"
-    /// An answer does not have the shape that its statement asks for, or a history not that of its workload.
+    /// A response does not have the shape that its statement requires, or a history does not fit its workload.
     Malformed "malformed"
-    /// What was acknowledged was gone in the end.
+    /// An acknowledged write was missing at the end.
     Lost "lost write"
-    /// Something was seen that nobody wrote.
+    /// A value was read that no client wrote.
     Phantom "phantom"
-    /// Something is there twice that was written once.
+    /// A value that was written once appears twice.
     Duplicate "duplicate"
-    /// G1a: something was seen that was undone.
+    /// G1a: a write of an aborted transaction was read.
     AbortedRead "aborted read (G1a)"
-    /// G1b: something was seen that its own transaction had not finished.
+    /// G1b: an intermediate state of another transaction was read.
     IntermediateRead "intermediate read (G1b)"
-    /// Of what was written together, a part was seen.
+    /// Only part of an atomic write was read.
     PartialWrite "partial write"
-    /// A transaction's reads contradict each other, or what it wrote itself.
+    /// A transaction's reads contradict each other or its own writes.
     Internal "internal inconsistency"
     /// Two reads show writes in different orders.
     IncompatibleOrders "incompatible orders"
-    /// G0: transactions overwrote each other in a circle.
+    /// G0: a cycle of write dependencies.
     WriteCycle "write cycle (G0)"
-    /// G1c: information flowed in a circle.
+    /// G1c: a cycle of write and read dependencies.
     CircularFlow "circular information flow (G1c)"
-    /// G-single: a transaction saw some effects of another but not all, or overwrote what it had not seen.
+    /// G-single: a transaction saw only some effects of another, or overwrote a value that it had not seen.
     SingleAntidependency "read skew or lost update (G-single)"
-    /// G2: transactions did not see each other's writes, in a circle.
+    /// G2: a cycle of transactions that did not see each other's writes.
     Antidependency "write skew (G2)"
-    /// The order of transactions is not that in which they happened.
+    /// The serial order of transactions contradicts their real-time order.
     RealTime "real-time violation"
-    /// A read does not show what was established before it.
+    /// A read misses a write that was known to have happened before it.
     StaleRead "stale read"
     /// Two reads show two writes in opposite orders.
     LongFork "long fork"
-    /// What can only increase was seen to decrease.
+    /// A monotonic value was seen to decrease.
     Backwards "backwards"
-    /// No order of the operations explains their answers.
+    /// No order of the operations explains their responses.
     NotLinearizable "not linearizable"
-    /// The total of all accounts is not what it was.
+    /// The total of all accounts has changed.
     WrongTotal "wrong total"
     /// An account is overdrawn.
     NegativeBalance "negative balance"
-    /// A balance that no choice among the transfers under way explains.
+    /// No subset of the concurrent transfers explains a balance.
     WrongBalance "wrong balance"
 }
 
-/// Something that cannot be.
+/// A consistency violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// What it is called.
+    /// The kind of violation.
     pub anomaly: Anomaly,
-    /// Which operations show it, and how; several lines.
+    /// A multi-line explanation with the operations involved.
     pub explanation: String,
 }
 
@@ -119,13 +120,13 @@ impl fmt::Display for Violation {
 
 impl Error for Violation {}
 
-/// Things one below the other, each on a new line.
+/// Formats each item on its own indented line.
 fn lines<T: fmt::Display>(things: impl IntoIterator<Item = T>) -> String {
     let lines = things.into_iter().map(|thing| format!("\n  {thing}"));
     lines.collect()
 }
 
-/// Numbers as `[1 2 3]`.
+/// Formats numbers as `[1 2 3]`.
 fn list(numbers: &[i64]) -> String {
     let numbers: Vec<String> = numbers.iter().map(i64::to_string).collect();
     format!("[{}]", numbers.join(" "))

@@ -1,6 +1,6 @@
-//! What a workload needs of the cluster and of the world around it.
+//! The interfaces through which a workload reaches the cluster and the clock.
 //!
-//! Futures need not be [`Send`]: whoever runs workloads does so on one thread, simulated or not.
+//! The futures need not be [`Send`], because workloads run on one thread, whether simulated or not.
 
 use std::error::Error;
 use std::fmt;
@@ -8,67 +8,68 @@ use std::time::Duration;
 
 use crate::value::Value;
 
-/// Somebody's connection to the database.
+/// A client's connection to the database.
 ///
-/// After a failure of any [kind](FailureKind) but [`Statement`](FailureKind::Statement) a workload drops the connection, and the
-/// server has to undo the transaction that was open on it.
+/// After a failure of any [kind](FailureKind) except [`Statement`](FailureKind::Statement), a workload drops the
+/// connection, and the server must roll back its open transaction.
 #[allow(async_fn_in_trait)] // the futures stay on their thread
 pub trait Connection {
-    /// Runs a statement that returns no rows, and says how many rows it changed.
+    /// Runs a statement that returns no rows, and returns the number of changed rows.
     ///
     /// # Errors
-    /// What went wrong, and what is known of the statement's effect.
+    /// Returns the failure, including what is known about the statement's effect.
     async fn execute(&mut self, sql: &str, params: &[Value]) -> Result<u64, Failure>;
 
     /// Runs a statement that returns rows.
     ///
     /// # Errors
-    /// What went wrong, and what is known of the statement's effect.
+    /// Returns the failure, including what is known about the statement's effect.
     async fn query(&mut self, sql: &str, params: &[Value]) -> Result<Vec<Vec<Value>>, Failure>;
 }
 
-/// What is around a workload: time, and a cluster to connect to.
+/// The environment of a workload: a clock and a cluster.
 #[allow(async_fn_in_trait)] // the futures stay on their thread
 pub trait World {
-    /// What [`connect`](World::connect) makes.
+    /// The type that [`connect`](World::connect) returns.
     type Connection: Connection;
 
-    /// The time since the world's beginning. It is written into histories for those who read them; no checker looks at it.
+    /// Returns the time since the start. Histories record it for human readers; no checker uses it.
     fn now(&self) -> Duration;
 
-    /// Lets so much time pass.
+    /// Sleeps for `time`.
     async fn pause(&self, time: Duration);
 
-    /// Makes a connection for a client, to whichever server leads.
+    /// Connects a client to the current leader.
     ///
     /// # Errors
-    /// When there is none to be had. It is tried again later.
+    /// Returns an error if no connection is available. The workload retries later.
     async fn connect(&self, client: u64) -> Result<Self::Connection, Failure>;
 }
 
-/// A statement that was not answered with success.
+/// The failure of a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// What is known of its effect.
+    /// What is known about the statement's effect.
     pub kind: FailureKind,
-    /// What was said.
+    /// The error message.
     pub message: String,
 }
 
-/// What is known of the effect of a statement that failed.
+/// What is known about the effect of a failed statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
-    /// It was answered with an error of SQL's, such as a constraint: it certainly had no effect, and the connection, with the
-    /// transaction on it, goes on.
+    /// An SQL error, such as a constraint violation. The statement had no effect, and the connection and its
+    /// transaction stay usable.
     Statement,
-    /// It was refused before it was run, as busy or by a server that does not lead: it certainly had no effect.
+    /// The statement was rejected before it ran, because the server was busy or not the leader. It had no effect.
     Refused,
-    /// It may have been done or not, now or later: the connection broke, time ran out, or leadership was lost.
+    /// The statement may take effect now, later or never: the connection broke, the request timed out, or leadership
+    /// was lost.
     Unknown,
 }
 
 impl Failure {
-    /// A failure.
+    /// Creates a failure.
     pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
         let message = message.into();
         Self { kind, message }

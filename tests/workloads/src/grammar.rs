@@ -1,30 +1,39 @@
-//! SQL drawn from a grammar: what simulated clients send to a database.
+//! A grammar-based generator of random SQL for simulated clients.
 //!
-//! A [`Generator`] is one client. From a seed and a [`Profile`] it makes an endless row of [`Step`]s, each of which is what a
-//! client does without a pause: one statement, or a transaction from its BEGIN to its COMMIT or ROLLBACK. Same seed, same
-//! text and parameters, byte for byte; nothing here looks at a clock or at what a database has answered.
+//! A [`Generator`] represents one client. From a seed and a [`Profile`], it produces an endless sequence of [`Step`]s.
+//! A step is what a client sends without pausing: one statement, or a transaction from BEGIN to COMMIT or ROLLBACK. The
+//! same seed yields the same SQL and parameters, byte for byte, because the generator uses neither a clock nor the
+//! database's responses.
 //!
-//! **Many clients, no knowledge.** Generators work on the same database at the same time and know nothing of each other, so
-//! none knows which tables there are. What makes their statements succeed all the same, mostly, is a small fixed universe
-//! that they share: tables `t0` to `t5`, of which each column has its place and kind (`c0` a key, `c1` an integer, `c2` a
-//! text, `c3` a real, `c4` a blob, `c5` anything), indexes `i0` to `i9`, triggers `g0` to `g5`, views `v0` to `v3`, and
-//! views `w0` to `w3` with the columns of the tables. `t6` and `c6` are where something is renamed to that will soon be renamed back. An error (`no such table`, a constraint that
-//! fails, `no such savepoint`) is a normal answer. Some statements are made to fail, in the middle of what they do.
+//! # Shared names
 //!
-//! **What a runner has to do.** It sends the statements of a step in order. When one fails it may go on with the next or roll
-//! back and leave the rest out, as clients do. A step leaves no transaction open if all its statements have succeeded; where
-//! one has failed the runner says ROLLBACK after the step, and takes no harm from its error.
+//! Generators run concurrently on one database and do not know which tables exist. Most of their statements still
+//! succeed, because they share a small, fixed set of names: tables `t0` to `t5`, whose columns have fixed positions and
+//! types (`c0` a key, `c1` an integer, `c2` text, `c3` a real, `c4` a blob, `c5` any type), indexes `i0` to `i9`,
+//! triggers `g0` to `g5`, views `v0` to `v3`, and views `w0` to `w3` with the columns of the tables. `t6` and `c6` are
+//! the temporary targets of renames. Errors such as `no such table`, `no such savepoint` and constraint violations are
+//! normal. Some statements are designed to fail partway.
 //!
-//! **What may be compared.** Where [`Statement::ordered`] says so, an answer is one that the contents of the database
-//! determine, row by row. Otherwise the rows may come in any order; but which ones they are is determined, since a LIMIT comes
-//! only after a defined order. All that does not hold for statements whose [`productions`](Statement::productions) name
+//! # Running steps
+//!
+//! A runner sends the statements of a step in order. After a failure, it may continue with the next statement, or roll
+//! back and skip the rest, as real clients do. A step leaves no transaction open if all its statements succeed. If one
+//! fails, the runner sends ROLLBACK after the step and ignores any error from that.
+//!
+//! # Comparing results
+//!
+//! If [`Statement::ordered`] is set, the contents of the database determine the result, including the order of its
+//! rows. Otherwise the rows may come in any order, but the set of rows is still determined, because LIMIT only follows
+//! a total order. Neither holds for statements whose [`productions`](Statement::productions) include
 //! [`Production::Random`].
 //!
-//! **What is left out.** Everything a replicated database refuses (ATTACH, VACUUM INTO, settings of the file), and what the
-//! engine does not have or does otherwise than SQLite, as the README lists it: ORDER BY on
-//! UPDATE and DELETE, `||` of two blobs, texts made of a blob that is no UTF-8 (which has stock SQLite say that rows are missing
-//! from an index on such an expression). Triggers act only on tables of a higher number, so that none sets itself off, and
-//! what is inserted from a query is a few rows at most: data do not grow without end.
+//! # Omissions
+//!
+//! The grammar omits everything that a replicated database rejects (ATTACH, VACUUM INTO, file-level settings). It also
+//! omits what the engine lacks or does differently from SQLite, as listed in the README: ORDER BY on UPDATE and DELETE,
+//! `||` on two blobs, and text converted from a blob that is not UTF-8 (stock SQLite then reports missing rows in an
+//! index on such an expression). Triggers modify only tables with a higher number, so none fires itself. An INSERT from
+//! a query adds only a few rows, so the data stays bounded.
 //!
 //! ```
 //! use ferrolite_workloads::grammar::{Generator, Profile};

@@ -1,55 +1,55 @@
-//! What clients asked for and what they were told, in one order.
+//! Histories: the requests and responses of all clients in one total order.
 //!
-//! Each operation has two places in that order, its invocation and its completion. They are numbered by one counter, an
-//! invocation *before* anything is sent and a completion *after* the answer has come, so that of two operations one
-//! of which was complete before the other was invoked, the database must not tell another tale. An operation whose outcome is
-//! unknown is never complete: it may take effect at any time after its invocation, or never.
+//! Each operation has two positions in that order, its invocation and its completion. One counter numbers both: an
+//! invocation *before* anything is sent, and a completion *after* the response has arrived. If one operation completed
+//! before another was invoked, the database must therefore order them that way. An operation with an unknown outcome
+//! never completes: it may take effect at any time after its invocation, or never.
 
 use std::cell::RefCell;
 use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The client in whose name the last reads are done, when all others have ended.
+/// The client number of the final reads, which run after all other clients have finished.
 pub const FINISH: u64 = u64::MAX;
 
-/// A place in a history.
+/// A point in a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment {
-    /// The place in the order; no two invocations or completions have the same.
+    /// The position in the order, which is unique among invocations and completions.
     pub position: u64,
-    /// The world's time, for the reader.
+    /// The elapsed time, for human readers.
     pub time: Duration,
 }
 
-/// What became of an operation.
+/// The outcome of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome<A> {
-    /// It was acknowledged, with this answer.
+    /// The operation was acknowledged with this response.
     Ok(A),
-    /// It certainly had no effect and never will, for this reason.
+    /// The operation has had no effect and never will, for this reason.
     Failed(String),
-    /// Nobody knows, for this reason.
+    /// The outcome is unknown, for this reason.
     Unknown(String),
 }
 
-/// Something that a client asked for.
+/// A client's request and its outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operation<Q, A> {
-    /// Who.
+    /// The client number.
     pub client: u64,
-    /// What.
+    /// The request.
     pub request: Q,
-    /// What became of it.
+    /// The outcome.
     pub outcome: Outcome<A>,
-    /// When it was asked for.
+    /// The invocation.
     pub invoked: Moment,
-    /// When its outcome was learned; none if it is unknown.
+    /// The completion, or `None` if the outcome is unknown.
     pub completed: Option<Moment>,
 }
 
 impl<Q, A> Operation<Q, A> {
-    /// The answer, if it was acknowledged.
+    /// Returns the response if the operation was acknowledged.
     pub fn answer(&self) -> Option<&A> {
         match &self.outcome {
             Outcome::Ok(answer) => Some(answer),
@@ -57,33 +57,33 @@ impl<Q, A> Operation<Q, A> {
         }
     }
 
-    /// Whether it was acknowledged.
+    /// Returns whether the operation was acknowledged.
     pub fn is_ok(&self) -> bool {
         self.answer().is_some()
     }
 
-    /// Whether it certainly had no effect.
+    /// Returns whether the operation definitely had no effect.
     pub fn is_failed(&self) -> bool {
         matches!(self.outcome, Outcome::Failed(_))
     }
 
-    /// Whether it is one of the last reads.
+    /// Returns whether the operation is one of the final reads.
     pub fn is_final(&self) -> bool {
         self.client == FINISH
     }
 
-    /// The position of its invocation.
+    /// Returns the position of the invocation.
     pub fn start(&self) -> u64 {
         self.invoked.position
     }
 
-    /// The position of its completion, which is beyond all others if that has not been.
+    /// Returns the position of the completion, or `u64::MAX` if there is none.
     pub fn end(&self) -> u64 {
         self.completed.map_or(u64::MAX, |moment| moment.position)
     }
 }
 
-/// `client 3 [12 at 1.204s, 18 at 1.310s] QUESTION -> ANSWER`.
+/// Formats as `client 3 [12 at 1.204s, 18 at 1.310s] REQUEST -> RESPONSE`.
 impl<Q: fmt::Display, A: fmt::Display> fmt::Display for Operation<Q, A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.client {
@@ -101,7 +101,7 @@ impl<Q: fmt::Display, A: fmt::Display> fmt::Display for Operation<Q, A> {
     }
 }
 
-/// Operations, to which several clients add. Clones are the same history.
+/// The operations of several clients. Clones share the same history.
 #[derive(Debug)]
 pub struct History<Q, A> {
     shared: Rc<RefCell<Shared<Q, A>>>,
@@ -111,15 +111,15 @@ pub struct History<Q, A> {
 struct Shared<Q, A> {
     /// The next position.
     next: u64,
-    /// In the order of invocations.
+    /// Ordered by invocation.
     operations: Vec<Operation<Q, A>>,
-    /// What was answered that cannot be understood.
+    /// Descriptions of malformed responses.
     malformed_responses: Vec<String>,
-    /// Whether all that is left in the end was read.
+    /// Whether the final reads are complete.
     closed: bool,
 }
 
-/// An operation that is under way.
+/// A handle to a pending operation.
 #[derive(Debug)]
 #[must_use = "what is never completed stays unknown"]
 pub struct Invocation {
@@ -156,7 +156,7 @@ impl<Q, A> Shared<Q, A> {
 }
 
 impl<Q, A> History<Q, A> {
-    /// A client is about to ask for something.
+    /// Records that a client is about to send a request.
     pub fn invoke(&self, client: u64, request: Q, now: Duration) -> Invocation {
         let mut shared = self.shared.borrow_mut();
         let invoked = shared.moment(now);
@@ -171,7 +171,7 @@ impl<Q, A> History<Q, A> {
         Invocation { index }
     }
 
-    /// A client has learned what became of what it asked for. The question may have become more exact meanwhile.
+    /// Records the outcome of an operation. `request` replaces the original one, because it may have gained details.
     pub fn complete(&self, invocation: Invocation, request: Q, outcome: Outcome<A>, now: Duration) {
         let mut shared = self.shared.borrow_mut();
         let known = !matches!(outcome, Outcome::Unknown(_));
@@ -183,43 +183,43 @@ impl<Q, A> History<Q, A> {
         }
     }
 
-    /// Something was answered that no database may answer, whatever was done to it.
+    /// Records a response that is invalid under any faults.
     pub fn malformed(&self, what: String) {
         self.shared.borrow_mut().malformed_responses.push(what);
     }
 
-    /// What was answered that no database may answer.
+    /// Returns the descriptions of the malformed responses.
     pub fn malformed_responses(&self) -> Vec<String> {
         self.shared.borrow().malformed_responses.clone()
     }
 
-    /// All clients have ended, and all that is left was read.
+    /// Records that all clients have finished and the final reads are complete.
     pub fn close(&self) {
         self.shared.borrow_mut().closed = true;
     }
 
-    /// Whether all clients have ended, and all that is left was read.
+    /// Returns whether [`close`](Self::close) has been called.
     pub fn is_closed(&self) -> bool {
         self.shared.borrow().closed
     }
 
-    /// How many operations there are.
+    /// Returns the number of operations.
     pub fn len(&self) -> usize {
         self.shared.borrow().operations.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no operations.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Looks at what there is, in the order of invocations.
+    /// Calls `look` with the operations, ordered by invocation.
     pub fn with<T>(&self, look: impl FnOnce(&[Operation<Q, A>]) -> T) -> T {
         look(&self.shared.borrow().operations)
     }
 }
 
-/// An operation a line, in the order of invocations.
+/// Formats one operation per line, ordered by invocation.
 impl<Q: fmt::Display, A: fmt::Display> fmt::Display for History<Q, A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shared = self.shared.borrow();

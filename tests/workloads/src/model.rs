@@ -1,9 +1,8 @@
-//! A toy database, to see that the workloads pass on it and are not fooled when it is broken.
+//! A toy database, for testing that the workloads pass on a correct database and fail on a faulty one.
 //!
-//! It is as much of a database as the workloads ask for: it knows their statements by heart, runs one writer at a time, and gives
-//! each transaction a copy of everything as its snapshot. Connections break at random, before or after a
-//! statement was done. Tasks are polled in an order that a seed decides. With a [`Fault`] it breaks one of its promises
-//! now and then.
+//! It recognizes only the workloads' own statements, runs one writer at a time, and gives each transaction a full copy
+//! as its snapshot. Connections break at random, before or after a statement has run. A seed determines the order in
+//! which tasks are polled. With a [`Fault`], the database occasionally violates one guarantee.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -21,47 +20,47 @@ use self::tables::{Rows, Tables};
 use crate::connection::{Connection, Failure, FailureKind, World};
 use crate::value::Value;
 
-/// What the toy does wrong now and then.
+/// A bug that the toy database occasionally exhibits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
-    /// Nothing.
+    /// No bug.
     None,
-    /// It acknowledges a commit and forgets it.
+    /// Acknowledges a commit and loses it.
     Loses,
-    /// It forgets one of the statements of a transaction.
+    /// Loses one statement of a transaction.
     Tears,
-    /// It reads what is not committed.
+    /// Reads uncommitted data.
     Dirty,
-    /// It reads what is no longer so.
+    /// Reads stale data.
     Stale,
-    /// It lets transactions write that have read what is no longer so, and keeps their writes only.
+    /// Lets transactions write after stale reads, and keeps only their writes.
     Skew,
-    /// It says that a commit failed, and keeps it.
+    /// Reports that a commit failed, but applies it.
     Denies,
-    /// It does a statement twice.
+    /// Applies a statement twice.
     Repeats,
-    /// It keeps half of a statement that fails.
+    /// Keeps part of the changes of a failed statement.
     Halves,
 }
 
-/// A parameter with which a statement that fails is done by half.
+/// A marker parameter that makes a failing statement apply part of its changes.
 const HALF: &[Value] = &[Value::Null];
 
-/// The server, with its clock.
+/// The server and its clock.
 struct Server {
     fault: Fault,
-    /// Whether the fault may show.
+    /// Whether the fault is enabled.
     armed: Cell<bool>,
     rng: RefCell<fastrand::Rng>,
     now: Cell<Duration>,
-    /// Every state there was.
+    /// All committed states.
     versions: RefCell<Vec<Tables>>,
-    /// The connection that writes, and what it has made of its snapshot.
+    /// The connection that holds the write lock, and its modified snapshot.
     writer: RefCell<Option<(u64, Tables)>>,
     connections: Cell<u64>,
 }
 
-/// What is around the clients.
+/// The clients' environment.
 #[derive(Clone)]
 struct Toy(Rc<Server>);
 
@@ -72,11 +71,11 @@ struct Wire {
     open: Option<Open>,
 }
 
-/// A transaction.
+/// An open transaction.
 struct Open {
-    /// What it sees, and the number of the version that it was made of; none before its first statement.
+    /// The snapshot and the version on which it is based, or `None` before the first statement.
     snapshot: Option<(Tables, usize)>,
-    /// What it has written, to do it again.
+    /// The transaction's writes, which are replayed at commit.
     written: Vec<(String, Vec<Value>)>,
 }
 
@@ -85,9 +84,9 @@ impl Server {
         self.rng.borrow_mut().u32(..of) == 0
     }
 
-    /// Whether the fault shows now.
+    /// Returns whether the fault occurs now.
     fn strikes(&self, fault: Fault) -> bool {
-        // Few have somebody to do harm to when these two show.
+        // These faults seldom have a visible effect, so they always occur.
         let often = matches!(fault, Fault::Dirty | Fault::Skew | Fault::Halves);
         let of = if often { 1 } else { 12 };
         self.armed.get() && self.fault == fault && self.chance(of)
@@ -139,7 +138,7 @@ impl Server {
             if Some(nth) == torn {
                 continue;
             }
-            // What has been done once can be done again, unless the toy is broken.
+            // A statement that succeeded once succeeds again, unless a fault is enabled.
             let _ = tables.run(sql, params);
             if self.strikes(Fault::Repeats) {
                 let _ = tables.run(sql, params);
@@ -317,7 +316,7 @@ impl World for Toy {
 }
 
 impl Toy {
-    /// From now on the fault may show, but nothing of what was before.
+    /// Enables the fault, and discards the earlier versions so that it cannot expose them.
     fn arm(&self) {
         let latest = self.0.latest().0;
         *self.0.versions.borrow_mut() = vec![latest];
@@ -336,7 +335,7 @@ impl Toy {
         }))
     }
 
-    /// Polls tasks in random order until all have ended.
+    /// Polls tasks in random order until all have finished.
     fn run<'f>(&self, tasks: impl IntoIterator<Item = Pin<Box<dyn Future<Output = ()> + 'f>>>) {
         let mut tasks: Vec<_> = tasks.into_iter().collect();
         let mut context = Context::from_waker(Waker::noop());

@@ -1,37 +1,38 @@
-//! A transaction, and what is known when it ends early.
+//! Transactions, and what is known about their effect when they fail.
 //!
-//! | what fails | how | effect | connection |
+//! | failed statement | kind of failure | effect | connection |
 //! |---|---|---|---|
-//! | a statement outside of a transaction | Statement, Refused | none | goes on; dropped |
-//! | a statement outside of a transaction | Unknown | unknown | dropped |
-//! | BEGIN or a statement in a transaction | Statement | none, for ROLLBACK follows | goes on, if that succeeds |
-//! | BEGIN or a statement in a transaction | Refused, Unknown | none: COMMIT was never sent | dropped |
-//! | COMMIT | Statement | none, for ROLLBACK follows | goes on, if that succeeds |
+//! | outside a transaction | Statement | none | usable |
+//! | outside a transaction | Refused | none | dropped |
+//! | outside a transaction | Unknown | unknown | dropped |
+//! | BEGIN, or in a transaction | Statement | none, because ROLLBACK follows | usable if that succeeds |
+//! | BEGIN, or in a transaction | Refused, Unknown | none, because COMMIT was never sent | dropped |
+//! | COMMIT | Statement | none, because ROLLBACK follows | usable if that succeeds |
 //! | COMMIT | Refused | none | dropped |
 //! | COMMIT | Unknown | unknown | dropped |
 //!
-//! Now and then something is sent in between that is bound to fail, when it has changed some rows or none. It must leave nothing
-//! behind, and the transaction goes on as if it had not been sent.
+//! Occasionally an extra statement is sent that is designed to fail, possibly after changing some rows. It must leave
+//! no changes, and the transaction continues as if it had not been sent.
 
 use crate::connection::{Connection, Failure, FailureKind};
 use crate::history::Outcome;
 use crate::value::Value;
 
-/// How statements are held together.
+/// How statements are grouped into a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Begin {
-    /// Not at all: each is a transaction of its own.
+    /// Each statement is its own transaction.
     Autocommit,
-    /// By `BEGIN`: the transaction begins with its first read, and may have to be given up at its first write.
+    /// `BEGIN`: the transaction starts at its first read, and may be aborted at its first write.
     Deferred,
-    /// By `BEGIN IMMEDIATE`: nobody else writes until it ends.
+    /// `BEGIN IMMEDIATE`: no other transaction writes until this one ends.
     Immediate,
 }
 
-/// Fails, and changes nothing on the way to it.
+/// A query that fails without changing anything.
 pub(crate) const FAILING_QUERY: &str = "SELECT abs(-9223372036854775808)";
 
-/// An expression that is 1 in all rows of a table but the last, where it fails.
+/// An expression that is 1 in all rows of a table except the last, in which it fails.
 macro_rules! failing_at_last {
     ($key:literal of $table:literal) => {
         concat!(
@@ -47,19 +48,19 @@ macro_rules! failing_at_last {
 }
 pub(crate) use failing_at_last;
 
-/// How something is done, apart from what.
+/// How an operation is executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TransactionMode {
-    /// How statements are held together.
+    /// How its statements are grouped.
     pub begin: Begin,
-    /// Whether all is undone in the end.
+    /// Whether the transaction ends with ROLLBACK.
     pub rollback: bool,
-    /// What is sent in between that fails.
+    /// An extra statement that is designed to fail.
     pub failing_statement: Option<&'static str>,
 }
 
 impl TransactionMode {
-    /// Any manner, for what needs no transaction: one statement does all of it.
+    /// Chooses a mode for an operation that can run as a single statement.
     pub fn any(rng: &mut fastrand::Rng) -> Self {
         if rng.bool() {
             return Self {
@@ -71,7 +72,7 @@ impl TransactionMode {
         Self::together(rng)
     }
 
-    /// Any manner, for what takes several statements.
+    /// Chooses a mode for an operation that needs several statements.
     pub fn together(rng: &mut fastrand::Rng) -> Self {
         let begin = match rng.bool() {
             true => Begin::Deferred,
@@ -85,8 +86,8 @@ impl TransactionMode {
         }
     }
 
-    /// The same, with something that fails in between now and then: a query, or `half_done`, which fails when it has changed
-    /// something. It draws nothing from `rng`.
+    /// Occasionally adds a failing statement: a query, or `half_done`, which fails after changing rows. Does not
+    /// advance `rng`.
     pub(crate) fn with_failing_statement(
         self,
         half_done: &'static str,
@@ -94,7 +95,7 @@ impl TransactionMode {
     ) -> Self {
         let chance = rng.clone().u64(..).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 61;
         let failing_statement = match (chance, self.begin) {
-            // A transaction that has only read might not be let write.
+            // A deferred transaction that has only read might not be allowed to write.
             (0, Begin::Autocommit | Begin::Immediate) => Some(half_done),
             (0 | 1, _) => Some(FAILING_QUERY),
             _ => None,
@@ -105,7 +106,7 @@ impl TransactionMode {
         }
     }
 
-    /// For the last reads: together, and to the end.
+    /// Returns the mode of the final reads: one transaction that commits.
     pub fn last() -> Self {
         Self {
             begin: Begin::Deferred,
@@ -115,16 +116,16 @@ impl TransactionMode {
     }
 }
 
-/// Why something was not done to its end.
+/// The reason why an operation did not complete.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Abort {
-    /// Whether it certainly had no effect.
+    /// Whether the operation definitely had no effect.
     pub undone: bool,
-    /// Whether the connection may be used again.
+    /// Whether the connection is still usable.
     pub usable: bool,
-    /// What happened.
+    /// A description of the failure.
     pub why: String,
-    /// What cannot be understood of an answer, if that is what happened.
+    /// Whether the cause is a malformed response.
     pub malformed: bool,
 }
 
@@ -139,7 +140,7 @@ impl Abort {
         }
     }
 
-    /// An answer is not of the shape that its statement asks for. What the operation did is left open.
+    /// Reports a response that does not have the shape that its statement requires. The operation's outcome is unknown.
     pub fn unexpected(why: impl ToString) -> Self {
         Self {
             malformed: true,
@@ -147,7 +148,7 @@ impl Abort {
         }
     }
 
-    /// The outcome of an operation that stopped so.
+    /// Returns the outcome of the aborted operation.
     pub fn outcome<A>(self) -> Outcome<A> {
         match self.undone {
             true => Outcome::Failed(self.why),
@@ -167,7 +168,7 @@ impl From<Abort> for Failure {
     }
 }
 
-/// Statements on a connection, held together or not.
+/// A sequence of statements on a connection, in one transaction or in autocommit mode.
 #[derive(Debug)]
 pub struct Transaction<'c, C> {
     connection: &'c mut C,
@@ -175,10 +176,10 @@ pub struct Transaction<'c, C> {
 }
 
 impl<'c, C: Connection> Transaction<'c, C> {
-    /// Begins.
+    /// Begins the transaction.
     ///
     /// # Errors
-    /// When it does not come to that.
+    /// Returns an error if BEGIN fails.
     pub async fn begin(connection: &'c mut C, mode: TransactionMode) -> Result<Self, Abort> {
         let sql = match mode.begin {
             Begin::Autocommit => return Ok(Self { connection, mode }),
@@ -194,15 +195,15 @@ impl<'c, C: Connection> Transaction<'c, C> {
         }
     }
 
-    /// How it is done.
+    /// Returns the mode.
     pub fn mode(&self) -> TransactionMode {
         self.mode
     }
 
-    /// Runs a statement that returns no rows, and says how many rows it changed.
+    /// Runs a statement that returns no rows, and returns the number of changed rows.
     ///
     /// # Errors
-    /// The transaction is over.
+    /// Returns an error if the statement fails, which ends the transaction.
     pub async fn execute(&mut self, sql: &str, params: &[Value]) -> Result<u64, Abort> {
         self.failing_statement(true).await?;
         match self.connection.execute(sql, params).await {
@@ -217,7 +218,7 @@ impl<'c, C: Connection> Transaction<'c, C> {
     /// Runs a statement that returns rows.
     ///
     /// # Errors
-    /// The transaction is over.
+    /// Returns an error if the statement fails, which ends the transaction.
     pub async fn query(&mut self, sql: &str, params: &[Value]) -> Result<Vec<Vec<Value>>, Abort> {
         self.failing_statement(true).await?;
         match self.connection.query(sql, params).await {
@@ -229,7 +230,8 @@ impl<'c, C: Connection> Transaction<'c, C> {
         }
     }
 
-    /// Sends what fails, once: before a statement that is `alone`, or in a transaction in which something has been done.
+    /// Sends the failing statement once: before an autocommit statement (`alone`), or after a statement in a
+    /// transaction.
     async fn failing_statement(&mut self, alone: bool) -> Result<(), Abort> {
         if alone != (self.mode.begin == Begin::Autocommit) {
             return Ok(());
@@ -245,7 +247,7 @@ impl<'c, C: Connection> Transaction<'c, C> {
             false => self.connection.execute(sql, &[]).await,
         };
         match answer {
-            // There are no rows yet in which it could fail.
+            // There are no rows yet on which the statement could fail.
             Ok(0) => Ok(()),
             Ok(rows) => Err(Abort::unexpected(format!(
                 "{sql} has not failed, in {rows} rows"
@@ -255,10 +257,10 @@ impl<'c, C: Connection> Transaction<'c, C> {
         }
     }
 
-    /// Ends it as its manner says.
+    /// Commits or rolls back, depending on the mode.
     ///
     /// # Errors
-    /// It is not committed, or perhaps not.
+    /// Returns an error if the transaction was not committed or its outcome is unknown.
     pub async fn end(self) -> Result<(), Abort> {
         if self.mode.rollback {
             return Err(self.rollback("rolled back").await);
@@ -279,7 +281,7 @@ impl<'c, C: Connection> Transaction<'c, C> {
         }
     }
 
-    /// Undoes it, and says so. Outside of a transaction there must be nothing to undo.
+    /// Rolls back and returns the reason. In autocommit mode, no write may have happened.
     pub async fn rollback(self, why: impl ToString) -> Abort {
         undo(self.connection, self.mode.begin, why).await
     }
@@ -297,7 +299,7 @@ impl<'c, C: Connection> Transaction<'c, C> {
 async fn undo<C: Connection>(connection: &mut C, begin: Begin, why: impl ToString) -> Abort {
     let usable = match begin {
         Begin::Autocommit => true,
-        // What is not answered is undone with the connection.
+        // If ROLLBACK fails, dropping the connection rolls the transaction back.
         Begin::Deferred | Begin::Immediate => connection.execute("ROLLBACK", &[]).await.is_ok(),
     };
     Abort::new(true, usable, why)

@@ -1,8 +1,8 @@
-//! What stands in a column or is bound to a parameter, in SQLite's five storage classes.
+//! SQL values in SQLite's five storage classes.
 
 use std::fmt;
 
-/// A value of SQLite's.
+/// The value of a column or a parameter.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     /// `NULL`.
@@ -18,7 +18,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// The integer that it is, if it is one.
+    /// Returns the value if it is an integer.
     pub fn as_integer(&self) -> Option<i64> {
         match self {
             Self::Integer(number) => Some(*number),
@@ -26,7 +26,7 @@ impl Value {
         }
     }
 
-    /// The text that it is, if it is one.
+    /// Returns the value if it is text.
     pub fn as_text(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),
@@ -53,7 +53,7 @@ impl From<&str> for Value {
     }
 }
 
-/// As an SQL literal.
+/// Formats as an SQL literal.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,17 +1,17 @@
-//! The workloads, by name.
+//! The workloads and their shared client loop.
 //!
-//! A workload says what its clients may ask for ([`Workload::plan`]), how that is done in SQL ([`Workload::attempt`]), and
-//! with which checkers the answers are judged. The rest is the same for all and is here: clients that ask one thing after
-//! another, connect anew when they have to, and write down what they were told.
+//! A workload defines its requests ([`Workload::plan`]), their SQL ([`Workload::attempt`]), and the checkers for its
+//! history. This module has the common part: clients that send one request after another, reconnect when necessary, and
+//! record the outcomes.
 //!
-//! | name | what clients do | what must hold |
+//! | name | operations | invariant |
 //! |---|---|---|
-//! | `bank` | transfers between accounts, reads of all | money is neither made nor lost |
-//! | `append` | transactions of appends to lists and reads of them | strict serializability |
-//! | `register` | read, write, compare-and-set of single values | linearizability |
-//! | `set` | adds of several elements, reads of all | what is added is there from then on |
-//! | `long-fork` | writes of single keys, reads of groups of them | writes are seen in one order by all |
-//! | `monotonic` | increments and reads of counters | counters never go back |
+//! | `bank` | transfers between accounts, reads of all accounts | money is neither created nor lost |
+//! | `append` | transactions that append to lists and read them | strict serializability |
+//! | `register` | read, write and compare-and-set of single values | linearizability |
+//! | `set` | additions of several elements, reads of all elements | added elements are never lost |
+//! | `long-fork` | writes of single keys, reads of groups of keys | all clients see writes in the same order |
+//! | `monotonic` | increments and reads of counters | counters never decrease |
 
 pub(crate) mod append;
 pub(crate) mod bank;
@@ -36,30 +36,31 @@ use crate::connection::{Connection, Failure, World};
 use crate::history::{FINISH, History, Operation, Outcome};
 use crate::transaction::{Abort, TransactionMode};
 
-/// How long a client waits before it connects again, at most.
+/// The maximum delay before a client reconnects.
 const RECONNECT: Duration = Duration::from_millis(200);
-/// How long a client waits between two operations, at most.
+/// The maximum pause between two operations.
 const THINK: Duration = Duration::from_millis(10);
 
-/// For how long a client goes on.
+/// How long a client runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Length {
-    /// So many operations. Connecting in vain counts as one, so that it comes to an end without a cluster.
+    /// For this many operations. A failed connection attempt counts as one, so the client also finishes without a
+    /// cluster.
     Operations(u64),
-    /// Until the world's time is that.
+    /// Until the world's clock reaches this time.
     Until(Duration),
 }
 
-/// What a history that is in order consists of.
+/// The statistics of a valid history.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// How many operations there are.
+    /// The number of operations.
     pub operations: u64,
-    /// How many were acknowledged.
+    /// The number of acknowledged operations.
     pub acknowledged: u64,
-    /// How many certainly had no effect.
+    /// The number of operations that definitely had no effect.
     pub failed: u64,
-    /// How many have an outcome that nobody knows.
+    /// The number of operations with an unknown outcome.
     pub unknown: u64,
 }
 
@@ -93,36 +94,36 @@ impl fmt::Display for Summary {
     }
 }
 
-/// A kind of client, with the history that its clients write.
+/// A kind of client, and the history that its instances share.
 #[allow(async_fn_in_trait)] // the futures stay on their thread
 pub trait Workload {
-    /// What clients ask for.
+    /// The type of requests.
     type Request: Clone + fmt::Display;
-    /// What they are told.
+    /// The type of responses.
     type Response: Clone + fmt::Display;
 
-    /// A statement that changes rows of what clients ask for, in a way that shows, and then fails.
+    /// A statement that visibly changes the workload's rows and then fails.
     const HALF_DONE: &'static str;
 
-    /// What was asked and told so far.
+    /// Returns the history so far.
     fn history(&self) -> &History<Self::Request, Self::Response>;
 
-    /// Creates what clients need. It may be done several times, also if it is not known what became of the times before.
+    /// Creates the workload's tables. It is idempotent, so it can be retried after an unknown outcome.
     ///
     /// # Errors
-    /// It has to be done again, on a new connection.
+    /// On error, retry on a new connection.
     async fn setup<C: Connection>(&self, connection: &mut C) -> Result<(), Failure>;
 
-    /// What a client asks for next, and in which manner.
+    /// Chooses a client's next request and its transaction mode.
     fn plan(&self, rng: &mut fastrand::Rng) -> (Self::Request, TransactionMode);
 
-    /// The reads that are done when all clients have ended.
+    /// Returns the final reads, which run after all clients have finished.
     fn last(&self) -> Vec<Self::Request>;
 
-    /// Does what was asked for. What it learns on the way may be written into the question.
+    /// Executes a request. Results received on the way may be stored in the request.
     ///
     /// # Errors
-    /// Why it was not acknowledged.
+    /// Returns the reason why the request was not acknowledged.
     async fn attempt<C: Connection>(
         &self,
         connection: &mut C,
@@ -130,13 +131,13 @@ pub trait Workload {
         mode: TransactionMode,
     ) -> Result<Self::Response, Abort>;
 
-    /// Whether the answers can be.
+    /// Runs the workload's checker on the history.
     ///
     /// # Errors
-    /// They cannot, or that could not be found out.
+    /// Returns a violation if the history is invalid or undecided.
     fn check_history(&self) -> Result<(), Violation>;
 
-    /// Asks for one thing after another.
+    /// Runs one client, which sends one request after another.
     async fn client<W: World>(
         &self,
         world: &W,
@@ -179,10 +180,10 @@ pub trait Workload {
         }
     }
 
-    /// Does the last reads. All clients must have ended.
+    /// Runs the final reads. All clients must have finished.
     ///
     /// # Errors
-    /// It has to be done again, on a new connection.
+    /// On error, retry on a new connection.
     async fn finish<W: World>(
         &self,
         world: &W,
@@ -203,10 +204,10 @@ pub trait Workload {
         Ok(())
     }
 
-    /// Judges the history.
+    /// Checks the history, including that it is complete and has no malformed responses.
     ///
     /// # Errors
-    /// What no database may answer that keeps its promises, or that it could not be found out whether this one does.
+    /// Returns a violation if the history is invalid or undecided.
     fn check(&self) -> Result<Summary, Violation> {
         let mut malformed_responses = self.history().malformed_responses().into_iter();
         if let Some(malformed) = malformed_responses.next() {
@@ -221,12 +222,12 @@ pub trait Workload {
     }
 }
 
-/// Any time up to `most`.
+/// Returns a random duration of at most `most`.
 fn random_pause(rng: &mut fastrand::Rng, most: Duration) -> Duration {
     most.mul_f64(rng.f64())
 }
 
-/// Asks for one thing and writes down what is answered.
+/// Sends one request and records its outcome.
 async fn ask<L: Workload + ?Sized, W: World>(
     workload: &L,
     world: &W,
@@ -251,7 +252,7 @@ async fn ask<L: Workload + ?Sized, W: World>(
     result
 }
 
-/// Makes the workloads' names and everything that is done by name.
+/// Defines the workload names and the dispatch by name.
 macro_rules! workloads {
     ($($(#[$doc:meta])* $kind:ident $name:literal)*) => {
         /// The name of a workload.
@@ -262,7 +263,7 @@ macro_rules! workloads {
         }
 
         impl Name {
-            /// All there are.
+            /// All workloads.
             pub const ALL: &[Self] = &[$(Self::$kind,)*];
         }
 
@@ -285,7 +286,7 @@ macro_rules! workloads {
             }
         }
 
-        /// A workload that was chosen by its name: [`Workload`] for those who do not care which it is.
+        /// A [`Workload`] that is selected by name at run time.
         #[derive(Debug)]
         #[non_exhaustive]
         pub enum Scenario {
@@ -293,51 +294,51 @@ macro_rules! workloads {
         }
 
         impl Scenario {
-            /// A workload with an empty history, of the usual size.
+            /// Creates a workload of the default size with an empty history.
             pub fn new(name: Name) -> Self {
                 match name {
                     $(Name::$kind => Self::$kind($kind::default()),)*
                 }
             }
 
-            /// Its name.
+            /// Returns the workload's name.
             pub fn name(&self) -> Name {
                 match self {
                     $(Self::$kind(_) => Name::$kind,)*
                 }
             }
 
-            /// [`Workload::setup`].
+            /// See [`Workload::setup`].
             ///
             /// # Errors
-            /// It has to be done again, on a new connection.
+            /// On error, retry on a new connection.
             pub async fn setup<C: Connection>(&self, connection: &mut C) -> Result<(), Failure> {
                 match self {
                     $(Self::$kind(workload) => workload.setup(connection).await,)*
                 }
             }
 
-            /// [`Workload::client`].
+            /// See [`Workload::client`].
             pub async fn client<W: World>(&self, world: &W, number: u64, rng: &mut fastrand::Rng, length: Length) {
                 match self {
                     $(Self::$kind(workload) => workload.client(world, number, rng, length).await,)*
                 }
             }
 
-            /// [`Workload::finish`].
+            /// See [`Workload::finish`].
             ///
             /// # Errors
-            /// It has to be done again, on a new connection.
+            /// On error, retry on a new connection.
             pub async fn finish<W: World>(&self, world: &W, connection: &mut W::Connection) -> Result<(), Failure> {
                 match self {
                     $(Self::$kind(workload) => workload.finish(world, connection).await,)*
                 }
             }
 
-            /// [`Workload::check`].
+            /// See [`Workload::check`].
             ///
             /// # Errors
-            /// What no database may answer that keeps its promises, or that it could not be found out whether this one does.
+            /// Returns a violation if the history is invalid or undecided.
             pub fn check(&self) -> Result<Summary, Violation> {
                 match self {
                     $(Self::$kind(workload) => workload.check(),)*
@@ -345,7 +346,7 @@ macro_rules! workloads {
             }
         }
 
-        /// The history.
+        /// Formats the history.
         impl fmt::Display for Scenario {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
@@ -359,9 +360,9 @@ macro_rules! workloads {
 workloads! {
     /// Transfers between accounts.
     Bank "bank"
-    /// Lists that are appended to.
+    /// Appends to lists.
     Append "append"
-    /// Single values that are read, written, and compared and set.
+    /// Read, write and compare-and-set of registers.
     Register "register"
     /// Sets to which elements are added.
     Set "set"

@@ -1,4 +1,4 @@
-//! What users of the grammar rely on: that a seed says all, and that nothing of the grammar is never seen.
+//! Tests of the grammar's guarantees: determinism, coverage and well-formed steps.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ fn steps(seed: u64, count: usize) -> Vec<Step> {
     (0..count).map(|_| generator.next_step()).collect()
 }
 
-/// A failure that a seed has shown can be shown again.
+/// A failure that a seed has found is reproducible.
 #[test]
 fn the_same_seed_makes_the_same_steps() {
     for seed in 0..20 {
@@ -21,7 +21,7 @@ fn the_same_seed_makes_the_same_steps() {
     assert_ne!(steps(1, 500), steps(2, 500));
 }
 
-/// No part of the grammar is one that no draw leads to.
+/// Every production is reachable.
 #[test]
 fn everything_is_produced() {
     let all = (0..40).flat_map(|seed| steps(seed, 500));
@@ -39,8 +39,8 @@ fn everything_is_produced() {
     }
 }
 
-/// What runners build upon: as many parameters as there are places for, one statement in a text, transactions that end, and
-/// values of all sizes that are promised.
+/// Runners rely on one parameter per placeholder, one statement per string, transactions that end, and values of all
+/// documented sizes.
 #[test]
 fn steps_are_well_formed() {
     let (mut longest, mut empty) = (0, false);
@@ -76,7 +76,7 @@ fn steps_are_well_formed() {
     );
 }
 
-/// What the product refuses is not asked for.
+/// The grammar generates nothing that the product rejects.
 #[test]
 fn no_unsupported_statement_is_generated() {
     let refused = [

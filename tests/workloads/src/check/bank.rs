@@ -1,16 +1,15 @@
-//! Accounts between which money is transferred.
+//! The bank checker: transfers between accounts.
 //!
-//! Whatever is transferred, the total stays what it was, in every read, for a read that shows something else has seen half a
-//! transfer. That alone would pass a database that loses whole transfers, so each balance is bounded too, by what must
-//! have been counted when it was read and what may have been:
+//! Every read must show the initial total, because any other total reveals half a transfer. That check alone would miss
+//! lost transfers, so each balance must also lie within bounds:
 //!
 //! ```text
-//! lowest  = at first + what certainly came in − what may have gone out
-//! highest = at first + what may have come in  − what certainly went out
+//! lowest  = initial + certain incoming  − possible outgoing
+//! highest = initial + possible incoming − certain outgoing
 //! ```
 //!
-//! *Certainly* counts what was acknowledged before the read was invoked; *may* counts what was invoked before the read was
-//! complete and has not failed. Both are prefix sums, over completions and invocations.
+//! A transfer is *certain* if it was acknowledged before the read was invoked. It is *possible* if it was invoked
+//! before the read completed and has not failed. Both are prefix sums, over completions and invocations respectively.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,32 +17,32 @@ use std::fmt;
 use super::{Anomaly, Violation};
 use crate::history;
 
-/// What is asked for.
+/// A request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// To take an amount from one account and put it into another.
+    /// Moves an amount from one account to another.
     Transfer {
-        /// Where it is taken from.
+        /// The source account.
         from: i64,
-        /// Where it goes to; not the same.
+        /// The destination account, which differs from the source.
         to: i64,
-        /// How much; more than nothing.
+        /// The amount, which is positive.
         amount: i64,
     },
-    /// All balances.
+    /// Reads all balances.
     Read,
 }
 
-/// What is answered.
+/// A response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response {
-    /// It is transferred.
+    /// The transfer succeeded.
     Transferred,
     /// The accounts and their balances.
     Balances(Vec<(i64, i64)>),
 }
 
-/// An operation of this kind.
+/// An operation of this checker.
 pub type Operation = history::Operation<Request, Response>;
 
 impl fmt::Display for Request {
@@ -73,21 +72,21 @@ impl fmt::Display for Response {
     }
 }
 
-/// How the accounts begin.
+/// The initial state of the accounts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Accounts {
-    /// They are numbered from 0.
+    /// The number of accounts, which are numbered from 0.
     pub count: i64,
-    /// What each has at first.
+    /// The initial balance of each account.
     pub balance: i64,
-    /// Whether one may be overdrawn.
+    /// Whether an account may be overdrawn.
     pub overdraft: bool,
 }
 
-/// What came in or went out, summed up over the positions at which it did.
+/// Prefix sums of amounts by history position.
 #[derive(Debug, Default)]
 struct Sums {
-    /// Position, and the sum up to there.
+    /// Pairs of a position and the sum up to that position.
     steps: Vec<(u64, i64)>,
 }
 
@@ -102,7 +101,7 @@ impl Sums {
         Self { steps: amounts }
     }
 
-    /// The sum of what was before a position.
+    /// Returns the sum of the amounts before a position.
     fn before(&self, position: u64) -> i64 {
         let count = self.steps.partition_point(|(at, _)| *at < position);
         let last = count.checked_sub(1).and_then(|last| self.steps.get(last));
@@ -110,7 +109,7 @@ impl Sums {
     }
 }
 
-/// What moved through one account in one direction.
+/// The transfers of one account in one direction.
 #[derive(Debug, Default)]
 struct Flow {
     certain: Vec<(u64, i64)>,
@@ -133,10 +132,10 @@ impl Flow {
     }
 }
 
-/// Judges a history of transfers and reads.
+/// Checks a history of transfers and reads.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns the first violation found.
 pub fn check(accounts: Accounts, operations: &[Operation]) -> Result<(), Violation> {
     let mut incoming: BTreeMap<i64, Flow> = BTreeMap::new();
     let mut outgoing: BTreeMap<i64, Flow> = BTreeMap::new();

@@ -1,17 +1,17 @@
-//! Sets that only grow: what `set` and `long_fork` have in common.
+//! Grow-only sets: the checker that `set` and `long_fork` share.
 //!
-//! Writes add elements, all of a write or none; reads see all elements there are. Then a history is in order if
-//! every read lies at one moment:
+//! A write adds its elements atomically, and a read returns all elements. A history is valid if each read can be placed
+//! at a single point in time:
 //!
-//! - It shows no element twice, none that nobody wrote, none of a write that failed for certain, none of a
-//!   write that was invoked when the read was complete, and of each write all or nothing.
-//! - A read cannot lie before its invocation, nor before the invocation of any write that it shows. So it must show every
-//!   element that was *established* before that: by the completion of its write, or of a read that showed it.
-//! - Of two reads, one shows all that the other does. Otherwise they saw two writes in opposite orders, which
-//!   is called a long fork.
+//! - A read contains no duplicate, no element that was never written, no element of a failed write or of a write that
+//!   was invoked after the read completed, and all or none of each write.
+//! - A read cannot be placed before its own invocation, or before the invocation of any write that it contains. It must
+//!   therefore contain every element that was *established* before that point, by the completion of its write or of a
+//!   read that contained it.
+//! - Of any two reads, one contains the other. Otherwise they saw two writes in opposite orders, which is a long fork.
 //!
-//! Reads that are ordered by what they show need only be compared with the next, so apart from looking at every element
-//! of every read it is a matter of sorting.
+//! Once reads are ordered by size, each one needs to be compared only with the next. The cost is therefore one pass
+//! over all elements, plus sorting.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -19,17 +19,17 @@ use std::fmt::Display;
 use super::{Anomaly, Violation};
 use crate::history::Operation;
 
-/// Elements that are written together.
+/// An atomic write of elements.
 pub(crate) struct Write<'h> {
     pub(crate) elements: &'h [i64],
     pub(crate) start: u64,
-    /// Beyond all positions if its outcome is unknown.
+    /// After all other positions if the outcome is unknown.
     pub(crate) end: u64,
-    /// Whether it was acknowledged.
+    /// Whether the write was acknowledged.
     pub(crate) acknowledged: bool,
-    /// Whether it certainly had no effect.
+    /// Whether the write definitely had no effect.
     pub(crate) failed: bool,
-    /// How it reads.
+    /// The description for error messages.
     pub(crate) text: &'h dyn Display,
 }
 
@@ -38,9 +38,9 @@ pub(crate) struct Read<'h> {
     pub(crate) elements: &'h [i64],
     pub(crate) start: u64,
     pub(crate) end: u64,
-    /// Whether it was done when all clients had ended.
+    /// Whether the read ran after all clients had finished.
     pub(crate) last: bool,
-    /// How it reads.
+    /// The description for error messages.
     pub(crate) text: &'h dyn Display,
 }
 
@@ -75,14 +75,14 @@ impl<'h> Read<'h> {
     }
 }
 
-/// Since when an element must be shown, and what says so.
+/// The position from which an element must be visible, and the operation that establishes it.
 struct Established<'h> {
     since: u64,
     by: &'h dyn Display,
     acknowledged: bool,
 }
 
-/// Judges a history.
+/// Checks a history.
 pub(crate) fn check(writes: &[Write<'_>], reads: &[Read<'_>]) -> Result<(), Violation> {
     let mut writers = BTreeMap::new();
     for write in writes {
@@ -107,7 +107,7 @@ fn both(one: &dyn Display, other: &dyn Display) -> String {
     format!("\n  {one}\n  {other}")
 }
 
-/// What can be said of a read by itself.
+/// Checks a read in isolation.
 fn check_read(writers: &BTreeMap<i64, &Write<'_>>, read: &Read<'_>) -> Result<(), Violation> {
     let mut seen = BTreeSet::new();
     for element in read.elements {
@@ -138,7 +138,7 @@ fn check_read(writers: &BTreeMap<i64, &Write<'_>>, read: &Read<'_>) -> Result<()
     Ok(())
 }
 
-/// Since when each element must be shown.
+/// Computes the position from which each element must be visible.
 fn established<'h>(
     writers: &BTreeMap<i64, &'h Write<'h>>,
     reads: &'h [Read<'h>],
@@ -170,7 +170,7 @@ fn established<'h>(
     established
 }
 
-/// A read must show what is established before it.
+/// Checks that a read contains everything established before it.
 fn check_complete(
     writers: &BTreeMap<i64, &Write<'_>>,
     established: &BTreeMap<i64, Established<'_>>,
@@ -179,7 +179,7 @@ fn check_complete(
     let shown: BTreeSet<i64> = read.elements.iter().copied().collect();
     let writes = shown.iter().filter_map(|element| writers.get(element));
     let latest = writes.max_by_key(|write| write.start);
-    // The latest moment that it certainly does not lie before.
+    // The earliest position at which the read can be placed.
     let after = latest.filter(|write| write.start > read.start);
     let moment = after.map_or(read.start, |write| write.start);
     for (element, known) in established {
@@ -205,7 +205,7 @@ fn check_complete(
     Ok(())
 }
 
-/// Of any two reads, one must show all that the other does.
+/// Checks that of any two reads, one contains the other.
 fn check_order(reads: &[Read<'_>]) -> Result<(), Violation> {
     let mut ordered: Vec<(BTreeSet<i64>, &Read<'_>)> = reads
         .iter()

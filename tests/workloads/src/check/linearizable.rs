@@ -1,27 +1,27 @@
-//! Registers, each of which has to be linearizable: whether there is one order of all operations on it, each at one moment
-//! between its invocation and its completion, in which every answer is what a single register would have said.
+//! The linearizability checker for registers. A history is linearizable if each operation can be placed at one point
+//! between its invocation and its completion, such that every response matches that of a sequential register.
 //!
 //! # The search
 //!
-//! Registers are independent, so each is searched by itself (Herlihy and Wing call that locality). Within one it is the
-//! search of Wing and Gong as Lowe improved it ("Testing for linearizability", 2017). It walks along the events, and
-//! what it knows is the register's value and which of the open operations have taken effect. Nothing has to be decided until an
-//! operation completes that has not taken effect yet: *just in time*, it is given effect then, directly or after others
-//! that are open. A *memo* of all that was tried (event, value, operations in effect) keeps it from searching
-//! anything twice.
+//! Registers are independent, so each is checked separately (locality, in Herlihy and Wing's terms). The search is that
+//! of Wing and Gong, as improved by Lowe ("Testing for linearizability", 2017). It walks through the events and tracks
+//! the register's value and which pending operations have taken effect. No decision is needed until an operation
+//! completes that has not taken effect. That operation is then linearized *just in time*, directly or after other
+//! pending operations. Memoization of the visited states (event, value, linearized operations) prevents repeated work.
 //!
-//! Four things make branches fewer, none of which loses an order:
+//! Four rules prune the search without losing any valid order:
 //!
-//! - What only observes, and observes just this value, takes effect at once: it changes nothing for the others.
-//! - Of open operations that do the same, the one that completes first goes first: if another order exists, the two can trade
-//!   places in it.
-//! - What is unknown takes effect only if something that is open then has seen the value, or swaps it: else
-//!   what is open overwrites it unseen, and it can as well be left out.
-//! - What is unknown need never take effect. It stays open to the end and is tried like all others; that a
-//!   compare-and-set is unknown and found another value is the same as that it never came.
+//! - An operation that only observes the current value is linearized immediately, because it affects no other
+//!   operation.
+//! - Of equivalent pending operations, the one that completes first is linearized first. In any other valid order, the
+//!   two can be swapped.
+//! - An operation with an unknown outcome is linearized only if a pending operation observes or swaps its value.
+//!   Otherwise it would be overwritten unseen, and can be omitted.
+//! - An operation with an unknown outcome need never take effect. It stays pending until the end and is tried like any
+//!   other. An unknown compare-and-set that found another value is equivalent to one that never arrived.
 //!
-//! In the worst case that is exponential in what is open at once, so there is a bound on the steps, beyond which the history is
-//! [undecided](Anomaly::Undecided).
+//! The worst case is exponential in the number of concurrent operations, so the number of steps is limited. Beyond that
+//! limit, the history is [undecided](Anomaly::Undecided).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -29,54 +29,54 @@ use std::fmt;
 use super::{Anomaly, Violation, lines};
 use crate::history;
 
-/// How many steps a search may take for one register.
+/// The default limit on the search steps for one register.
 pub const MAX_STEPS: u64 = 1_000_000;
 
-/// How many operations are shown before the one that cannot be.
+/// The number of operations shown before the one that cannot be linearized.
 const SHOWN: usize = 24;
 
-/// What is asked for.
+/// A request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// The value.
+    /// Reads a register.
     Read {
-        /// Of this register.
+        /// The register.
         key: i64,
     },
-    /// To set the value.
+    /// Writes a register.
     Write {
-        /// Of this register.
+        /// The register.
         key: i64,
-        /// To this.
+        /// The new value.
         value: i64,
     },
-    /// To set the value if it is another now.
+    /// Compares and sets a register.
     Swap {
-        /// Of this register.
+        /// The register.
         key: i64,
-        /// What it has to be now.
+        /// The expected value.
         old: i64,
-        /// What it shall be.
+        /// The new value.
         new: i64,
     },
 }
 
-/// What is answered.
+/// A response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response {
-    /// A read's value; none if it was never written.
+    /// The value read, or `None` if the register was never written.
     Value(Option<i64>),
-    /// It is written.
+    /// The write succeeded.
     Written,
-    /// Whether the value was as it had to be, and is set.
+    /// Whether the value matched and was replaced.
     Swapped(bool),
 }
 
-/// An operation of this kind.
+/// An operation of this checker.
 pub type Operation = history::Operation<Request, Response>;
 
 impl Request {
-    /// The register.
+    /// Returns the register.
     pub fn key(&self) -> i64 {
         match self {
             Self::Read { key } | Self::Write { key, .. } | Self::Swap { key, .. } => *key,
@@ -109,21 +109,21 @@ impl fmt::Display for Response {
 /// A register's value.
 type State = Option<i64>;
 
-/// What an operation does, or has seen.
+/// What an operation changes or observes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
-    /// It saw this value.
+    /// Observed this value.
     Saw(State),
-    /// It saw another value than this.
+    /// Observed a value other than this one.
     SawOther(i64),
-    /// It sets the value.
+    /// Sets the value.
     Sets(i64),
-    /// It finds the one value and sets the other.
+    /// Replaces the first value with the second.
     Swaps(i64, i64),
 }
 
 impl Effect {
-    /// None if the operation may be left out.
+    /// Returns `None` if the operation can be ignored.
     fn of(operation: &Operation) -> Result<Option<Self>, Violation> {
         Ok(match (&operation.request, operation.answer()) {
             _ if operation.is_failed() => None,
@@ -151,13 +151,13 @@ impl Effect {
         }
     }
 
-    /// Whether it takes effect on this value without changing it.
+    /// Returns whether the operation is consistent with `state` and leaves it unchanged.
     fn observes(self, state: State) -> bool {
         let observes = matches!(self, Self::Saw(_) | Self::SawOther(_));
         observes && self.wants().is_some_and(|want| want.is_met(state))
     }
 
-    /// The value that it makes of this one, if it can and is not a mere observer.
+    /// Returns the new value, if the operation is a write that can apply to `state`.
     fn changes(self, state: State) -> Option<State> {
         match self {
             Self::Saw(_) | Self::SawOther(_) => None,
@@ -167,7 +167,7 @@ impl Effect {
     }
 }
 
-/// What an operation needs the value to be.
+/// The value that an operation requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Want {
     This(State),
@@ -190,29 +190,29 @@ struct Candidate<'o> {
     effect: Effect,
 }
 
-/// An operation completes.
+/// The completion of an operation.
 #[derive(Debug)]
 struct Completion {
-    /// Which.
+    /// The operation that completes.
     candidate: usize,
-    /// Those that are open just before that, itself included, by their completions.
+    /// The operations that are pending just before, including this one, ordered by completion.
     open: Vec<usize>,
 }
 
-/// How far a search has come, and on which way: also what the memo keeps.
+/// A state of the search, which is also the memoization key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct SearchState {
     /// The next completion.
     next: usize,
     state: State,
-    /// Those in effect that are not complete.
+    /// The pending operations that have taken effect.
     effective: BTreeSet<usize>,
 }
 
-/// Judges a history of reads, writes and swaps. Registers have no value at first.
+/// Checks a history of reads, writes and swaps. Registers initially have no value.
 ///
 /// # Errors
-/// The register that is not linearizable, or for which `steps` steps did not suffice.
+/// Returns a violation if a register is not linearizable, or if its search needs more than `steps` steps.
 pub fn check(operations: &[Operation], steps: u64) -> Result<(), Violation> {
     let mut registers: BTreeMap<i64, Vec<Candidate>> = BTreeMap::new();
     for operation in operations {
@@ -225,7 +225,7 @@ pub fn check(operations: &[Operation], steps: u64) -> Result<(), Violation> {
     registers.try_for_each(|candidates| check_register(candidates, steps))
 }
 
-/// The completions in their order.
+/// Returns the completions in order.
 fn completions(candidates: &[Candidate<'_>]) -> Vec<Completion> {
     let mut events = Vec::new();
     for (index, candidate) in candidates.iter().enumerate() {
@@ -235,7 +235,7 @@ fn completions(candidates: &[Candidate<'_>]) -> Vec<Completion> {
         }
     }
     events.sort_unstable();
-    // By completion, then by number.
+    // Ordered by completion, then by index.
     let mut open = BTreeSet::new();
     let mut completions = Vec::new();
     for (_, completes, candidate) in events {
@@ -260,7 +260,7 @@ fn check_register(candidates: &[Candidate<'_>], mut steps: u64) -> Result<(), Vi
     let completions = completions(candidates);
     let effect = |index: usize| candidates.get(index).map(|candidate| candidate.effect);
     let mut tried = BTreeSet::new();
-    // The furthest completion that could not be passed, and the values that there could be before it.
+    // The furthest completion at which the search was stuck, and the possible values before it.
     let mut furthest = (0, BTreeSet::new());
     let mut places = vec![SearchState {
         next: 0,
@@ -268,7 +268,7 @@ fn check_register(candidates: &[Candidate<'_>], mut steps: u64) -> Result<(), Vi
         effective: BTreeSet::new(),
     }];
     while let Some(mut place) = places.pop() {
-        // Passes by all completions for which nothing is to be decided.
+        // Skip the completions that need no decision.
         let completion = loop {
             let Some(completion) = completions.get(place.next) else {
                 return Ok(());
@@ -303,13 +303,13 @@ fn check_register(candidates: &[Candidate<'_>], mut steps: u64) -> Result<(), Vi
             return Err(Violation::new(Anomaly::Undecided, why));
         };
         steps = left;
-        // The one that completes now is the first in this order, and is tried first.
+        // The operation that completes now is first in this order, and is tried first.
         places.extend(successors(candidates, completion, &place).into_iter().rev());
     }
     Err(impossible(candidates, &completions, furthest))
 }
 
-/// The places that are reached by giving effect to one of the operations that are open.
+/// Returns the states that result from linearizing one pending operation.
 fn successors(
     candidates: &[Candidate<'_>],
     completion: &Completion,

@@ -1,8 +1,8 @@
-//! Keys that are written once each, in groups that are read whole.
+//! The long fork checker: write-once keys in groups that are read as a whole.
 //!
-//! A database that gives each client a consistent snapshot can still show two clients two independent writes in opposite orders:
-//! a long fork, which parallel snapshot isolation allows and serializability does not. Within a group, the keys
-//! that have been written are a set that only grows, and `growing.rs` says what must hold.
+//! A database that gives each client a consistent snapshot can still show two clients two independent writes in
+//! opposite orders. Parallel snapshot isolation allows such a long fork, but serializability does not. The written keys
+//! of a group form a grow-only set, whose rules are in `growing.rs`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,33 +11,33 @@ use super::growing::{self, Read, Write};
 use super::{Violation, list};
 use crate::history;
 
-/// What is asked for.
+/// A request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// To write a key that was never written before.
+    /// Writes a key that has not been written before.
     Write {
-        /// The group that it belongs to.
+        /// The key's group.
         group: i64,
         /// The key.
         key: i64,
     },
-    /// Which keys of a group have been written.
+    /// Reads which keys of a group have been written.
     Read {
         /// The group.
         group: i64,
     },
 }
 
-/// What is answered.
+/// A response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response {
-    /// It is written.
+    /// The write succeeded.
     Written,
     /// The keys of the group that have been written.
     Keys(Vec<i64>),
 }
 
-/// An operation of this kind.
+/// An operation of this checker.
 pub type Operation = history::Operation<Request, Response>;
 
 impl fmt::Display for Request {
@@ -58,10 +58,10 @@ impl fmt::Display for Response {
     }
 }
 
-/// Judges a history of writes and reads.
+/// Checks a history of writes and reads.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns the first violation found.
 pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     let mut groups: BTreeMap<i64, (Vec<Write<'_>>, Vec<Read<'_>>)> = BTreeMap::new();
     for operation in operations {

@@ -1,11 +1,11 @@
-//! Counters that only increase.
+//! The monotonicity checker for counters.
 //!
-//! An operation on a counter that was answered with its value lies at one moment, so the value must be
+//! An operation that returns a counter's value takes effect at one point in time, so the value must be:
 //!
-//! - no less than any that was answered before it was invoked, and more than that if it is an increment itself;
-//! - no less than the number of increments acknowledged before it was invoked, and no more than the number of
-//!   those invoked before it was complete that did not fail;
-//! - for increments, one that no other increment was answered with.
+//! - at least any value returned before its invocation, and greater if the operation is an increment;
+//! - at least the number of increments acknowledged before its invocation, and at most the number of increments that
+//!   were invoked before its completion and did not fail;
+//! - for an increment, different from the value of every other increment.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,35 +13,35 @@ use std::fmt;
 use super::{Anomaly, Violation};
 use crate::history;
 
-/// What is asked for.
+/// A request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// To add one.
+    /// Increments a counter by one.
     Increment {
-        /// To this counter.
+        /// The counter.
         key: i64,
     },
-    /// The value.
+    /// Reads a counter.
     Read {
-        /// Of this counter.
+        /// The counter.
         key: i64,
     },
 }
 
-/// What is answered.
+/// A response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response {
-    /// One is added; to what was not asked.
+    /// The increment succeeded without returning the new value.
     Incremented,
-    /// The value that was read, or that there is after the increment.
+    /// The value read, or the value after the increment.
     Value(i64),
 }
 
-/// An operation of this kind.
+/// An operation of this checker.
 pub type Operation = history::Operation<Request, Response>;
 
 impl Request {
-    /// The counter.
+    /// Returns the counter.
     pub fn key(&self) -> i64 {
         match self {
             Self::Increment { key } | Self::Read { key } => *key,
@@ -71,10 +71,10 @@ impl fmt::Display for Response {
     }
 }
 
-/// Judges a history of increments and reads. Counters begin with 0.
+/// Checks a history of increments and reads. Counters start at 0.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns the first violation found.
 pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     let mut counters: BTreeMap<i64, Vec<&Operation>> = BTreeMap::new();
     for operation in operations {
@@ -85,7 +85,7 @@ pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     counters.try_for_each(|operations| check_counter(operations))
 }
 
-/// How many of some positions, in their order, are before one.
+/// Counts the sorted `positions` that are before `position`.
 fn before(positions: &[u64], position: u64) -> i64 {
     let count = positions.partition_point(|at| *at < position);
     i64::try_from(count).unwrap_or(i64::MAX)
@@ -145,7 +145,7 @@ fn check_counter(operations: &[&Operation]) -> Result<(), Violation> {
     check_order(&answered)
 }
 
-/// What is answered later must not be less.
+/// Checks that later responses are not smaller.
 fn check_order(answered: &[(i64, &Operation)]) -> Result<(), Violation> {
     let mut by_start: Vec<_> = answered.iter().collect();
     let mut by_end = by_start.clone();

@@ -1,32 +1,32 @@
-//! Transactions that append to lists and read them: whether all of them are as if one after another, each between its invocation
-//! and its completion (strict serializability).
+//! The strict serializability checker for list-append transactions. A history is valid if the transactions appear to
+//! run one at a time, each between its invocation and its completion.
 //!
-//! Deciding that for arbitrary reads and writes is hard, but lists make it easy, as Kingsbury and Alvaro found ("Elle", 2020). If
-//! every element is appended once, then a list *is* the order of the transactions that wrote it, and whoever read it
-//! tells how far that order had come. So for most pairs of transactions that touch the same list it is known which
-//! came first:
+//! This is hard to decide for arbitrary reads and writes, but easy for lists (Kingsbury and Alvaro, "Elle", 2020). If
+//! each element is appended once, a list *is* the order of the transactions that wrote it, and a read shows a prefix of
+//! that order. The order of most pairs of transactions on the same list is therefore known:
 //!
 //! | edge | from | to |
 //! |---|---|---|
-//! | ww | who appended an element | who appended the next one |
-//! | wr | who appended the last element of a list that was read | who read it |
-//! | rw | who read a list | who appended the element that comes next |
-//! | time | who was complete | who was invoked after that |
+//! | ww | the writer of an element | the writer of the next element |
+//! | wr | the writer of the last element that was read | the reader |
+//! | rw | a reader | the writer of the next element |
+//! | time | a transaction that completed | a transaction that was invoked later |
 //!
-//! If these edges form a cycle there is no order. What kinds of edges a cycle needs says which [anomaly](Anomaly) it
-//! is, after Adya; the mildest kind that explains a history is searched for last. An order of time between all pairs would be
-//! quadratic, so completions form a chain of their own (`graph.rs`), which operations enter and leave.
+//! If these edges form a cycle, no serial order exists. The kinds of edges in the cycle determine the
+//! [anomaly](Anomaly), following Adya, and the mildest anomaly is searched for last. Real-time edges between all pairs
+//! would be quadratic, so completions form a separate chain that operations enter and leave (`graph.rs`).
 //!
-//! Before that, what can be said without a graph (`own.rs`, `lists.rs`): reads that contradict their own transaction, elements that
-//! nobody appended, that are there twice, that come from a transaction that failed, or that their own transaction appended more
-//! to; lists of which none is the beginning of the other; and what was acknowledged and is not there at the end.
+//! The checks that need no graph run first (`own.rs`, `lists.rs`). They detect reads that contradict their own
+//! transaction; elements that were never appended, are duplicated, come from a failed transaction, or show an
+//! intermediate state; lists of which neither is a prefix of the other; and acknowledged appends that are missing at
+//! the end.
 //!
-//! # Who takes part
+//! # Included transactions
 //!
-//! What was acknowledged, and what has an unknown outcome but was seen by others, which proves that it happened. Of the others,
-//! only their reads do: this database promises also to those whose transaction fails in the end that nothing they were shown
-//! will be undone, and shows each transaction one state. (Some call that opacity.) What such a transaction appended itself
-//! is taken away from what it read.
+//! The graph includes acknowledged transactions, and those with an unknown outcome whose writes were read, which proves
+//! that they committed. Of all others, only the reads count. The database guarantees opacity: even a transaction that
+//! fails in the end sees one consistent state, none of which is later rolled back. The appends of such a transaction
+//! are removed from its own reads.
 
 mod anomalies;
 mod graph;
@@ -45,37 +45,37 @@ use crate::history;
 #[cfg(doc)]
 use super::Anomaly;
 
-/// A step of a transaction.
+/// One operation within a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MicroOp {
-    /// An element goes to the end of a list.
+    /// Appends an element to a list.
     Append {
         /// The list.
         key: i64,
-        /// The element; no other append has the same for this list.
+        /// The element, which is unique within the list.
         element: i64,
     },
-    /// A list is read whole.
+    /// Reads a whole list.
     Read {
         /// The list.
         key: i64,
-        /// What it was, if that was answered.
+        /// The result, if one was received.
         list: Option<Vec<i64>>,
     },
 }
 
-/// Steps that are done together or not at all.
+/// Operations that run atomically.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
-    /// In their order. What reads were answered counts also if the transaction failed.
+    /// The operations in order. The results of reads count even if the transaction failed.
     pub ops: Vec<MicroOp>,
 }
 
-/// What an acknowledged transaction is answered: what it read is in the question.
+/// The response to a committed transaction. The results of its reads are stored in the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Committed;
 
-/// An operation of this kind.
+/// An operation of this checker.
 pub type Operation = history::Operation<Transaction, Committed>;
 
 impl fmt::Display for MicroOp {
@@ -109,10 +109,10 @@ impl fmt::Display for Committed {
     }
 }
 
-/// Judges a history of transactions. Lists are empty at first.
+/// Checks a history of transactions. Lists are initially empty.
 ///
 /// # Errors
-/// What is wrong with it; of several things, the one that says most.
+/// Returns the violation found or, if there are several, the most informative one.
 pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     let lists = Lists::of(operations)?;
     let graph = Graph::of(operations, &lists);

@@ -1,7 +1,7 @@
-//! Sets to which elements are added, and which are read whole.
+//! The set checker: additions to sets, and reads of whole sets.
 //!
-//! What must hold is in `growing.rs`: what is acknowledged is there from then on and at the end, what failed
-//! is not, and what is added together appears together.
+//! The rules are in `growing.rs`. An acknowledged element is present from then on, a failed one is never present, and
+//! elements that are added together appear together.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,33 +10,33 @@ use super::growing::{self, Read, Write};
 use super::{Violation, list};
 use crate::history;
 
-/// What is asked for.
+/// A request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// To add elements together.
+    /// Adds elements atomically.
     Add {
-        /// To this set.
+        /// The set.
         set: i64,
-        /// Which were never added before.
+        /// Elements that have not been added before.
         elements: Vec<i64>,
     },
-    /// All elements.
+    /// Reads all elements.
     Read {
-        /// Of this set.
+        /// The set.
         set: i64,
     },
 }
 
-/// What is answered.
+/// A response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response {
-    /// They are added.
+    /// The elements were added.
     Added,
     /// All elements.
     Elements(Vec<i64>),
 }
 
-/// An operation of this kind.
+/// An operation of this checker.
 pub type Operation = history::Operation<Request, Response>;
 
 impl fmt::Display for Request {
@@ -59,10 +59,10 @@ impl fmt::Display for Response {
     }
 }
 
-/// Judges a history of adds and reads.
+/// Checks a history of additions and reads.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns the first violation found.
 pub fn check(operations: &[Operation]) -> Result<(), Violation> {
     let mut sets: BTreeMap<i64, (Vec<Write<'_>>, Vec<Read<'_>>)> = BTreeMap::new();
     for operation in operations {

@@ -1,5 +1,5 @@
-//! Histories for the checkers' tests: written down by hand, made at random by something that is correct, and judged by
-//! a twin that tries every order.
+//! Test support for the checkers: handwritten histories, random histories from a correct model, and a brute-force
+//! oracle.
 
 #![allow(clippy::indexing_slicing)]
 
@@ -28,12 +28,12 @@ fn operation<Q, A>(
     }
 }
 
-/// An operation that was acknowledged.
+/// Builds an acknowledged operation.
 pub(super) fn ok<Q, A>(start: u64, end: u64, request: Q, answer: A) -> Operation<Q, A> {
     operation(start, Some(end), request, Outcome::Ok(answer))
 }
 
-/// An operation that failed for certain.
+/// Builds an operation that definitely failed.
 pub(super) fn failed<Q, A>(start: u64, end: u64, request: Q) -> Operation<Q, A> {
     operation(
         start,
@@ -43,34 +43,34 @@ pub(super) fn failed<Q, A>(start: u64, end: u64, request: Q) -> Operation<Q, A> 
     )
 }
 
-/// An operation of which nothing is known.
+/// Builds an operation with an unknown outcome.
 pub(super) fn unknown<Q, A>(start: u64, request: Q) -> Operation<Q, A> {
     operation(start, None, request, Outcome::Unknown("gone".to_owned()))
 }
 
-/// The same as one of the last reads.
+/// Marks an operation as one of the final reads.
 pub(super) fn at_last<Q, A>(mut operation: Operation<Q, A>) -> Operation<Q, A> {
     operation.client = FINISH;
     operation
 }
 
-/// What was found.
+/// Returns the anomaly of a checker's result.
 pub(super) fn anomaly<T>(verdict: Result<T, Violation>) -> Option<Anomaly> {
     verdict.err().map(|violation| violation.anomaly)
 }
 
-/// How much happens at once in a history, and how little of it is known.
+/// The concurrency and the failure rate of a random history.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Shape {
     pub(super) seed: u64,
-    /// How many operations long an operation is at most.
+    /// How many operations an operation may extend before and after its linearization point.
     pub(super) spread: u64,
-    /// How many percent of the operations fail, and as many are unknown.
+    /// The percentage of operations that fail. The same percentage has an unknown outcome.
     pub(super) failure_percent: u64,
 }
 
-/// A history of what was done one after another, each at a moment of its own, around which it was invoked and completed. `apply`
-/// does an operation, or if it is told so only says what it would have been answered.
+/// Generates a history from a sequential execution, with a random invocation and completion around each operation.
+/// `apply` returns an operation's response, and applies the operation only if its flag is true.
 pub(super) fn history<Q, A>(
     shape: Shape,
     requests: Vec<Q>,
@@ -98,7 +98,7 @@ pub(super) fn history<Q, A>(
     in_order(operations)
 }
 
-/// The same with positions that are all different, in the order of invocations.
+/// Assigns distinct positions and sorts the operations by invocation.
 fn in_order<Q, A>(mut operations: Vec<Operation<Q, A>>) -> Vec<Operation<Q, A>> {
     let mut places = Vec::new();
     for (index, operation) in operations.iter().enumerate() {
@@ -120,17 +120,17 @@ fn in_order<Q, A>(mut operations: Vec<Operation<Q, A>>) -> Vec<Operation<Q, A>> 
     operations
 }
 
-/// What the twin knows of an operation.
+/// An operation as the oracle sees it.
 pub(super) struct OracleOperation<O> {
     pub(super) start: u64,
     pub(super) end: u64,
-    /// Whether it has certainly been.
+    /// Whether the operation definitely took effect.
     pub(super) must: bool,
     pub(super) what: O,
 }
 
-/// Whether there is an order of operations that explains them: tries all. `step` says what an operation may make
-/// of a state.
+/// Returns whether some order of the operations explains them, by trying all orders. `step` returns the states that an
+/// operation can produce from a state.
 pub(super) fn is_explained<S, O>(
     left: &[&OracleOperation<O>],
     state: &S,

@@ -1,7 +1,7 @@
-//! The statement that is being written, from left to right.
+//! The statement builder.
 //!
-//! Whatever the grammar produces is appended here, so that parameters come in the order of their `?`. The other modules add
-//! their productions as methods.
+//! All productions append to it from left to right, so parameters are in the order of their `?` placeholders. The other
+//! modules add their productions as methods.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ use crate::grammar::production::Production;
 use crate::grammar::profile::Profile;
 use crate::grammar::statement::{Kind, Statement, Value};
 
-/// The source of decisions, and the text so far.
+/// The random number generator and the statement built so far.
 #[derive(Debug, Clone)]
 pub(crate) struct StatementBuilder {
     pub(crate) rng: Rng,
@@ -20,7 +20,7 @@ pub(crate) struct StatementBuilder {
     sql: String,
     params: Vec<Value>,
     productions: Vec<Production>,
-    /// The text goes into the schema, where there are no parameters and nothing is random.
+    /// Whether the SQL will be stored in the schema, which allows no parameters and no random functions.
     pub(crate) in_schema: bool,
 }
 
@@ -39,23 +39,23 @@ impl StatementBuilder {
     /// Appends text.
     pub(crate) fn push(&mut self, text: impl fmt::Display) {
         use fmt::Write;
-        // Writing to a String does not fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(self.sql, "{text}");
     }
 
-    /// Whether the text so far ends like this.
+    /// Returns whether the SQL so far ends with `end`.
     pub(crate) fn ends_with(&self, end: &str) -> bool {
         self.sql.ends_with(end)
     }
 
-    /// Notes that something of the grammar is in the statement.
+    /// Records that the statement contains a production.
     pub(crate) fn note(&mut self, production: Production) {
         if !self.productions.contains(&production) {
             self.productions.push(production);
         }
     }
 
-    /// Appends a parameter; in the schema, NULL in its place.
+    /// Appends a parameter, or NULL if the SQL will be stored in the schema.
     pub(crate) fn bind(&mut self, value: Value) {
         if self.in_schema {
             self.push("NULL");
@@ -65,7 +65,7 @@ impl StatementBuilder {
         }
     }
 
-    /// Takes out what was written.
+    /// Returns the finished statement and resets the builder.
     pub(crate) fn end(&mut self, kind: Kind, ordered: bool) -> Statement {
         self.in_schema = false;
         Statement {
@@ -77,23 +77,23 @@ impl StatementBuilder {
         }
     }
 
-    /// True in so many cases of a hundred.
+    /// Returns `true` with a probability of `percent`.
     pub(crate) fn percent(&mut self, percent: u32) -> bool {
         self.rng.u32(0..100) < percent
     }
 
-    /// One of `of`; the first where it is certain that there are some is what nobody sees.
+    /// Chooses a random item, or returns `None` if `of` is empty.
     pub(crate) fn one<T: Copy>(&mut self, of: &[T]) -> Option<T> {
         self.rng.choice(of).copied()
     }
 
-    /// Appends one of `of`.
+    /// Appends a random item of `of`.
     pub(crate) fn push_one(&mut self, of: &[&str]) {
         let chosen = self.one(of).unwrap_or_default();
         self.push(chosen);
     }
 
-    /// The place of a weight, drawn by how heavy it is.
+    /// Chooses a random index, with probabilities proportional to `weights`.
     pub(crate) fn weighted(&mut self, weights: &[u32]) -> usize {
         let mut at = self.rng.u32(0..weights.iter().sum::<u32>().max(1));
         for (place, weight) in weights.iter().enumerate() {
@@ -105,7 +105,7 @@ impl StatementBuilder {
         0
     }
 
-    /// One of the tables.
+    /// Chooses a random table.
     pub(crate) fn table(&mut self) -> Name {
         names::table(&mut self.rng)
     }

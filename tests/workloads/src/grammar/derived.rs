@@ -1,7 +1,7 @@
-//! Queries over queries: subqueries in FROM, views over views, and WITH.
+//! Derived tables: subqueries in FROM, nested views and WITH.
 //!
-//! All have the columns of the tables, `c0` to `c5`, so that what stands around them need not know what they are. What is shown
-//! has one form only for values that compare as equal; ordered by all of it, rows come in a defined order.
+//! All of them have the columns `c0` to `c5` of the tables, so an enclosing query can treat them alike. Selected values
+//! that compare as equal have the same representation, so ordering by all columns gives a deterministic result.
 
 use crate::grammar::builder::StatementBuilder;
 use crate::grammar::names::{self, Name, VIEWS};
@@ -11,7 +11,7 @@ use crate::grammar::statement::{Kind, Statement};
 const COLUMNS: &str = "c0, c1, c2, c3, c4, c5";
 
 impl StatementBuilder {
-    /// A query of something that is a query itself.
+    /// Generates a query on a derived table.
     pub(crate) fn derived(&mut self) -> Statement {
         self.note(Production::Derived);
         let defined = self.percent(25);
@@ -65,7 +65,7 @@ impl StatementBuilder {
         if self.percent(40) {
             return false;
         }
-        // A column may compare without regard to capitals.
+        // A column may have a case-insensitive collation.
         let by: Vec<String> = (1..=shown)
             .map(|nth| format!("{nth} COLLATE BINARY"))
             .collect();
@@ -87,7 +87,7 @@ impl StatementBuilder {
         }
     }
 
-    /// Appends a table, a view, or a query in brackets.
+    /// Appends a table, a view or a parenthesized query.
     fn push_source(&mut self, depth: u8) {
         match self.rng.u8(0..10) {
             _ if depth == 0 => {
@@ -112,7 +112,7 @@ impl StatementBuilder {
         self.push(')');
     }
 
-    /// Appends a query with all of the columns.
+    /// Appends a query with all columns.
     fn push_whole(&mut self, depth: u8) {
         match self.rng.u8(0..12) {
             0 => self.push(format_args!("SELECT DISTINCT {COLUMNS} FROM ")),
@@ -137,7 +137,7 @@ impl StatementBuilder {
         }
     }
 
-    /// `CREATE VIEW` with the columns of the tables, over a table or over views of lower numbers.
+    /// Generates `CREATE VIEW` with the columns of the tables, on a table or on a view with a lower number.
     pub(crate) fn create_wide_view(&mut self) -> Statement {
         self.in_schema = true;
         self.note(Production::WideView);
@@ -168,7 +168,7 @@ impl StatementBuilder {
         self.end(Kind::Schema, false)
     }
 
-    /// Columns beside the only `max()` or `min()`, which are those of its row.
+    /// Generates bare columns next to a single `max()` or `min()`, which take their values from its row.
     pub(crate) fn bare_column(&mut self) -> Statement {
         self.note(Production::BareColumn);
         let table = self.table();
@@ -176,7 +176,7 @@ impl StatementBuilder {
             .one(&["c1 % 5", "typeof(c5)", "length(c2)"])
             .unwrap_or("c1");
         self.push(format_args!("SELECT {by} AS grouped, "));
-        // No two rows have the same.
+        // The rowid is unique, so there are no ties.
         self.push_one(&["max(rowid)", "min(rowid)"]);
         self.push(", c2, c1, length(c4)");
         self.push(format_args!(
@@ -185,7 +185,7 @@ impl StatementBuilder {
         self.end(Kind::Read, true)
     }
 
-    /// Words in double quotes: columns, and texts where no column has the name.
+    /// Generates double-quoted words: column names, and string literals where no column has the name.
     pub(crate) fn quoted(&mut self) -> Statement {
         self.note(Production::Quoted);
         let table = names::table(&mut self.rng);

@@ -1,10 +1,10 @@
-//! Changes of rows: INSERT, UPDATE, DELETE, and what hangs on them.
+//! Data modification statements: INSERT, UPDATE, DELETE and their clauses.
 
 use crate::grammar::builder::StatementBuilder;
 use crate::grammar::production::Production;
 use crate::grammar::statement::{Kind, Statement};
 
-/// The most rows in a statement.
+/// The maximum number of rows in one INSERT.
 const ROWS: u8 = 12;
 
 impl StatementBuilder {
@@ -12,7 +12,7 @@ impl StatementBuilder {
         self.end(Kind::Write, ordered)
     }
 
-    /// Any change of rows.
+    /// Generates a random data modification statement.
     pub(crate) fn change(&mut self) -> Statement {
         match self.weighted(&[40, 12, 3, 10, 14, 24, 20, 1, 4]) {
             0 => self.insert(1),
@@ -59,7 +59,7 @@ impl StatementBuilder {
         }
     }
 
-    /// Columns to insert into: with the key or, mostly, without.
+    /// Chooses the columns of an INSERT, usually without the key.
     fn columns(&mut self) -> Vec<u8> {
         let mut columns: Vec<u8> = (1..6).collect();
         if self.percent(60) {
@@ -203,7 +203,7 @@ impl StatementBuilder {
             self.push_new_value(column);
         }
         if self.percent(3) {
-            // A key that moves.
+            // Change the key.
             self.push(", c0 = c0 + 100000");
         }
         self.push_where(70);
@@ -211,7 +211,7 @@ impl StatementBuilder {
         self.write(false)
     }
 
-    /// Appends a condition: on keys in so many cases of a hundred.
+    /// Appends a WHERE clause, which filters on the key with a probability of `keyed_percent`.
     fn push_where(&mut self, keyed_percent: u32) {
         self.push(" WHERE ");
         if self.percent(keyed_percent) {
@@ -238,7 +238,7 @@ impl StatementBuilder {
         self.write(false)
     }
 
-    /// A part of a transaction that changes hundreds of pages: rows of which hardly more than one fits on a page.
+    /// Generates part of a transaction that changes hundreds of pages, using rows of almost a page each.
     pub(crate) fn bulk(&mut self) -> Statement {
         let table = self.table();
         let bytes = self.rng.u16(1000..4000);
@@ -278,7 +278,7 @@ impl StatementBuilder {
         self.write(false)
     }
 
-    /// Deletes what large transactions have left.
+    /// Deletes the rows that large transactions have left behind.
     pub(crate) fn tidy(&mut self) -> Statement {
         self.note(Production::Delete);
         let (table, left) = (self.table(), self.rng.u8(20..120));

@@ -1,14 +1,14 @@
-//! Expressions over the columns of one table, or of several under names of their own.
+//! Expressions over the columns of one table, or of several aliased tables.
 
 use crate::grammar::builder::StatementBuilder;
 use crate::grammar::names::Name;
 use crate::grammar::production::Production;
 
-/// How deep expressions are at most; a deeper one says nothing more and fails more often.
+/// The maximum expression depth. Deeper expressions test nothing new and fail more often.
 const DEPTH: u8 = 3;
 
 impl StatementBuilder {
-    /// Appends a column, with a dot and what it belongs to before it where `of` says so.
+    /// Appends a column, qualified with `of` unless that is empty.
     pub(crate) fn push_column(&mut self, of: &str, column: u8) {
         match of {
             "" => self.push(format_args!("c{column}")),
@@ -16,7 +16,7 @@ impl StatementBuilder {
         }
     }
 
-    /// Appends a scalar expression whose value stays small, for the result of a query.
+    /// Appends a scalar expression with a small value, for use as a result column.
     pub(crate) fn push_expression(&mut self, of: &str) {
         self.scalar(of, DEPTH);
     }
@@ -210,7 +210,7 @@ impl StatementBuilder {
         self.push(')');
     }
 
-    /// Appends `c0 = …` or a range of keys: what finds few rows.
+    /// Appends a selective condition: `c0 = …` or a range of keys.
     pub(crate) fn push_key_condition(&mut self, of: &str) {
         self.push_column(of, 0);
         match self.rng.u8(0..4) {
@@ -233,7 +233,7 @@ impl StatementBuilder {
         }
     }
 
-    /// Appends what a column may be set to. It does not grow when it is set again and again.
+    /// Appends a new value for a column. Repeated assignment does not make it grow without bound.
     pub(crate) fn push_new_value(&mut self, column: u8) {
         if self.percent(55) {
             return self.push_value(column);
@@ -263,7 +263,7 @@ impl StatementBuilder {
         }
     }
 
-    /// Appends `FROM` and a few rows of a table, in the order of their rowids.
+    /// Appends `FROM` with a few rows of a table, in rowid order.
     pub(crate) fn push_few_rows_of(&mut self, table: Name) {
         let (limit, offset) = (self.rng.u8(1..20), self.rng.u8(0..10));
         self.push(format_args!(

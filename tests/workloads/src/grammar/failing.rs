@@ -1,18 +1,18 @@
-//! Statements that fail, and mostly in the middle of what they do: when they have changed some rows, or returned some.
+//! Statements that fail, usually after they have changed or returned some rows.
 //!
-//! What they have done is to be undone, and nothing else; the transaction around them goes on.
+//! Only the failed statement's changes must be rolled back. The enclosing transaction continues.
 
 use crate::grammar::builder::StatementBuilder;
 use crate::grammar::production::Production;
 use crate::grammar::statement::{Kind, Statement};
 
-/// Fails with an integer overflow in the rows where a condition holds, and is 1 in all others.
+/// Returns an expression that overflows in the rows where `condition` holds, and is 1 in all others.
 fn overflow(condition: &str) -> String {
     format!("abs(CASE WHEN {condition} THEN -9223372036854775808 ELSE 1 END)")
 }
 
 impl StatementBuilder {
-    /// A query or a change that fails.
+    /// Generates a query or a write that fails.
     pub(crate) fn failing_statement(&mut self) -> Statement {
         match self.percent(50) {
             true => self.failing_query(),
@@ -20,7 +20,7 @@ impl StatementBuilder {
         }
     }
 
-    /// The rows in which something fails.
+    /// Returns an expression that fails in some rows.
     fn failing_expression(&mut self) -> String {
         let (divisor, remainder) = (self.rng.u8(2..9), self.rng.u8(0..9));
         overflow(&format!("c0 % {divisor} = {}", remainder % divisor))
@@ -43,13 +43,13 @@ impl StatementBuilder {
         self.end(Kind::Read, false)
     }
 
-    /// A change of several rows that fails at one of them.
+    /// Generates a multi-row write that fails at one of the rows.
     pub(crate) fn half_done(&mut self) -> Statement {
         self.note(Production::HalfDone);
         let (table, by) = (self.table(), self.rng.u8(1..9));
         let failing_expression = self.failing_expression();
         match self.rng.u8(0..7) {
-            // Keys that run into others.
+            // The new keys collide with existing ones.
             0 => self.push(format_args!("UPDATE {table} SET c0 = c0 + {by}")),
             1 => self.push(format_args!(
                 "UPDATE {table} SET c1 = c1 + {failing_expression}"

@@ -1,4 +1,4 @@
-//! Steps: what a client does without a pause.
+//! The generation of steps: statements that a client sends without pausing.
 
 use std::collections::VecDeque;
 
@@ -10,19 +10,19 @@ use crate::grammar::production::Production;
 use crate::grammar::profile::Profile;
 use crate::grammar::statement::{Kind, Statement, Step};
 
-/// The most savepoints within each other.
+/// The maximum nesting depth of savepoints.
 const SAVEPOINTS: u8 = 3;
 
-/// A client. See the [crate](crate) for what it makes.
+/// The statement generator of one client. See the [module documentation](crate::grammar).
 #[derive(Debug, Clone)]
 pub struct Generator {
     builder: StatementBuilder,
-    /// Steps that are to come first.
+    /// Steps to return before any new ones.
     planned: VecDeque<Step>,
 }
 
 impl Generator {
-    /// A client that draws from `rng` all it decides. It begins with the tables, where there are none.
+    /// Creates a generator that takes all its choices from `rng`. Its first steps create any missing tables.
     #[must_use]
     pub fn new(rng: Rng, profile: Profile) -> Self {
         let mut builder = StatementBuilder::new(rng, profile);
@@ -31,7 +31,7 @@ impl Generator {
         Self { builder, planned }
     }
 
-    /// What the client does next. It never ends.
+    /// Returns the next step. The sequence is endless.
     pub fn next_step(&mut self) -> Step {
         if let Some(step) = self.planned.pop_front() {
             return step;
@@ -98,7 +98,7 @@ impl StatementBuilder {
         }
     }
 
-    /// Queries and changes, and savepoints around some of them.
+    /// Generates a transaction of queries and writes, some of them within savepoints.
     fn transaction(&mut self) -> Step {
         let count = self
             .rng
@@ -125,10 +125,10 @@ impl StatementBuilder {
             }
         }
         if depth > 0 && self.percent(70) {
-            // Releasing one releases those within it.
+            // Releasing a savepoint also releases the nested ones.
             inner.push(self.control("RELEASE s1", Production::Release));
         }
-        // Now and then a savepoint is all there is around it.
+        // Occasionally use a savepoint instead of BEGIN.
         if self.percent(8) {
             let mut statements = vec![self.control("SAVEPOINT s0", Production::Savepoint)];
             statements.append(&mut inner);
@@ -163,7 +163,7 @@ impl StatementBuilder {
         self.in_transaction(inner)
     }
 
-    /// A change of the schema, or what belongs together of them.
+    /// Generates one schema change, or a group of related ones.
     fn schema_step(&mut self) -> Step {
         let table = self.table();
         let pair = match self.rng.u8(0..20) {
@@ -203,7 +203,7 @@ impl StatementBuilder {
         }
     }
 
-    /// A single change of the schema.
+    /// Generates a single schema change.
     fn schema_statement(&mut self) -> Statement {
         let (table, column) = (self.table(), self.rng.u8(3..6));
         match self.weighted(&[30, 3, 6, 40, 24, 3, 10, 14, 14, 8, 1, 1, 16]) {

@@ -1,10 +1,11 @@
-//! What the grammar makes as JSON, for programs in other languages. Blobs are objects with their bytes in hexadecimal.
+//! JSON encoding of generated statements, for programs in other languages. A blob is an object with its bytes in
+//! hexadecimal.
 
 use std::fmt::Write;
 
 use crate::grammar::statement::{Statement, Value};
 
-/// A text in quotes.
+/// Encodes a string.
 #[must_use]
 pub fn text(text: &str) -> String {
     let mut quoted = String::from("\"");
@@ -12,7 +13,7 @@ pub fn text(text: &str) -> String {
         match c {
             '"' | '\\' => quoted.extend(['\\', c]),
             c if u32::from(c) < 0x20 => {
-                // Writing to a String does not fail.
+                // Writing to a `String` cannot fail.
                 let _ = write!(quoted, "\\u{:04x}", u32::from(c));
             }
             c => quoted.push(c),
@@ -21,7 +22,7 @@ pub fn text(text: &str) -> String {
     quoted + "\""
 }
 
-/// A value.
+/// Encodes a value.
 #[must_use]
 pub fn value(value: &Value) -> String {
     match value {
@@ -39,7 +40,7 @@ pub fn value(value: &Value) -> String {
 }
 
 impl Statement {
-    /// The members of an object that says all of the statement, without the brackets around them.
+    /// Encodes the statement as the members of a JSON object, without the enclosing braces.
     #[must_use]
     pub fn json_members(&self) -> String {
         let params: Vec<String> = self.params.iter().map(value).collect();

@@ -1,8 +1,8 @@
-//! Queries over views over views, in a database that is large enough for it to matter how they are answered.
+//! Queries over nested views, on a database that is large enough for the query plan to matter.
 //!
-//! Other than a [`Generator`](crate::grammar::Generator), this has few tables, which never change, with some thousand rows and with indexes.
-//! Everything that can be asked has the columns `id`, `up`, `name` and `size`, so that any query can stand on any other. A layer is a
-//! table, a view or a subquery, and takes rows as they come, joins, groups, numbers, unites or limits them.
+//! Unlike a [`Generator`](crate::grammar::Generator), this uses a few fixed, indexed tables with a few thousand rows.
+//! Every source has the columns `id`, `up`, `name` and `size`, so any query can be built on any other. A layer is a
+//! table, a view or a subquery. It passes rows through, or joins, groups, numbers, unites or limits them.
 
 use fastrand::Rng;
 
@@ -14,7 +14,7 @@ use crate::grammar::statement::{Kind, Statement};
 const COLUMNS: [&str; 4] = ["id", "up", "name", "size"];
 const VIEWS: u8 = 10;
 
-/// The tables: `name` is unique in the first, and compares without regard to capitals in the last.
+/// The tables. `name` is unique in the first and case-insensitive in the last.
 const TABLES: [&str; 3] = ["place", "item", "note"];
 const SCHEMA: &str = "\
 CREATE TABLE place(id INTEGER PRIMARY KEY, up INT, name TEXT UNIQUE, size INT);
@@ -30,14 +30,14 @@ INSERT INTO item SELECT i, i * 13 % 40 + 1, 'n' || (i % 200), CASE WHEN i % 9 TH
 WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1500) \
 INSERT INTO note SELECT i, CASE WHEN i % 17 THEN i * 7 % 800 + 1 END, substr('nN', i % 2 + 1, 1) || (i % 150), i * 3 % 177 / 4.0 FROM n";
 
-/// What a layer is known to be.
+/// The known properties of a layer.
 #[derive(Debug, Clone, Copy)]
 struct Layer {
-    /// No two rows have the same `id`, and none has NULL there.
+    /// Whether `id` is unique and never NULL.
     keyed: bool,
 }
 
-/// Draws the views of a database, and queries over them.
+/// Generates the views of a database, and queries over them.
 #[derive(Debug, Clone)]
 pub struct Layers {
     builder: StatementBuilder,
@@ -45,7 +45,7 @@ pub struct Layers {
 }
 
 impl Layers {
-    /// One that draws from `rng` all it decides.
+    /// Creates a generator that takes all its choices from `rng`.
     #[must_use]
     pub fn new(rng: Rng) -> Self {
         Self {
@@ -54,7 +54,7 @@ impl Layers {
         }
     }
 
-    /// What makes the database: tables, rows, and views that are drawn.
+    /// Returns the statements that create the tables, their rows and the random views.
     pub fn schema(&mut self) -> Vec<Statement> {
         let tables = SCHEMA.split(";\n").map(|sql| Statement {
             sql: sql.to_owned(),
@@ -80,7 +80,7 @@ impl Layers {
         self.builder.one(of).unwrap_or_default()
     }
 
-    /// Appends something that a FROM can name. `depth` is how many subqueries may be within each other.
+    /// Appends a source for a FROM clause. `depth` is the maximum nesting of subqueries.
     fn source(&mut self, depth: u8) -> Layer {
         let builder = &mut self.builder;
         let at = builder.rng.usize(0..10);
@@ -108,7 +108,7 @@ impl Layers {
         }
     }
 
-    /// Appends a whole query with the four columns.
+    /// Appends a complete query with the four columns.
     fn whole(&mut self, depth: u8) -> Layer {
         let columns = COLUMNS.join(", ");
         match self.builder.rng.u8(0..16) {
@@ -199,7 +199,7 @@ impl Layers {
         }
     }
 
-    /// Appends a condition in so many cases of a hundred. `of` is what columns have in front.
+    /// Appends a WHERE clause with a probability of `percent`. `of` is the prefix of its columns.
     fn condition(&mut self, percent: u32, of: &str) {
         if self.builder.percent(percent) {
             self.builder.push(" WHERE ");
@@ -223,7 +223,7 @@ impl Layers {
         }
     }
 
-    /// Appends a condition that leaves few rows.
+    /// Appends a selective condition.
     fn push_few(&mut self, of: &str) {
         let builder = &mut self.builder;
         let number = builder.rng.u16(1..40);
@@ -235,7 +235,7 @@ impl Layers {
         }
     }
 
-    /// A query over the views.
+    /// Generates a query over the views.
     pub fn query(&mut self) -> Statement {
         match self.builder.rng.u8(0..16) {
             0..=3 => {
@@ -244,7 +244,7 @@ impl Layers {
                 self.builder.push(" WHERE ");
                 self.push_few("");
                 if self.builder.percent(30) {
-                    // None that is about the same column: SQLite would see that no row can be both.
+                    // Use a different column, because SQLite would detect contradictory conditions on the same one.
                     self.builder
                         .push_one(&[" AND size > 9", " AND size IS NOT NULL"]);
                 }
@@ -331,7 +331,7 @@ impl Layers {
         let layer = self.source(1);
         self.condition(40, "");
         let descending = self.one(&["", "", " DESC"]);
-        // Without two rows of one id this says all of the order.
+        // If `id` is unique, it alone defines a total order.
         let rest = if layer.keyed {
             ""
         } else {

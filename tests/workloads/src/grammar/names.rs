@@ -1,4 +1,4 @@
-//! The universe of names that all generators share.
+//! The fixed set of object names that all generators share.
 
 use std::fmt;
 
@@ -20,9 +20,9 @@ impl fmt::Display for Name {
     }
 }
 
-/// Where a table is renamed to for a while.
+/// The temporary name of a renamed table.
 pub(crate) const SPARE_TABLE: Name = Name('t', TABLES);
-/// What a column is called for a while.
+/// The temporary name of a renamed column.
 pub(crate) const SPARE_COLUMN: Name = Name('c', 6);
 
 pub(crate) fn table(rng: &mut Rng) -> Name {

@@ -1,22 +1,22 @@
-//! The names of what the grammar can produce, so that a test can say that all of it is produced, and a measurement which of
-//! it succeeds.
+//! The productions of the grammar. Their names let tests check coverage, and let measurements report which ones
+//! succeed.
 
 use std::str::FromStr;
 
 macro_rules! productions {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// A part of the grammar.
+        /// A production of the grammar.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum Production {
             $($(#[$doc])* $name,)*
         }
 
         impl Production {
-            /// All there are.
+            /// All productions.
             pub const ALL: &'static [Self] = &[$(Self::$name,)*];
         }
 
-        /// Its name, as it is written here.
+        /// Parses the name of a variant.
         impl FromStr for Production {
             type Err = String;
 
@@ -47,7 +47,7 @@ productions! {
     Default,
     /// `REFERENCES`.
     ForeignKey,
-    /// A column that refers to a key of another type.
+    /// A foreign key column whose parent key has a different type.
     OtherTypeKey,
     /// `DEFERRABLE INITIALLY DEFERRED`.
     Deferred,
@@ -79,7 +79,7 @@ productions! {
     CreateTrigger,
     /// A trigger that may raise an error.
     Raise,
-    /// A trigger that puts the key back to which a deleted row referred.
+    /// A trigger that reinserts the key to which a deleted row referred.
     PutsBack,
     /// `DROP TRIGGER`.
     DropTrigger,
@@ -95,7 +95,7 @@ productions! {
     InsertDefaults,
     /// `INSERT … SELECT`.
     InsertSelect,
-    /// `OR REPLACE` and its like.
+    /// `OR REPLACE` and the other conflict clauses.
     OrConflict,
     /// `ON CONFLICT DO UPDATE`.
     UpsertUpdate,
@@ -109,7 +109,7 @@ productions! {
     Delete,
     /// `DELETE` of all rows.
     DeleteAll,
-    /// A change of several rows that fails at one of them.
+    /// A multi-row write that fails at one of the rows.
     HalfDone,
     /// A query that fails.
     FailingQuery,
@@ -121,7 +121,7 @@ productions! {
     Join,
     /// A `LEFT JOIN`.
     LeftJoin,
-    /// A query within an expression.
+    /// A subquery in an expression.
     Subquery,
     /// `EXISTS`.
     Exists,
@@ -135,7 +135,7 @@ productions! {
     Distinct,
     /// `ORDER BY` and `LIMIT`.
     Limit,
-    /// `UNION` and its like.
+    /// `UNION` and the other compound operators.
     Compound,
     /// `WITH`.
     CommonTable,
@@ -143,23 +143,23 @@ productions! {
     Recursive,
     /// A window function.
     Window,
-    /// A query over a query.
+    /// A query on a derived table.
     Derived,
     /// `CREATE VIEW` with all columns, also over views.
     WideView,
-    /// A column beside `max()` or `min()`.
+    /// A bare column next to `max()` or `min()`.
     BareColumn,
-    /// Words in double quotes.
+    /// Double-quoted words.
     Quoted,
     /// A query of a view.
     SelectView,
     /// A query of the schema.
     SelectSchema,
-    /// `random()` or `randomblob()`: the answer is not determined.
+    /// `random()` or `randomblob()`, which makes the result nondeterministic.
     Random,
     /// `zeroblob()`.
     Zeroblob,
-    /// A parameter of more than a page.
+    /// A parameter that is larger than a page.
     BigValue,
     /// `BEGIN` … `COMMIT`.
     Transaction,
@@ -185,6 +185,6 @@ productions! {
     SetUserVersion,
     /// `PRAGMA foreign_keys = …`.
     ForeignKeysSetting,
-    /// A pragma that tells something.
+    /// A pragma that returns information.
     TellingPragma,
 }

@@ -1,17 +1,17 @@
-//! How often what is drawn: a client's temper.
+//! Client profiles: the relative frequencies of the kinds of steps.
 
 use fastrand::Rng;
 
-/// Weights of what a generator may do in a step, and some probabilities. A weight of 0 leaves its kind out.
+/// The weights of the kinds of steps, and some probabilities. A weight of 0 disables its kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Profile {
     /// Weight of queries.
     pub reads: u32,
     /// Weight of single writes.
     pub writes: u32,
-    /// Weight of transactions of several statements.
+    /// Weight of multi-statement transactions.
     pub transactions: u32,
-    /// Weight of changes of the schema.
+    /// Weight of schema changes.
     pub schema: u32,
     /// Weight of pragmas, integrity checks and settings.
     pub pragmas: u32,
@@ -19,16 +19,16 @@ pub struct Profile {
     pub large: u32,
     /// Weight of VACUUM.
     pub vacuum: u32,
-    /// How many texts and blobs of a thousand have more than a few hundred bytes.
+    /// How many in 1,000 text and blob values are larger than a few hundred bytes.
     pub big_values_per_mille: u32,
-    /// How many transactions of a hundred are rolled back.
+    /// The percentage of transactions that are rolled back.
     pub rollbacks_percent: u32,
-    /// The most statements in a transaction, without savepoints.
+    /// The maximum number of statements in a transaction, excluding savepoints.
     pub transaction_statements: usize,
 }
 
 impl Profile {
-    /// A little of everything.
+    /// A balanced mix.
     #[must_use]
     pub const fn mixed() -> Self {
         Self {
@@ -69,7 +69,7 @@ impl Profile {
         }
     }
 
-    /// Many changes of the schema.
+    /// Many schema changes.
     #[must_use]
     pub const fn schema_heavy() -> Self {
         Self {
@@ -93,7 +93,7 @@ impl Profile {
         }
     }
 
-    /// One of them, with weights that are moved about.
+    /// Chooses one of the profiles and scales its weights randomly.
     #[must_use]
     pub fn draw(rng: &mut Rng) -> Self {
         let chosen = match rng.u8(0..8) {
@@ -103,7 +103,7 @@ impl Profile {
             6 => Self::schema_heavy(),
             _ => Self::large(),
         };
-        // Between a half and the double.
+        // Scale by a factor between 0.5 and 2.
         let mut scale = |weight: u32| weight * rng.u32(50..=200) / 100;
         Self {
             reads: scale(chosen.reads),

@@ -1,7 +1,7 @@
-//! Queries.
+//! SELECT statements.
 //!
-//! Each says whether its rows come in a defined order. They do where the order is by `rowid`, by what they are grouped by, or
-//! where there is only one of them. (A table without rowid answers with an error there.)
+//! Each statement records whether its row order is deterministic. That is the case if it is ordered by `rowid` or by
+//! its grouping terms, or returns a single row. On a WITHOUT ROWID table, ordering by `rowid` is an error.
 
 use crate::grammar::builder::StatementBuilder;
 use crate::grammar::names;
@@ -13,7 +13,7 @@ impl StatementBuilder {
         self.end(Kind::Read, ordered)
     }
 
-    /// Any query.
+    /// Generates a random query.
     pub(crate) fn query(&mut self) -> Statement {
         match self.weighted(&[22, 24, 12, 10, 10, 5, 6, 6, 4, 4, 2, 18, 4, 4]) {
             0 => self.select(),
@@ -45,7 +45,7 @@ impl StatementBuilder {
         }
     }
 
-    /// Appends an order that leaves nothing open, and perhaps a LIMIT. Returns whether it has.
+    /// Usually appends a total order and an optional LIMIT. Returns whether it did.
     fn push_order(&mut self, by: &str) -> bool {
         if self.percent(30) {
             return false;
@@ -112,8 +112,8 @@ impl StatementBuilder {
             "a.c0 = b.c0",
             "a.c1 = b.c0",
             "b.c0 = a.c1 AND b.c2 IS NOT NULL",
-            // The engine's automatic index lacks a key that is named only as rowid (turso_core 0.8.3, `ephemeral_index_build`):
-            // after ANALYZE, such a join compares with another column.
+            // The engine's automatic index omits a key that is referenced only as `rowid` (turso_core 0.8.3,
+            // `ephemeral_index_build`). After ANALYZE, such a join compares the wrong column.
             "a.rowid = b.rowid AND a.c0 IS NOT NULL AND b.c0 IS NOT NULL",
         ]);
         if self.percent(25) {

@@ -1,11 +1,11 @@
-//! Changes of the schema: tables, indexes, triggers, views.
+//! Schema changes: tables, indexes, triggers and views.
 
 use crate::grammar::builder::StatementBuilder;
 use crate::grammar::names::{self, Name, SPARE_COLUMN, SPARE_TABLE, TABLES};
 use crate::grammar::production::Production;
 use crate::grammar::statement::{Kind, Statement};
 
-/// What columns are declared as, by their place.
+/// The declared type of each column.
 const TYPES: [&str; 6] = ["INTEGER", "INTEGER", "TEXT", "REAL", "BLOB", ""];
 const ACTIONS: [&str; 5] = [
     " ON DELETE CASCADE",
@@ -35,7 +35,7 @@ impl StatementBuilder {
         self.push(format_args!("{table} ("));
         let without_rowid = self.percent(5);
         self.key_column(without_rowid);
-        // Some lack columns, so that there is something to add and to rename.
+        // Some tables lack columns, so that there are columns to add and to rename.
         let columns = if self.percent(15) {
             self.rng.u8(3..6)
         } else {
@@ -169,7 +169,7 @@ impl StatementBuilder {
         self.schema()
     }
 
-    /// `ALTER TABLE … RENAME COLUMN`, to the spare name or back from it.
+    /// `ALTER TABLE … RENAME COLUMN`, to or from the spare name.
     pub(crate) fn rename_column(&mut self, table: Name, column: u8, back: bool) -> Statement {
         self.note(Production::RenameColumn);
         let (from, to) = match (back, Name('c', column)) {
@@ -182,7 +182,7 @@ impl StatementBuilder {
         self.schema()
     }
 
-    /// `ALTER TABLE … RENAME TO`, the spare name or back from it.
+    /// `ALTER TABLE … RENAME TO`, to or from the spare name.
     pub(crate) fn rename_table(&mut self, table: Name, back: bool) -> Statement {
         self.note(Production::RenameTable);
         let (from, to) = if back {
@@ -274,7 +274,7 @@ impl StatementBuilder {
         self.schema()
     }
 
-    /// `CREATE TRIGGER`. What it does is done to a table of a higher number, so that triggers do not go round in circles.
+    /// `CREATE TRIGGER`. The trigger modifies a table with a higher number, so triggers form no cycles.
     pub(crate) fn create_trigger(&mut self) -> Statement {
         self.in_schema = true;
         self.note(Production::CreateTrigger);
@@ -298,7 +298,7 @@ impl StatementBuilder {
         }
         self.push(" BEGIN ");
         match self.rng.u8(0..6) {
-            // If that key is being replaced, there must not be two of them in the end.
+            // If that key is being replaced, it must not end up duplicated.
             5 if row == "OLD" => {
                 self.note(Production::PutsBack);
                 self.push_one(&["INSERT", "INSERT OR IGNORE", "REPLACE"]);

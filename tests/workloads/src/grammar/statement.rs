@@ -1,18 +1,18 @@
-//! What a generator makes: steps of statements, with their parameters.
+//! The output of a generator: steps, statements and parameters.
 
 use crate::grammar::production::Production;
 
 /// A parameter of a statement. A real is never NaN, which SQLite does not store.
 pub use crate::Value;
 
-/// What a statement is to whoever sends it.
+/// The category of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Kind {
     /// Changes nothing.
     Read,
-    /// May change rows. With RETURNING it also has some.
+    /// May change rows, and returns rows if it has a RETURNING clause.
     Write,
-    /// Begins, ends or marks a transaction, or sets something for its session.
+    /// Controls a transaction or a savepoint, or changes a session setting.
     Control,
     /// May change the schema, or the file as a whole.
     Schema,
@@ -21,31 +21,31 @@ pub enum Kind {
 /// A statement.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Statement {
-    /// Its text, without a semicolon at its end.
+    /// The SQL, without a trailing semicolon.
     pub sql: String,
-    /// The parameters, for its `?` in their order.
+    /// The parameters, in the order of their `?` placeholders.
     pub params: Vec<Value>,
-    /// What it is.
+    /// The category.
     pub kind: Kind,
-    /// Whether its rows, if it has any, come in an order that the contents of the database determine.
+    /// Whether the contents of the database determine the order of the result rows.
     pub ordered: bool,
-    /// What of the grammar is in it.
+    /// The productions that the statement contains.
     pub productions: Vec<Production>,
 }
 
 impl Statement {
-    /// Whether it is to be asked for its rows.
+    /// Returns whether the statement should be run as a query.
     #[must_use]
     pub fn has_rows(&self) -> bool {
         self.kind == Kind::Read || self.sql.contains(" RETURNING ")
     }
 }
 
-/// What a client does without a pause.
+/// Statements that a client sends without pausing.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Step {
-    /// In this order.
+    /// The statements, in order.
     pub statements: Vec<Statement>,
-    /// Whether they begin a transaction, and end it.
+    /// Whether the statements begin and end a transaction.
     pub transactional: bool,
 }

@@ -1,19 +1,19 @@
-//! Values: parameters and literals, by the kind of the column that they are for.
+//! Random parameters and literals for each column type.
 
 use crate::grammar::builder::StatementBuilder;
 use crate::grammar::production::Production;
 use crate::grammar::statement::Value;
 
-/// More than this does not fit on a page, and takes overflow pages.
+/// Larger values do not fit on a page and need overflow pages.
 const PAGE_BYTES: usize = 4096;
-/// The largest text or blob.
+/// The maximum size of a text or blob value.
 const LARGEST_BYTES: usize = 20 * 1024;
-/// What a cell may hold without overflow pages, in the leaf of a table and in that of an index, is near these: what is a
-/// little smaller or larger is worth more than others.
+/// Sizes near the largest payload that a table or index leaf cell holds without overflow pages. Values around these
+/// boundaries are the most useful ones to test.
 const EDGES: [usize; 4] = [489, 1002, 4061, 4096];
-/// Keys that clients fight for.
+/// The number of keys for which clients contend.
 const CONTENDED_KEYS: i64 = 48;
-/// Keys in all.
+/// The total number of keys.
 const KEYS: i64 = 1_000_000;
 
 const TEXTS: [&str; 8] = ["", "a", "abc", "ABC", "it's", "été", "b%_c", "line\nbreak"];
@@ -22,7 +22,7 @@ const LITERALS: [&str; 12] = [
 ];
 
 impl StatementBuilder {
-    /// How many bytes a text or a blob has.
+    /// Chooses the length of a text or blob value.
     fn length(&mut self) -> usize {
         if self.rng.u32(0..1000) < self.profile.big_values_per_mille {
             return match self.rng.u8(0..4) {
@@ -56,7 +56,7 @@ impl StatementBuilder {
 
     fn blob(&mut self) -> Vec<u8> {
         let mut bytes = vec![0; self.length()];
-        // Some can be compressed, and some cannot.
+        // Some blobs are compressible, and some are not.
         match self.percent(50) {
             true => self.rng.fill(&mut bytes),
             false => bytes.fill(self.rng.u8(..)),
@@ -64,7 +64,7 @@ impl StatementBuilder {
         bytes
     }
 
-    /// A number for a key, contended or not.
+    /// Chooses a key, which may be a contended one.
     pub(crate) fn key(&mut self) -> i64 {
         match self.percent(40) {
             true => self.rng.i64(0..CONTENDED_KEYS),
@@ -81,10 +81,10 @@ impl StatementBuilder {
         }
     }
 
-    /// A parameter that suits a column, or, now and then, does not.
+    /// Chooses a parameter that usually has the column's type.
     pub(crate) fn value(&mut self, column: u8) -> Value {
         match self.any_value(column) {
-            // What is made of a text's column has to be UTF-8.
+            // Values in the text column must be valid UTF-8.
             Value::Blob(mut bytes) if column == 2 => {
                 bytes.iter_mut().for_each(|byte| *byte &= 0x7f);
                 Value::Blob(bytes)
@@ -123,7 +123,7 @@ impl StatementBuilder {
         }
     }
 
-    /// Appends a value that suits a column: mostly a parameter.
+    /// Appends a value for a column, usually as a parameter.
     pub(crate) fn push_value(&mut self, column: u8) {
         match self.rng.u8(0..40) {
             0 if column == 1 && !self.in_schema => {
@@ -160,7 +160,7 @@ impl StatementBuilder {
         }
     }
 
-    /// Appends a literal that suits a column.
+    /// Appends a literal for a column.
     pub(crate) fn push_literal(&mut self, column: u8) {
         match column {
             0 => {

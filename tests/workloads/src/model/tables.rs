@@ -1,4 +1,4 @@
-//! What the toy keeps, and what the workloads' statements do to it.
+//! The tables of the toy database, and the effect of each workload statement on them.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::value::Value;
 use crate::work::{Append, Bank, LongFork, Monotonic, Register, Set, Workload};
 use crate::work::{append, bank, long_fork, monotonic, register, set};
 
-/// How many rows were changed, and those that were found.
+/// The number of changed rows, and the result rows.
 pub(super) type Rows = (u64, Vec<Vec<Value>>);
 
 /// All tables.
@@ -36,7 +36,7 @@ fn all(values: impl Iterator<Item = i64>) -> Vec<Vec<Value>> {
 }
 
 impl Tables {
-    /// Runs a statement, or leaves all as it is.
+    /// Runs a statement. On failure, the tables are unchanged.
     pub(super) fn run(&mut self, sql: &str, params: &[Value]) -> Result<Rows, Failure> {
         let int = |nth: usize| params[nth].as_integer().unwrap();
         let text = |nth: usize| params[nth].as_text().unwrap();
@@ -125,7 +125,7 @@ impl Tables {
             }
             transaction::FAILING_QUERY => Err(constraint()),
             _ if params.is_empty() => Err(constraint()),
-            // By half: something of it shows.
+            // Apply a visible part of the failing statement.
             Bank::HALF_DONE => by_half(&mut self.accounts, |balance| balance + 1),
             Register::HALF_DONE => by_half(&mut self.registers, |_| -1),
             Monotonic::HALF_DONE => by_half(&mut self.counters, |value| value - 1),

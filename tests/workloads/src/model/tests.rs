@@ -1,4 +1,4 @@
-//! The workloads on the toy.
+//! Tests of the workloads on the toy database.
 
 use std::pin::Pin;
 
@@ -34,7 +34,7 @@ async fn finish(toy: &Toy, scenario: &Scenario) {
     panic!("no finish");
 }
 
-/// A run, and what its history looks like.
+/// Runs a workload, and returns the checker's result and the formatted history.
 fn run(name: Name, seed: u64, fault: Fault) -> (Result<Summary, Violation>, String) {
     let toy = Toy::new(seed, fault);
     let scenario = Scenario::new(name);
@@ -55,7 +55,7 @@ fn run(name: Name, seed: u64, fault: Fault) -> (Result<Summary, Violation>, Stri
     (scenario.check(), scenario.to_string())
 }
 
-/// A database that keeps its promises is not accused, also if connections break.
+/// A correct database passes, even if connections break.
 #[test]
 fn clean_runs_pass() {
     for name in Name::ALL {
@@ -75,7 +75,7 @@ fn clean_runs_pass() {
     }
 }
 
-/// The same seed is the same history.
+/// The same seed yields the same history.
 #[test]
 fn runs_are_deterministic() {
     for name in Name::ALL {
@@ -83,7 +83,7 @@ fn runs_are_deterministic() {
     }
 }
 
-/// What is not decided does not pass.
+/// An undecided history does not pass.
 #[test]
 fn an_unfinished_run_does_not_pass() {
     for name in Name::ALL {
@@ -105,7 +105,7 @@ fn names_are_read_as_they_are_written() {
     assert!("none".parse::<Name>().is_err());
 }
 
-/// Which faults each workload has to show.
+/// Each workload detects the faults that are listed for it.
 #[test]
 fn faults_are_found() {
     use Fault::{Denies, Dirty, Halves, Loses, Repeats, Skew, Stale, Tears};
@@ -140,7 +140,7 @@ fn faults_are_found() {
                 let anomaly = verdict.err().map(|violation| violation.anomaly);
                 *anomalies.entry(anomaly).or_insert(0) += 1;
             }
-            // A dirty read or a stale write has to meet somebody to be wrong.
+            // A dirty read or a write after a stale read is a violation only if it overlaps with another transaction.
             let rare = matches!(fault, Dirty | Skew);
             let most = if rare { SEEDS - 1 } else { 0 };
             if anomalies.get(&None).is_some_and(|passed| *passed > most) {

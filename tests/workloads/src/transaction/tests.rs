@@ -1,4 +1,4 @@
-//! Each row of the table of what is known when a transaction ends early.
+//! Tests for each row of the failure table in the parent module.
 
 #![allow(clippy::unwrap_used)]
 
@@ -12,11 +12,11 @@ use crate::connection::{Connection, Failure, FailureKind};
 use crate::history::Outcome;
 use crate::value::Value;
 
-/// A connection whose answers are known beforehand.
+/// A connection with scripted responses.
 struct Script {
-    /// What is answered to each statement, in order; after that, success.
+    /// The response to each statement, in order. Any further statements succeed.
     answers: VecDeque<Option<FailureKind>>,
-    /// What was sent.
+    /// The statements that were sent.
     sent: Vec<String>,
 }
 
@@ -58,7 +58,7 @@ fn mode(begin: Begin) -> TransactionMode {
     }
 }
 
-/// A transaction of one write and one read.
+/// Runs a transaction with one write and one read.
 async fn run(connection: &mut Script, mode: TransactionMode) -> Result<(), Abort> {
     let mut transaction = Transaction::begin(connection, mode).await?;
     transaction.execute("WRITE", &[]).await?;
@@ -66,7 +66,7 @@ async fn run(connection: &mut Script, mode: TransactionMode) -> Result<(), Abort
     transaction.end().await
 }
 
-/// What it is known to have done, whether the connection may be used again, and what was sent.
+/// Returns the known effect, whether the connection is usable, and the statements sent.
 fn attempt(mode: TransactionMode, answers: &[Option<FailureKind>]) -> (&'static str, bool, String) {
     let mut script = Script::new(answers);
     let (effect, usable) = match now(run(&mut script, mode)) {
@@ -121,7 +121,7 @@ fn a_statement_in_a_transaction() {
         attempt(deferred, &[None, Some(Statement)]),
         is("none", true, undone)
     );
-    // What cannot be rolled back goes with the connection.
+    // If ROLLBACK fails, the connection is dropped.
     for kind in [Statement, Refused, Unknown] {
         let answers = [None, Some(Statement), Some(kind)];
         assert_eq!(attempt(deferred, &answers), is("none", false, undone));
@@ -140,7 +140,7 @@ fn a_statement_in_a_transaction() {
     );
 }
 
-/// What is bound to fail is sent once, and changes nothing of what is known.
+/// The failing statement is sent once, and does not change the outcome.
 #[test]
 fn a_failing_statement() {
     let with_failing_statement = |begin| TransactionMode {

@@ -1,11 +1,10 @@
-//! Transactions that append to lists and read them whole.
+//! The list-append workload: transactions that append to lists and read whole lists.
 //!
-//! Every element is unique, so a list says in which order the transactions came that wrote it, and a read says exactly how much of
-//! that order it saw. That is what makes the histories of this workload so telling (`check::serializable`).
+//! Every element is unique, so a list reveals the order of the transactions that wrote it, and a read reveals exactly
+//! which prefix of that order it saw. The checker (`check::serializable`) relies on this.
 //!
-//! A list is kept in one of two ways, by its key: as text in a single row, which an append makes longer, or as rows in the
-//! order of their row ids, which are given out in the order of transactions. After so many appends a list is left alone
-//! and another begun, so that reads stay short however long it goes on.
+//! Depending on its key, a list is stored as text in one row, which each append extends, or as rows whose rowids follow
+//! the order of the transactions. A list is retired after a fixed number of appends, so reads stay short in long runs.
 
 use std::cell::RefCell;
 
@@ -28,19 +27,19 @@ pub(crate) const APPEND_ROW: &str = "INSERT INTO append_row(key, element) VALUES
 pub(crate) const READ_TEXT: &str = "SELECT list FROM append_text WHERE key = ?";
 pub(crate) const READ_ROWS: &str = "SELECT element FROM append_row WHERE key = ? ORDER BY id";
 
-/// How many lists are in use at a time.
+/// The number of active lists.
 const LISTS: usize = 6;
-/// How many appends are tried to a list until another takes its place.
+/// The number of attempted appends after which a list is retired.
 const APPENDS: i64 = 48;
-/// The most appends and reads in a transaction.
+/// The maximum number of appends and reads in a transaction.
 const MICROS: usize = 4;
-/// How many lists are read in one transaction at the end.
+/// The number of lists per transaction in the final reads.
 const LAST: usize = 64;
 
-/// Lists that are appended to.
+/// The list-append workload.
 #[derive(Debug)]
 pub struct Append {
-    /// Keys of the lists in use, and how many appends to each were tried.
+    /// The key of each active list, and its number of attempted appends.
     lists: RefCell<Vec<(i64, i64)>>,
     history: History<Request, Committed>,
 }
@@ -56,7 +55,7 @@ impl Default for Append {
 }
 
 impl Append {
-    /// A step on a list that is in use. The elements of a list count upwards from 1.
+    /// Chooses an operation on an active list. The elements of a list count up from 1.
     fn step(&self, rng: &mut fastrand::Rng) -> Option<MicroOp> {
         let mut lists = self.lists.borrow_mut();
         let unused = lists.iter().map(|(key, _)| key + 1).max()?;
@@ -114,7 +113,7 @@ impl Append {
     }
 }
 
-/// Whether a list is kept as text.
+/// Returns whether a list is stored as text.
 fn is_text(key: i64) -> bool {
     key % 2 == 0
 }

@@ -1,8 +1,8 @@
-//! Money is transferred between accounts, and all of them are read.
+//! The bank workload: transfers between accounts, and reads of all accounts.
 //!
-//! A transfer is either a transaction that reads both balances and writes both anew, which shows updates that are lost, or a
-//! single statement that changes two rows and has to be undone as a whole if the second violates the constraint that no account
-//! is overdrawn. All are read either in one statement or one by one in a transaction, which shows snapshots that move.
+//! A transfer is either a transaction that reads and rewrites both balances, which exposes lost updates, or one
+//! statement that changes both rows and must be rolled back completely if the second row would be overdrawn. The
+//! accounts are read either in one statement or one by one in a transaction, which exposes unstable snapshots.
 
 use super::Workload;
 use crate::check::Violation;
@@ -21,7 +21,7 @@ pub(crate) const WRITE: &str = "UPDATE bank_account SET balance = ? WHERE id = ?
 pub(crate) const TRANSFER: &str = "UPDATE bank_account SET balance = balance + CASE id WHEN ? THEN ? ELSE ? END \
     WHERE id IN (?, ?)";
 
-/// The most that is transferred at once.
+/// The maximum amount of a transfer.
 const MAX_AMOUNT: i64 = 5;
 
 /// Transfers between accounts.

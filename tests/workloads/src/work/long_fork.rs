@@ -1,7 +1,7 @@
-//! Keys are written once each, by clients that do not look at each other, and read in groups.
+//! The long fork workload: independent clients write each key once, and read keys in groups.
 //!
-//! A group is read in one statement or key by key in a transaction. Keys of two groups are written in turn, and a group is left alone
-//! when all of its keys were tried and it was read often enough.
+//! A group is read in one statement, or key by key in a transaction. Two groups are active at a time, and a group is
+//! retired after a fixed number of operations.
 
 use std::cell::RefCell;
 
@@ -20,24 +20,24 @@ pub(crate) const READ: &str = "SELECT value FROM long_fork WHERE key = ?";
 pub(crate) const READ_GROUP: &str =
     "SELECT key, value FROM long_fork WHERE key >= ? AND key < ? ORDER BY key";
 
-/// How many keys there are in a group.
+/// The number of keys in a group.
 const KEYS: i64 = 6;
-/// How many operations on a group are tried until another takes its place.
+/// The number of attempted operations after which a group is retired.
 const OPERATIONS: i64 = 36;
-/// How many groups are in use at a time.
+/// The number of active groups.
 const GROUPS: usize = 2;
 
-/// A group of keys that is in use.
+/// An active group of keys.
 #[derive(Debug, Clone, Copy)]
 struct Group {
     number: i64,
-    /// How many of its keys were tried to write.
+    /// The number of keys whose write was attempted.
     written: i64,
-    /// How many operations were tried.
+    /// The number of attempted operations.
     operations: i64,
 }
 
-/// Keys that are written once.
+/// The long fork workload.
 #[derive(Debug)]
 pub struct LongFork {
     groups: RefCell<Vec<Group>>,
@@ -125,7 +125,7 @@ impl Workload for LongFork {
         };
         let number = group.number;
         group.operations += 1;
-        // A write on the average after as many operations as leaves some for reads of all keys.
+        // Writes are frequent enough that, on average, operations remain for reading the complete group.
         let writes = group.written < KEYS && rng.i64(0..OPERATIONS) < KEYS * 2;
         let request = match writes {
             true => {

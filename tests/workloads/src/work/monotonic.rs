@@ -1,6 +1,6 @@
-//! Counters are incremented and read.
+//! The monotonic workload: increments and reads of counters.
 //!
-//! A counter is incremented in one statement, which does not say what it makes of it, or read and written anew in a transaction.
+//! An increment is either one statement, which does not return the new value, or a read and a write in a transaction.
 
 use super::Workload;
 use crate::check::Violation;
@@ -17,7 +17,7 @@ pub(crate) const READ: &str = "SELECT value FROM monotonic WHERE key = ?";
 pub(crate) const WRITE: &str = "UPDATE monotonic SET value = ? WHERE key = ?";
 pub(crate) const INCREMENT: &str = "UPDATE monotonic SET value = value + 1 WHERE key = ?";
 
-/// How many counters there are.
+/// The number of counters.
 const COUNTERS: i64 = 3;
 
 /// Counters that only increase.

@@ -1,8 +1,8 @@
-//! Single values that are read, written, and compared and set.
+//! The register workload: read, write and compare-and-set of single values.
 //!
-//! There are few different values, so that comparing succeeds often enough. A register is left alone after so many operations and
-//! another is begun: what is unknown stays open to the end, and the more is open the longer takes the search for an
-//! order.
+//! There are few distinct values, so that compare-and-set often succeeds. A register is retired after a fixed number of
+//! operations, because operations with unknown outcomes stay pending until the end, and each one slows the
+//! linearizability search down.
 
 use std::cell::RefCell;
 
@@ -21,17 +21,17 @@ pub(crate) const WRITE: &str = "INSERT INTO register(key, value) VALUES (?, ?) \
     ON CONFLICT(key) DO UPDATE SET value = excluded.value";
 pub(crate) const SWAP: &str = "UPDATE register SET value = ? WHERE key = ? AND value = ?";
 
-/// How many registers are in use at a time.
+/// The number of active registers.
 const REGISTERS: usize = 5;
-/// How many operations on a register are tried until another takes its place.
+/// The number of attempted operations after which a register is retired.
 const OPERATIONS: u32 = 160;
-/// Values are below this.
+/// The exclusive upper bound of the values.
 const VALUES: i64 = 5;
 
-/// Single values.
+/// The register workload.
 #[derive(Debug)]
 pub struct Register {
-    /// Keys of the registers in use, and how many operations on each were tried.
+    /// The key of each active register, and its number of attempted operations.
     registers: RefCell<Vec<(i64, u32)>>,
     history: History<Request, Response>,
 }
@@ -47,7 +47,7 @@ impl Default for Register {
 }
 
 impl Register {
-    /// A register that is in use.
+    /// Chooses an active register.
     fn pick(&self, rng: &mut fastrand::Rng) -> i64 {
         let mut registers = self.registers.borrow_mut();
         let unused = registers.iter().map(|(key, _)| key + 1).max().unwrap_or(0);
@@ -80,7 +80,7 @@ impl Register {
     ) -> Result<Response, Abort> {
         let together = transaction.mode().begin != Begin::Autocommit;
         if together && Self::read(&mut transaction, key).await? != Some(old) {
-            // That is the answer, unless the connection is gone, which must be said instead.
+            // The swap has not matched. If the connection is lost, report that instead.
             let stop = transaction.rollback("another value").await;
             return match stop.usable {
                 true => Ok(Response::Swapped(false)),

@@ -1,8 +1,8 @@
-//! Elements are added to a set, a few at a time, and all are read. After so many a set is left alone and another begun, so
-//! that reads stay short however long it goes on.
+//! The set workload: elements are added a few at a time, and the whole set is read. A set is retired after a fixed
+//! number of elements, so reads stay short in long runs.
 //!
-//! Elements are added by one statement each, so that several of them need a transaction. Each comes with a text of a
-//! length that its number decides, so that pages fill and split at different times.
+//! Each element is added by its own statement, so several elements need a transaction. Each row has padding whose
+//! length depends on the element, so that pages fill and split at different times.
 
 use std::cell::Cell;
 
@@ -21,14 +21,14 @@ pub(crate) const CREATE_INDEX: &str =
 pub(crate) const ADD: &str = "INSERT INTO set_element(number, element, filling) VALUES (?, ?, ?)";
 pub(crate) const READ: &str = "SELECT element FROM set_element WHERE number = ? ORDER BY element";
 
-/// The most elements that are added together.
+/// The maximum number of elements that are added together.
 const TOGETHER: i64 = 4;
-/// How many elements are tried until another set takes its place.
+/// The number of attempted elements after which a set is retired.
 const ELEMENTS: i64 = 400;
-/// The longest filling, in characters.
+/// The maximum length of the padding, in characters.
 const FILLING: usize = 300;
 
-/// Sets that grow.
+/// The set workload.
 #[derive(Debug, Default)]
 pub struct Set {
     /// The next element.
@@ -36,7 +36,7 @@ pub struct Set {
     history: History<Request, Response>,
 }
 
-/// What is beside an element.
+/// Returns the padding of an element.
 fn filling(element: i64) -> String {
     let length = usize::try_from(element.wrapping_mul(7919)).unwrap_or(0) % FILLING;
     let letters = "abcdefghijklmnopqrstuvwxyz".chars().cycle();
@@ -64,7 +64,7 @@ impl Workload for Set {
     }
 
     fn plan(&self, rng: &mut fastrand::Rng) -> (Request, TransactionMode) {
-        // Reads are long, so there are fewer of them.
+        // Reads are expensive, so they are less frequent.
         let first = self.next.get();
         let set = first / ELEMENTS;
         if rng.u8(..6) == 0 {

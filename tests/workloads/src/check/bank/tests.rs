@@ -1,4 +1,4 @@
-//! Accounts, in histories written down by hand and made at random.
+//! Tests of the bank checker on handwritten and random histories.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -71,12 +71,12 @@ fn anomalies_are_detected() {
             Anomaly::NegativeBalance,
             &[transfer(0, 1, 0, 1, 14), read(2, 3, [-4, 24, 10])],
         ),
-        // A transfer that is lost, or was not seen when it had to be.
+        // A transfer that is lost, or not visible when it must be.
         (
             Anomaly::WrongBalance,
             &[transfer(0, 1, 0, 1, 4), read(2, 3, [10, 10, 10])],
         ),
-        // One that was not invoked yet, one that failed, and one that was done twice.
+        // A transfer that was not invoked yet, one that failed, and one that was applied twice.
         (
             Anomaly::WrongBalance,
             &[read(0, 1, [6, 14, 10]), transfer(2, 3, 0, 1, 4)],
@@ -123,7 +123,7 @@ fn generate(shape: Shape, count: usize) -> Vec<Operation> {
     let mut rng = fastrand::Rng::with_seed(!shape.seed);
     let mut balances = [ACCOUNTS.balance; 3];
     let mut requests = Vec::new();
-    // Too little money is no failure here: such a transfer is not asked for.
+    // A transfer never fails for lack of money here, because its amount is reduced instead.
     for _ in 0..count {
         let from = rng.i64(0..3);
         requests.push(match rng.bool() {
@@ -134,7 +134,7 @@ fn generate(shape: Shape, count: usize) -> Vec<Operation> {
     history(shape, requests, |request, done| {
         if let Request::Transfer { from, to, amount } = request {
             let [from, to] = [*from, *to].map(|account| usize::try_from(account).unwrap());
-            // An amount of nothing is what a transfer becomes for which there is no money.
+            // A transfer from an empty account has an amount of 0.
             *amount = balances[from].min(*amount);
             if done {
                 balances[from] -= *amount;
@@ -147,14 +147,14 @@ fn generate(shape: Shape, count: usize) -> Vec<Operation> {
 }
 
 proptest! {
-    /// What a bank did is never found wrong.
+    /// Histories of a correct bank always pass.
     #[test]
     fn histories_of_a_bank_pass(seed: u64, spread in 1..9_u64, failure_percent in 0..30_u64, count in 0..200_usize) {
         let operations = generate(Shape { seed, spread, failure_percent }, count);
         prop_assert_eq!(check(ACCOUNTS, &operations), Ok(()));
     }
 
-    /// Money from nowhere is found, and so is more of it than anybody can have.
+    /// A read that shows money from nowhere is detected.
     #[test]
     fn wrong_reads_are_found(seed: u64, spread in 1..6_u64, failure_percent in 0..20_u64, count in 20..100_usize, changed in 0..3_usize) {
         let mut operations = generate(Shape { seed, spread, failure_percent }, count);

@@ -1,4 +1,4 @@
-//! Registers, in histories written down by hand and made at random.
+//! Tests of the linearizability checker on handwritten and random histories.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -47,12 +47,12 @@ fn valid_histories_pass() {
     let good: &[&[Operation]] = &[
         &[],
         &[read(0, 1, None), write(2, 3, 1), read(4, 5, 1)],
-        // A read during a write sees it or does not.
+        // A read during a write may or may not see it.
         &[write(0, 1, 1), write(2, 7, 2), read(3, 4, 1), read(5, 6, 2)],
-        // Two writes at once, in either order.
+        // Two concurrent writes, in either order.
         &[write(0, 3, 1), write(1, 2, 2), read(4, 5, 1)],
         &[write(0, 3, 1), write(1, 2, 2), read(4, 5, 2)],
-        // A swap that fails has seen another value, or nothing.
+        // A failed swap has seen another value, or none.
         &[
             swap(0, 1, 1, 2, false),
             write(2, 3, 1),
@@ -65,7 +65,7 @@ fn valid_histories_pass() {
             swap(3, 4, 1, 2, false),
             read(6, 7, 2),
         ],
-        // What is unknown may take effect late, or never.
+        // An operation with an unknown outcome may take effect late, or never.
         &[
             write(0, 1, 1),
             unknown(2, writes(2)),
@@ -86,9 +86,9 @@ fn valid_histories_pass() {
         ],
         &[write(0, 1, 1), unknown(2, swaps(5, 2)), read(3, 4, 1)],
         &[unknown(0, Request::Read { key: KEY }), write(1, 2, 1)],
-        // What failed is not seen.
+        // A failed write is not visible.
         &[write(0, 1, 1), failed(2, 3, writes(2)), read(4, 5, 1)],
-        // Observers that see a value between two others.
+        // Reads that see a value between two others.
         &[
             write(0, 9, 1),
             write(1, 8, 2),
@@ -105,20 +105,20 @@ fn valid_histories_pass() {
 #[test]
 fn anomalies_are_detected() {
     let bad: &[&[Operation]] = &[
-        // Read from nowhere.
+        // A value that was never written.
         &[read(0, 1, 7)],
         &[write(0, 1, 1), read(2, 3, None)],
         // Stale.
         &[write(0, 1, 1), write(2, 3, 2), read(4, 5, 1)],
         // Lost.
         &[write(0, 1, 1), read(2, 3, 1), write(4, 5, 2), read(6, 7, 1)],
-        // Back again.
+        // An old value reappears.
         &[write(0, 1, 1), write(2, 9, 2), read(3, 4, 2), read(5, 6, 1)],
-        // From the future.
+        // A value from the future.
         &[read(0, 1, 1), write(2, 3, 1)],
-        // A failure that was none.
+        // A failed write that took effect.
         &[write(0, 1, 1), failed(2, 3, writes(2)), read(4, 5, 2)],
-        // Swaps that saw what is not there, or did not see what is.
+        // Swaps that matched a wrong value, or missed the right one.
         &[write(0, 1, 1), swap(2, 3, 2, 3, true)],
         &[write(0, 1, 1), swap(2, 3, 1, 3, false)],
         // Only one of them can succeed.
@@ -127,7 +127,7 @@ fn anomalies_are_detected() {
             swap(2, 5, 1, 2, true),
             swap(3, 4, 1, 3, true),
         ],
-        // What is unknown takes effect once.
+        // An operation with an unknown outcome takes effect at most once.
         &[
             write(0, 1, 1),
             unknown(2, writes(2)),
@@ -169,7 +169,7 @@ fn an_explanation_names_the_culprit() {
     }
 }
 
-/// What takes too long is not passed.
+/// A search that exceeds its step limit does not pass.
 #[test]
 fn a_search_that_is_given_up_decides_nothing() {
     let operations = [
@@ -182,7 +182,7 @@ fn a_search_that_is_given_up_decides_nothing() {
     assert_eq!(anomaly(check(&operations, 1)), Some(Anomaly::Undecided));
 }
 
-/// Many that are unknown do not make the search long.
+/// Many operations with unknown outcomes do not make the search slow.
 #[test]
 fn equal_unknown_operations_are_cheap() {
     let mut operations = vec![write(0, 1, 0)];
@@ -204,7 +204,7 @@ fn requests(rng: &mut fastrand::Rng, count: usize, values: i64) -> Vec<Request> 
     (0..count).map(|_| request(rng)).collect()
 }
 
-/// What a register does.
+/// Applies a request to a sequential register.
 fn apply(state: &mut Option<i64>, request: &Request, done: bool) -> Response {
     let before = *state;
     let (after, answer) = match request {
@@ -230,7 +230,7 @@ fn generate(shape: Shape, count: usize, values: i64) -> Vec<Operation> {
     })
 }
 
-/// Whether any order explains a history.
+/// Returns whether any order explains the history, by brute force.
 fn oracle(operations: &[Operation]) -> bool {
     let considered = operations.iter().filter(|operation| !operation.is_failed());
     let candidates: Vec<OracleOperation<&Operation>> = considered
@@ -254,14 +254,14 @@ fn oracle(operations: &[Operation]) -> bool {
 }
 
 proptest! {
-    /// What a register did is never found wrong.
+    /// Histories of a correct register always pass.
     #[test]
     fn histories_of_a_register_pass(seed: u64, spread in 1..9_u64, failure_percent in 0..30_u64, count in 0..200_usize, values in 1..7_i64) {
         let operations = generate(Shape { seed, spread, failure_percent }, count, values);
         prop_assert_eq!(check(&operations, MAX_STEPS), Ok(()));
     }
 
-    /// With an answer that may be wrong, it finds just what the twin does that tries every order.
+    /// On histories with modified responses, the checker agrees with the brute-force oracle.
     #[test]
     fn agrees_with_the_oracle(seed: u64, spread in 1..6_u64, failure_percent in 0..30_u64, count in 1..8_usize) {
         let mut operations = generate(Shape { seed, spread, failure_percent }, count, 3);
@@ -277,7 +277,7 @@ proptest! {
         prop_assert_eq!(check(&operations, MAX_STEPS).is_ok(), oracle(&operations), "{:?}", operations);
     }
 
-    /// A read of a value that was overwritten before is found in any history.
+    /// A read of an overwritten value is detected in any history.
     #[test]
     fn stale_reads_are_found(seed: u64, spread in 1..6_u64, failure_percent in 0..20_u64, count in 30..120_usize) {
         let shape = Shape { seed, spread, failure_percent };

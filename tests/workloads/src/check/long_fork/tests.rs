@@ -1,4 +1,4 @@
-//! Groups of keys, in histories written down by hand.
+//! Tests of the long fork checker on handwritten histories.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -35,7 +35,7 @@ fn valid_histories_pass() {
             read(2, 7, &[]),
             read(3, 6, &[1]),
         ],
-        // Another group's keys say nothing of this one's.
+        // Groups are independent.
         &[ok(0, 1, writes(1, 7), Response::Written), read(2, 3, &[])],
     ];
     for operations in good {
@@ -65,7 +65,7 @@ fn anomalies_are_detected() {
                 read(4, 7, &[2, 3]),
             ],
         ),
-        // One after the other, which is against time as well.
+        // Sequential reads, which also violate real-time order.
         (
             Anomaly::StaleRead,
             &[

@@ -1,4 +1,4 @@
-//! Counters, in histories written down by hand and made at random.
+//! Tests of the monotonicity checker on handwritten and random histories.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -71,7 +71,7 @@ fn anomalies_are_detected() {
                 read(4, 5, 1),
             ],
         ),
-        // An increment makes it more than was seen before.
+        // An increment must return more than any value seen before.
         (
             Anomaly::Backwards,
             &[unknown(0, INCREMENT), read(1, 2, 1), made_it(3, 4, 1)],
@@ -110,7 +110,7 @@ fn generate(shape: Shape, count: usize) -> Vec<Operation> {
     })
 }
 
-/// Whether any order explains a history.
+/// Returns whether any order explains the history, by brute force.
 fn oracle(operations: &[Operation]) -> bool {
     let considered = operations.iter().filter(|operation| !operation.is_failed());
     let candidates: Vec<OracleOperation<&Operation>> = considered
@@ -133,14 +133,14 @@ fn oracle(operations: &[Operation]) -> bool {
 }
 
 proptest! {
-    /// What a counter did is never found wrong.
+    /// Histories of a correct counter always pass.
     #[test]
     fn histories_of_a_counter_pass(seed: u64, spread in 1..9_u64, failure_percent in 0..30_u64, count in 0..200_usize) {
         let operations = generate(Shape { seed, spread, failure_percent }, count);
         prop_assert_eq!(check(&operations), Ok(()));
     }
 
-    /// What it finds wrong is in no order.
+    /// No order explains a history that the checker rejects.
     #[test]
     fn violations_are_confirmed_by_the_oracle(seed: u64, spread in 1..6_u64, failure_percent in 0..30_u64, count in 1..8_usize) {
         let mut operations = generate(Shape { seed, spread, failure_percent }, count);
@@ -154,7 +154,7 @@ proptest! {
         }
     }
 
-    /// A value less than one that was seen before is found.
+    /// A value below an earlier one is detected.
     #[test]
     fn going_back_is_found(seed: u64, spread in 1..6_u64, failure_percent in 0..20_u64, count in 20..100_usize) {
         let mut operations = generate(Shape { seed, spread, failure_percent }, count);

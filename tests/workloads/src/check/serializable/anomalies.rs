@@ -1,6 +1,6 @@
-//! Which cycles there are, what they are called, and how they read.
+//! Cycle detection, classification and explanation.
 //!
-//! Kinds of edges are added one after another, so a cycle is named after the strongest promise that it breaks:
+//! Kinds of edges are added one at a time, so a cycle is named after the most basic guarantee that it violates:
 //!
 //! | edges | anomaly |
 //! |---|---|
@@ -8,7 +8,7 @@
 //! | ww, wr | G1c |
 //! | ww, wr, one rw | G-single |
 //! | ww, wr, rw | G2 |
-//! | the same once more, with time | a real-time violation, of that kind |
+//! | any of these, plus time | a real-time violation of that kind |
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,15 +18,15 @@ use super::graph::{Edge, Graph, Kinds, Why};
 use super::lists::Index;
 use crate::check::{Anomaly, Violation, lines};
 
-/// How many ways around are looked at to find a short cycle, at most.
+/// The maximum number of paths tried in the search for a short cycle.
 const MAX_PATHS: usize = 256;
-/// How many nodes are looked at on all these ways, about. A few ways are looked at however many nodes there are.
+/// The approximate limit on the nodes visited on all these paths. A few paths are tried however large the graph is.
 const MAX_NODES: usize = 1_000_000;
 
 /// Searches for a cycle.
 ///
 /// # Errors
-/// There is one.
+/// Returns a violation that describes the cycle.
 pub(super) fn check(operations: &[Operation], graph: &Graph) -> Result<(), Violation> {
     let all = Kinds {
         wr: true,
@@ -66,7 +66,7 @@ pub(super) fn check(operations: &[Operation], graph: &Graph) -> Result<(), Viola
     ))
 }
 
-/// How many edges say that something was not seen.
+/// Counts the anti-dependency (rw) edges.
 fn missed(cycle: &[Edge]) -> usize {
     let edges = cycle.iter();
     edges
@@ -74,7 +74,7 @@ fn missed(cycle: &[Edge]) -> usize {
         .count()
 }
 
-/// A short cycle in a component, with a single rw edge if there is such a one.
+/// Finds a short cycle in a component, preferring one with a single rw edge.
 fn cycle(graph: &Graph, component: &BTreeSet<Index>, kinds: Kinds) -> Option<Vec<Edge>> {
     let around = |edge: &Edge, kinds: Kinds| {
         let mut cycle = vec![*edge];
@@ -89,8 +89,8 @@ fn cycle(graph: &Graph, component: &BTreeSet<Index>, kinds: Kinds) -> Option<Vec
                 .count()
         })
     };
-    // Most edges lead from what was invoked earlier to what was later. In a large component, the cycles that
-    // are easy to understand are those of a few that lead back.
+    // Most edges point from earlier to later invocations. In a large component, the easiest cycles to understand go
+    // through one of the few backward edges.
     let mut edges: Vec<&Edge> = graph
         .within(component, kinds)
         .filter(|edge| graph.is_operation(edge.from))
@@ -124,9 +124,9 @@ fn cycle(graph: &Graph, component: &BTreeSet<Index>, kinds: Kinds) -> Option<Vec
     )
 }
 
-/// The cycle, transaction by transaction.
+/// Describes a cycle, one transaction at a time.
 fn explain(operations: &[Operation], graph: &Graph, cycle: &[Edge], anomaly: Anomaly) -> Violation {
-    // Begins with an operation, and leaves out the nodes of completions.
+    // Start at an operation, and skip the completion nodes.
     let mut hops: Vec<Edge> = Vec::new();
     for edge in cycle {
         match hops.last_mut() {

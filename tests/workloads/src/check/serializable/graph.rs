@@ -1,28 +1,29 @@
-//! Who came before whom.
+//! The dependency graph of transactions.
 //!
-//! The nodes are the transactions and, after them, one for each completion. An operation leads to the node of its completion, that
-//! to the next completion's, and the last one before an invocation to the operation that is invoked: so there is a path of such
-//! edges between two operations just if one was complete when the other was invoked, with three edges for each of them.
+//! The nodes are the transactions, followed by one node per completion. Edges lead from an operation to its completion
+//! node, from each completion node to the next, and from the last completion before an invocation to the invoked
+//! operation. A path of such edges connects two operations exactly if the first completed before the second was
+//! invoked, at a cost of three edges per operation.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::Operation;
 use super::lists::{Index, Key, Lists};
 
-/// Why one came before another.
+/// The reason why one transaction precedes another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Why {
-    /// It appended the element, and the other the next.
+    /// The first appended `element`, and the second appended the next element.
     Ww { key: i64, element: i64, next: i64 },
-    /// It appended the last element that the other found.
+    /// The first appended the last element that the second read.
     Wr { key: i64, element: i64 },
-    /// It found the list without this element, which the other appended.
+    /// The first read the list without `element`, which the second appended.
     Rw { key: i64, element: i64 },
-    /// By time.
+    /// Real-time order.
     Time,
 }
 
-/// Kinds of edges.
+/// A selection of edge kinds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Kinds {
     pub(super) wr: bool,
@@ -31,7 +32,7 @@ pub(super) struct Kinds {
 }
 
 impl Kinds {
-    /// Whether an edge is of one of the kinds. Those between appends always are.
+    /// Returns whether an edge is selected. Edges between appends always are.
     fn have(self, why: Why) -> bool {
         match why {
             Why::Ww { .. } => true,
@@ -50,27 +51,27 @@ pub(super) struct Edge {
     pub(super) why: Why,
 }
 
-/// All edges.
+/// The dependency graph.
 #[derive(Debug)]
 pub(super) struct Graph {
-    /// How many of the nodes are operations; they come first.
+    /// The number of operation nodes, which come first.
     operations: usize,
-    /// By the node that they leave.
+    /// The outgoing edges of each node.
     edges: Vec<Vec<Edge>>,
 }
 
-/// What Tarjan's algorithm knows of a node.
+/// The state of a node in Tarjan's algorithm.
 #[derive(Debug, Clone, Copy)]
 struct Visit {
-    /// When it was reached.
+    /// The order in which the node was discovered.
     order: usize,
-    /// The earliest that is known to be reachable and is not in a component yet.
+    /// The low-link: the earliest reachable node that is not in a component yet.
     low: usize,
     stacked: bool,
 }
 
 impl Graph {
-    /// The graph of a history.
+    /// Builds the graph of a history.
     pub(super) fn of(operations: &[Operation], lists: &Lists<'_>) -> Self {
         let mut graph = Self {
             operations: operations.len(),
@@ -103,7 +104,7 @@ impl Graph {
                 self.add(key.writer(element), key.writer(next), why);
             }
         }
-        // What nobody has read comes after all that somebody has; in which order is not known.
+        // Unread elements follow all read ones, in an unknown order.
         if let Some(element) = key.order.last().copied() {
             for next in key.unread.iter().copied() {
                 let why = Why::Ww {
@@ -163,7 +164,7 @@ impl Graph {
         edges.filter(move |edge| kinds.have(edge.why))
     }
 
-    /// The edges of these kinds between nodes of a component.
+    /// Returns the selected edges between the nodes of a component.
     pub(super) fn within<'g>(
         &'g self,
         component: &'g BTreeSet<Index>,
@@ -175,14 +176,15 @@ impl Graph {
         edges.filter(|edge| component.contains(&edge.to))
     }
 
-    /// Sets of nodes of which each reaches each by edges of these kinds, those of a single node left out (Tarjan 1972).
+    /// Returns the strongly connected components with more than one node, using the selected edges (Tarjan 1972).
     pub(super) fn components(&self, kinds: Kinds) -> Vec<BTreeSet<Index>> {
         let mut visits: Vec<Option<Visit>> = vec![None; self.edges.len()];
         let mut components = Vec::new();
         let mut stack = Vec::new();
         let mut order = 0;
         for root in 0..self.edges.len() {
-            // A node, and how many of its edges were followed: recursion would be as deep as a history is long.
+            // An explicit stack of nodes and their numbers of followed edges. Recursion would be as deep as the history
+            // is long.
             let mut path = vec![(root, 0)];
             while let Some((node, followed)) = path.pop() {
                 if followed == 0 {
@@ -234,7 +236,7 @@ impl Graph {
         components
     }
 
-    /// A way inside a component by edges of these kinds that passes as few operations as possible.
+    /// Finds the path within a component that passes through the fewest operations, using the selected edges.
     pub(super) fn shortest(
         &self,
         component: &BTreeSet<Index>,
@@ -255,7 +257,7 @@ impl Graph {
                 if !component.contains(&edge.to) {
                     continue;
                 }
-                // Between completions it costs nothing.
+                // Edges to completion nodes cost nothing.
                 let cost = usize::from(self.is_operation(edge.to));
                 let known = came.get(&edge.to).map(|(known, _)| *known);
                 if known.is_some_and(|known| known <= length + cost) {

@@ -1,4 +1,4 @@
-//! What can be said of lists without knowing who came first, and the order of each list's elements.
+//! The checks on lists that need no dependency graph, and the order of each list's elements.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,28 +7,28 @@ use super::own::{self, Own};
 use super::{MicroOp, Operation};
 use crate::check::{Anomaly, Violation, list};
 
-/// The operation with this index in the history.
+/// The index of an operation in the history.
 pub(super) type Index = usize;
 
-/// A list as a transaction found it, without what it appended itself.
+/// A list as a transaction read it, without the transaction's own appends.
 #[derive(Debug)]
 pub(super) struct Read<'o> {
     pub(super) by: Index,
     pub(super) list: &'o [i64],
-    /// The same with what it had appended itself when it read last.
+    /// The list at the transaction's last read, including its own appends.
     whole: &'o [i64],
 }
 
-/// What is known of a list.
+/// The known facts about one list.
 #[derive(Debug, Default)]
 pub(super) struct Key<'o> {
-    /// Who appended what, or tried to.
+    /// The transaction that appended, or tried to append, each element.
     pub(super) writers: BTreeMap<i64, Index>,
     /// All reads, one for each transaction.
     pub(super) reads: Vec<Read<'o>>,
-    /// The elements in their order, as far as anybody has read them.
+    /// The elements in order, as far as they have been read.
     pub(super) order: Vec<i64>,
-    /// Elements that are in the list but that nobody has read.
+    /// The elements that are in the list but were never read.
     pub(super) unread: Vec<i64>,
 }
 
@@ -38,7 +38,7 @@ pub(super) struct Lists<'o> {
     pub(super) keys: BTreeMap<i64, Key<'o>>,
 }
 
-/// Something that is wrong with these operations.
+/// Builds a violation that lists these operations.
 pub(super) fn violation<'o>(
     anomaly: Anomaly,
     why: &str,
@@ -48,10 +48,10 @@ pub(super) fn violation<'o>(
 }
 
 impl<'o> Lists<'o> {
-    /// Gathers what is known.
+    /// Collects the facts about all lists.
     ///
     /// # Errors
-    /// What is wrong with the lists alone.
+    /// Returns any violation that is detectable without the graph.
     pub(super) fn of(operations: &'o [Operation]) -> Result<Self, Violation> {
         let mut lists = Self::default();
         let mut own = Vec::new();
@@ -75,7 +75,7 @@ impl<'o> Lists<'o> {
                 key.check_read(*name, read, operations)?;
             }
         }
-        // What others have seen has happened, whatever its client was told.
+        // A transaction whose writes were read has committed, whatever its client received.
         let happened = lists.happened(operations);
         for (name, key) in &mut lists.keys {
             let order = key.find_order(*name, &happened, operations)?;
@@ -114,13 +114,13 @@ impl<'o> Lists<'o> {
         Ok(())
     }
 
-    /// Which transactions have certainly happened.
+    /// Returns the transactions that definitely committed.
     fn happened(&self, operations: &[Operation]) -> BTreeSet<Index> {
         let acknowledged = operations.iter().enumerate();
         let acknowledged = acknowledged.filter(|(_, operation)| operation.is_ok());
         let mut happened: BTreeSet<Index> = acknowledged.map(|(index, _)| index).collect();
         for key in self.keys.values() {
-            // Lists are beginnings of each other, which is checked later: the longest has all.
+            // Reads are prefixes of each other, which is checked later, so the longest one contains all elements.
             for read in &key.reads {
                 happened.extend(
                     read.list
@@ -134,7 +134,7 @@ impl<'o> Lists<'o> {
 }
 
 impl Key<'_> {
-    /// Who appended an element.
+    /// Returns the transaction that appended an element.
     pub(super) fn writer(&self, element: i64) -> Option<Index> {
         self.writers.get(&element).copied()
     }
@@ -184,7 +184,7 @@ impl Key<'_> {
         Ok(())
     }
 
-    /// The longest list that was read, of which all others must be beginnings.
+    /// Returns the longest read, of which all other reads must be prefixes.
     fn find_order(
         &self,
         name: i64,
@@ -220,8 +220,8 @@ impl Key<'_> {
         Ok(longest.to_vec())
     }
 
-    /// Whether two elements that follow each other are in their transaction's order, if they are from the same. If there is
-    /// something between them or one is missing, that is a cycle.
+    /// Checks that two adjacent elements from the same transaction are in that transaction's order. A missing or
+    /// intervening element shows up as a cycle instead.
     fn check_pair(
         &self,
         name: i64,
@@ -251,7 +251,7 @@ impl Key<'_> {
         Ok(())
     }
 
-    /// Whether what was acknowledged is there at the end.
+    /// Checks that the final read contains all acknowledged appends.
     fn check_last(&self, name: i64, operations: &[Operation]) -> Result<(), Violation> {
         let operation = |read: &&Read<'_>| operations.get(read.by);
         let mut last = self.reads.iter();

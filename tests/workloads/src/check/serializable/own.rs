@@ -1,4 +1,4 @@
-//! What a transaction found of each list, and whether its reads agree with each other and with what it appended itself.
+//! Internal consistency: a transaction's reads must agree with each other and with its own appends.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,23 +6,23 @@ use super::lists::violation;
 use super::{MicroOp, Operation};
 use crate::check::{Anomaly, Violation, list};
 
-/// A list as one transaction knows it.
+/// One transaction's view of a list.
 #[derive(Debug, Default)]
 pub(super) struct Own<'o> {
-    /// What it appended, in this order.
+    /// The transaction's appends, in order.
     pub(super) appended: Vec<i64>,
-    /// What it found when it first read, without what it had appended.
+    /// The result of its first read, without its own appends.
     pub(super) found: Option<&'o [i64]>,
-    /// What it read last.
+    /// The result of its last read.
     pub(super) read: Option<&'o [i64]>,
-    /// How much it had appended then.
+    /// The number of its appends before that read.
     seen: usize,
 }
 
-/// What a transaction found and appended, by list.
+/// Returns a transaction's reads and appends, by list.
 ///
 /// # Errors
-/// Its reads contradict each other, or what it appended.
+/// Returns a violation if its reads contradict each other or its appends.
 pub(super) fn of(operation: &Operation) -> Result<BTreeMap<i64, Own<'_>>, Violation> {
     let mut keys: BTreeMap<i64, Own<'_>> = BTreeMap::new();
     for op in &operation.request.ops {

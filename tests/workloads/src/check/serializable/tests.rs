@@ -1,4 +1,4 @@
-//! Histories written down by hand, and at random.
+//! Tests of the serializability checker on handwritten histories.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -40,7 +40,7 @@ fn valid_histories_pass() {
             ),
             t(2, 3, &[r(1, &[1, 2])]),
         ],
-        // At once, in either order.
+        // Concurrent transactions, in either order.
         &[
             t(0, 3, &[a(1, 1)]),
             t(1, 2, &[a(1, 2)]),
@@ -50,20 +50,20 @@ fn valid_histories_pass() {
             t(0, 3, &[a(1, 1), r(2, &[])]),
             t(1, 2, &[a(2, 1), r(1, &[1])]),
         ],
-        // What is unknown happened or not, or only later.
+        // A transaction with an unknown outcome may commit late, or never.
         &[
             unknown(0, of(&[a(1, 1)])),
             t(1, 2, &[r(1, &[])]),
             t(3, 4, &[r(1, &[1])]),
         ],
         &[unknown(0, of(&[a(1, 1)])), at_last(t(1, 2, &[r(1, &[])]))],
-        // What failed is not there, and has read what was.
+        // A failed transaction leaves no writes, but its reads are valid.
         &[
             t(0, 1, &[a(1, 1)]),
             failed(2, 3, of(&[r(1, &[1]), a(1, 2), r(1, &[1, 2])])),
             t(4, 5, &[r(1, &[1])]),
         ],
-        // Two that nobody has read are in any order.
+        // Appends that were never read may be in any order.
         &[t(0, 1, &[a(1, 1), a(2, 1)]), t(2, 3, &[a(1, 2), a(2, 2)])],
         &[t(0, 3, &[r(1, &[]), a(1, 1)]), t(4, 5, &[a(1, 2)])],
     ];
@@ -253,7 +253,7 @@ fn cycles_are_found_and_named() {
                 t(4, 5, &[r(1, &[1, 2])]),
             ],
         ),
-        // The same of a transaction that failed, which may not be shown such things either, and of one that is unknown.
+        // A transaction that fails or has an unknown outcome must not see read skew either.
         (
             Anomaly::SingleAntidependency,
             &[
@@ -268,7 +268,7 @@ fn cycles_are_found_and_named() {
                 unknown(1, of(&[r(1, &[]), r(2, &[1])])),
             ],
         ),
-        // What is unknown has happened, all of it.
+        // A transaction with an unknown outcome is still atomic.
         (
             Anomaly::SingleAntidependency,
             &[
@@ -285,7 +285,7 @@ fn cycles_are_found_and_named() {
                 t(4, 5, &[r(1, &[1]), r(2, &[1])]),
             ],
         ),
-        // Nobody reads what they wrote, but neither can come first.
+        // The writes are never read, but neither transaction can come first.
         (
             Anomaly::Antidependency,
             &[
@@ -302,7 +302,7 @@ fn cycles_are_found_and_named() {
                 t(3, 6, &[r(1, &[]), r(2, &[1])]),
             ],
         ),
-        // Against time.
+        // Violations of real-time order.
         (
             Anomaly::RealTime,
             &[t(0, 1, &[a(1, 1)]), t(2, 3, &[r(1, &[])])],
@@ -335,7 +335,7 @@ fn cycles_are_found_and_named() {
             Anomaly::RealTime,
             &[t(0, 1, &[a(1, 1)]), unknown(2, of(&[r(1, &[]), a(1, 2)]))],
         ),
-        // Each by itself could be, but one was complete before the other was invoked.
+        // Each transaction is valid alone, but one completed before the other was invoked.
         (
             Anomaly::RealTime,
             &[
@@ -355,7 +355,7 @@ fn cycles_are_found_and_named() {
     }
 }
 
-/// A cycle reads as what each transaction has to do with the next.
+/// The explanation of a cycle states how each transaction depends on the next.
 #[test]
 fn a_cycle_is_explained() {
     let operations = [
@@ -375,7 +375,7 @@ fn a_cycle_is_explained() {
     assert!(!violation.contains("T3"), "{violation}");
 }
 
-/// A long history is judged in reasonable time, and without a stack that grows with it.
+/// A long history is checked in reasonable time and with bounded stack depth.
 #[test]
 fn long_histories_are_judged() {
     let mut operations = Vec::new();
@@ -389,7 +389,7 @@ fn long_histories_are_judged() {
         operations.push(t(start, start + 1, &[before, a(key, nth)]));
     }
     assert_eq!(check(&operations), Ok(()));
-    // One that sees the beginning at the end makes one component of nearly all.
+    // A late transaction that reads the initial state joins almost all nodes into one component.
     operations[19_990].request.ops.push(r(1, &[]));
     assert_eq!(anomaly(check(&operations)), Some(Anomaly::RealTime));
 }

@@ -1,4 +1,4 @@
-//! Sets, in histories written down by hand and made at random.
+//! Tests of the set checker on handwritten and random histories.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -68,7 +68,7 @@ fn anomalies_are_detected() {
             ],
         ),
         (Anomaly::StaleRead, &[add(0, 1, &[1]), read(2, 3, &[])]),
-        // It was seen, and is gone.
+        // An element disappears after it was read.
         (
             Anomaly::StaleRead,
             &[unknown(0, adds(&[1])), read(1, 2, &[1]), read(3, 4, &[])],
@@ -77,7 +77,7 @@ fn anomalies_are_detected() {
             Anomaly::StaleRead,
             &[add(0, 9, &[1]), read(1, 2, &[1]), read(3, 4, &[])],
         ),
-        // It shows the later write and not the earlier.
+        // The read contains the later write but not the earlier one.
         (
             Anomaly::StaleRead,
             &[read(0, 9, &[2]), add(1, 2, &[1]), add(3, 4, &[2])],
@@ -155,7 +155,7 @@ fn generate(shape: Shape, count: usize) -> Vec<Operation> {
     })
 }
 
-/// Whether any order explains a history.
+/// Returns whether any order explains the history, by brute force.
 fn oracle(operations: &[Operation]) -> bool {
     let considered = operations.iter().filter(|operation| !operation.is_failed());
     let candidates: Vec<OracleOperation<&Operation>> = considered
@@ -186,14 +186,14 @@ fn oracle(operations: &[Operation]) -> bool {
 }
 
 proptest! {
-    /// What a set did is never found wrong.
+    /// Histories of a correct set always pass.
     #[test]
     fn histories_of_a_set_pass(seed: u64, spread in 1..9_u64, failure_percent in 0..30_u64, count in 0..120_usize) {
         let operations = generate(Shape { seed, spread, failure_percent }, count);
         prop_assert_eq!(check(&operations), Ok(()));
     }
 
-    /// With reads that may be wrong, it finds just what the twin does that tries every order.
+    /// On histories with modified reads, the checker agrees with the brute-force oracle.
     #[test]
     fn agrees_with_the_oracle(seed: u64, spread in 1..6_u64, failure_percent in 0..30_u64, count in 1..8_usize) {
         let mut operations = generate(Shape { seed, spread, failure_percent }, count);
@@ -209,7 +209,7 @@ proptest! {
             let Outcome::Ok(Response::Elements(seen)) = &mut operation.outcome else {
                 continue;
             };
-            // All of an add is there or not, most often.
+            // Usually add or remove all elements of one write.
             let Some(changed) = rng.choice(&adds) else { continue };
             match rng.u8(0..6) {
                 0 => seen.retain(|element| !changed.contains(element)),
@@ -221,7 +221,7 @@ proptest! {
         prop_assert_eq!(check(&operations).is_ok(), oracle(&operations), "{:?}", operations);
     }
 
-    /// An element that was acknowledged and is left out of a later read is found.
+    /// An acknowledged element that is missing from a later read is detected.
     #[test]
     fn losses_are_found(seed: u64, spread in 1..6_u64, failure_percent in 0..20_u64, count in 20..80_usize) {
         let mut operations = generate(Shape { seed, spread, failure_percent }, count);

@@ -1,4 +1,4 @@
-//! Histories that were made at random by transactions one after another.
+//! Tests on random histories that are generated from serial executions.
 
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use crate::history::Outcome;
 /// All lists.
 type State = BTreeMap<i64, Vec<i64>>;
 
-/// Runs a transaction; reads are filled in.
+/// Runs a transaction and fills in the results of its reads.
 fn run(state: &mut State, transaction: &mut Transaction) {
     for op in &mut transaction.ops {
         match op {
@@ -64,7 +64,7 @@ fn generate(shape: Shape, count: usize, keys: i64) -> Vec<Operation> {
     operations
 }
 
-/// What a transaction may make of a state; nothing if its reads do not fit.
+/// Returns the states that a transaction can produce, or none if its reads do not match.
 fn step(state: &State, operation: &&Operation) -> Vec<State> {
     let mut after = state.clone();
     let mut again = operation.request.clone();
@@ -80,7 +80,7 @@ fn step(state: &State, operation: &&Operation) -> Vec<State> {
     }
 }
 
-/// Whether any order explains a history.
+/// Returns whether any order explains the history, by brute force.
 fn oracle(operations: &[Operation]) -> bool {
     let candidates: Vec<OracleOperation<&Operation>> = operations
         .iter()
@@ -94,7 +94,7 @@ fn oracle(operations: &[Operation]) -> bool {
     is_explained(&candidates.iter().collect::<Vec<_>>(), &State::new(), &step)
 }
 
-/// Makes a read say something else.
+/// Modifies the result of a read.
 fn change(operations: &mut [Operation], rng: &mut fastrand::Rng) {
     let changed = rng.usize(0..operations.len());
     let mut reads: Vec<&mut Vec<i64>> = operations[changed]
@@ -119,7 +119,7 @@ fn change(operations: &mut [Operation], rng: &mut fastrand::Rng) {
     }
 }
 
-/// What is known of a history at some point.
+/// Returns the part of a history that is known at `position`.
 fn until(operations: &[Operation], position: u64) -> Vec<Operation> {
     let begun = operations
         .iter()
@@ -140,19 +140,19 @@ fn until(operations: &[Operation], position: u64) -> Vec<Operation> {
 }
 
 proptest! {
-    /// Transactions that were done one after another are never found wrong.
+    /// Serial executions always pass.
     #[test]
     fn serial_histories_pass(seed: u64, spread in 1..9_u64, failure_percent in 0..30_u64, count in 0..120_usize, keys in 1..5_i64) {
         let operations = generate(Shape { seed, spread, failure_percent }, count, keys);
         prop_assert_eq!(check(&operations), Ok(()));
-        // Nor is what was known of them at some point.
+        // So do their prefixes.
         for cut in [count, 2 * count - count / 2] {
             let known = until(&operations, u64::try_from(cut).unwrap());
             prop_assert_eq!(check(&known), Ok(()));
         }
     }
 
-    /// With reads that may be wrong, it finds just what the twin does that tries every order.
+    /// On histories with modified reads, the checker agrees with the brute-force oracle.
     #[test]
     fn agrees_with_the_oracle(seed: u64, spread in 1..6_u64, failure_percent in 0..30_u64, count in 1..7_usize, keys in 1..4_i64) {
         let mut operations = generate(Shape { seed, spread, failure_percent }, count, keys);
@@ -163,7 +163,7 @@ proptest! {
         prop_assert_eq!(check(&operations).is_ok(), oracle(&operations), "{:?}", operations);
     }
 
-    /// An acknowledged append that is nowhere is found.
+    /// A lost acknowledged append is detected.
     #[test]
     fn losses_are_found(seed: u64, spread in 1..6_u64, failure_percent in 0..20_u64, count in 10..60_usize) {
         let mut operations = generate(Shape { seed, spread, failure_percent }, count, 3);
