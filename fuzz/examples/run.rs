@@ -1,11 +1,11 @@
-//! Calls one target on files, such as inputs that were kept in `artifacts/`: `cargo run --example run -- TARGET FILE…`
+//! Runs one target on files, such as the inputs saved in `artifacts/`: `cargo run --example run -- TARGET FILE…`
 //!
-//! It is what a target's libFuzzer program does with files, without libFuzzer.
+//! This does the same as passing the files to the target's libFuzzer program, but needs no libFuzzer.
 
 use std::error::Error;
 use std::path::PathBuf;
 
-// What is built for libFuzzer is linked with it, which asks for a taker of inputs. Here nobody calls it.
+// With this feature, libFuzzer is linked and requires an entry point, which is never called here.
 #[cfg(feature = "libfuzzer")]
 libfuzzer_sys::fuzz_target!(|_data: &[u8]| ());
 

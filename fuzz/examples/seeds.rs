@@ -1,7 +1,7 @@
-//! Writes the seeds in `corpus/`: small inputs with which each target reaches the parts that random bytes do not.
+//! Generates the seed corpus in `corpus/`: small inputs that reach code that random bytes do not.
 //!
-//! `cargo run --example seeds` replaces the seeds that it knows, for when a format has changed, and leaves others alone,
-//! such as inputs that once failed.
+//! Run `cargo run --example seeds` after a format has changed. It replaces the seeds that it generates and keeps all
+//! others, such as inputs that once failed.
 
 use std::error::Error;
 use std::fs;
@@ -18,7 +18,7 @@ use ferrolite_wal::frames::{Base, ENCODING_WHOLE, PartWriter, Previous, Transact
 use ferrolite_wal::view::FramePlace;
 use ferrolite_wire::{Header, RowsEncoder, ValueRef};
 
-// What is built for libFuzzer is linked with it, which asks for a taker of inputs. Here nobody calls it.
+// With this feature, libFuzzer is linked and requires an entry point, which is never called here.
 #[cfg(feature = "libfuzzer")]
 libfuzzer_sys::fuzz_target!(|_data: &[u8]| ());
 
@@ -42,7 +42,8 @@ fn seed(target: &str, name: &str, bytes: &[u8]) -> Outcome {
     Ok(fs::write(dir.join(name), bytes)?)
 }
 
-/// A listing with two clusters, a hole, and others' files; objects of each kind as content that is sealed anew.
+/// Writes a listing with two clusters, a gap and foreign files, and the content of each kind of object for the target
+/// to checksum.
 fn backup() -> Outcome {
     let time = Time::from_micros(1_000_000);
     let mut names = vec!["db.sqlite3.gz".to_owned()];
@@ -75,7 +76,7 @@ fn backup() -> Outcome {
     seed("backup_names", "clusters", names.join("\n").as_bytes())?;
     let oldest = names.join("\n") + "\n\u{1}\0\0\0";
     seed("backup_names", "old", oldest.as_bytes())?;
-    // An entry: its term, its time, its kind and its payload.
+    // An entry: term, time, kind and payload.
     let entry = [
         &[
             1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0,
@@ -85,7 +86,7 @@ fn backup() -> Outcome {
     .concat();
     seed("backup_object", "log", &[&[0, 2], &entry[..]].concat())?;
     seed("backup_object", "part", b"\x01\x02pages")?;
-    // Ten times the same letter as an LZ4 block.
+    // An LZ4 block of ten identical letters.
     seed(
         "backup_object",
         "squeezed",
@@ -100,7 +101,7 @@ fn backup() -> Outcome {
     )
 }
 
-/// One message of each type out of the golden scripts, and a few of them as streams.
+/// Writes one message of each type from the golden scripts, and streams of some of them.
 fn wire() -> Outcome {
     let mut stream = Vec::new();
     for script in fs::read_dir(root().join("../lib/wire/testdata"))? {
@@ -139,7 +140,7 @@ fn wire() -> Outcome {
         rows.cut()?;
     }
     let rows = rows.finish()?;
-    // An update of a row, and how far a feed is.
+    // A row update, and a feed position.
     seed(
         "wire_changes",
         "rows",
@@ -147,7 +148,7 @@ fn wire() -> Outcome {
     )?;
     seed("wire_changes", "nothing", b"\xb4\x09\x01\0\0\0")?;
     seed("wire_response", "rows", &rows)?;
-    // The limit on bodies, how the stream is cut, and the stream.
+    // The body size limit, the chunk size, and the stream.
     seed(
         "wire_stream",
         "whole",
@@ -162,7 +163,7 @@ fn wire() -> Outcome {
     )
 }
 
-/// A message of each kind, a configuration, and a hard state.
+/// Writes a message of each kind, a configuration and a hard state.
 fn consensus() -> Outcome {
     let members = vec![
         Member::new(1, Role::Voter, "10.0.0.1:9001"),
@@ -285,7 +286,7 @@ fn consensus() -> Outcome {
     seed("consensus_message", "hard-state", &state.encode())
 }
 
-/// Parts: whole pages and squeezed ones, the last of a transaction and one that gives it up.
+/// Writes transaction parts: with uncompressed and compressed pages, a committing part, and an aborting part.
 fn frames() -> Outcome {
     let writer = || PartWriter::new("app", 512, TransactionId(3, 8));
     let noise: Vec<u8> = (0..512_u32)
@@ -301,7 +302,7 @@ fn frames() -> Outcome {
     seed("wal_frames", "empty", &writer()?.finish(1))?;
     seed("wal_frames", "user", &writer()?.finish_for(1, Some("ada")))?;
     seed("wal_frames", "abandoned", &writer()?.abandon())?;
-    // A base in the entry before, of which some bytes have changed.
+    // A delta with a few changed bytes against a base in the previous entry.
     let base = Base {
         place: FramePlace {
             index: 1,
@@ -324,19 +325,19 @@ fn frames() -> Outcome {
     let pages = [3, 9, 4, b'n', b'a', b'm', b'e', 1, 0, 0, 0, 2, 0, 0, 0, 1];
     let pages = [&pages[..], &[1, 5, 1, 2, 3, 4, 5, 2, 0, 1, 3, 9, 9, 9]].concat();
     seed("wal_frames", "pages", &pages)?;
-    // Twenty pages of 64 KiB that cannot be squeezed, and so two parts.
+    // Twenty incompressible pages of 64 KiB, which need two parts.
     let mut large = vec![7, 19, 1, b'n', 0, 0, 0, 0, 0, 0, 0, 0, 0];
     (0..20).for_each(|nth| large.extend([nth, 0]));
     seed("wal_frames", "two-parts", &large)
 }
 
-/// What targets do step by step; the meaning of the bytes stands in each target.
+/// Writes the seeds of the targets that read their input as decisions. Each target defines what the bytes mean.
 fn tapes() -> Outcome {
     // A flipped bit in a segment's header, and in a record.
     seed("wal_log", "flip-header", &[0, 2, 40, 0, 0, 0, 3])?;
     seed("wal_log", "flip-record", &[0, 3, 60, 16, 0, 0, 1])?;
     seed("wal_log", "flip-hint", &[0, 0, 30, 0, 0, 0, 1])?;
-    // The tail overwritten, a file cut, one removed, one in place of another.
+    // An overwritten tail, a truncated file, a removed file, and one file replaced by another.
     let overwritten = [
         1, 0, 3, 3, 200, 16, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13,
     ];
@@ -348,7 +349,7 @@ fn tapes() -> Outcome {
         "swapped",
         &[1, 1, 2, 0x3c, 0, 0, 0, 0, 4, 4, 0, 16, 0, 0],
     )?;
-    // Forged: a segment's number of the entry before, its position, a record's index and length.
+    // Forged fields: a segment's previous index and its position, and a record's index and length.
     seed("wal_log", "forged-index", &[3, 0, 1, 0x00, 5, 1, 1])?;
     seed("wal_log", "forged-position", &[3, 0, 2, 0x40, 2, 0, 1])?;
     seed(
@@ -378,12 +379,12 @@ fn tapes() -> Outcome {
         &[&[2], &b"FUZZSLOT\x01\0\0\0"[..]].concat(),
     )?;
     seed("wal_slot", "value", b"\x03value")?;
-    // Header; three frames with a commit; taken; bound; read; backfilled; started over.
+    // A header and three frames with a commit, which are taken, bound, read and backfilled before the view restarts.
     let life = [
         0, 0, 3, 3, 0, 1, 2, 1, 8, 10, 3, 0, 42, 13, 0, 0, 0, 8, 11, 3, 0, 13, 40, 0, 0, 4, 12, 0,
     ];
     seed("wal_view", "life", &life)?;
-    // Spilled frames that are written over, and two transactions of which one is in the file.
+    // Spilled frames that are overwritten, and two transactions of which one is checkpointed.
     let spilled = [
         0, 0, 3, 5, 1, 1, 2, 3, 4, 5, 1, 2, 0, 6, 6, 8, 3, 4, 0, 1, 1, 2, 2, 9, 11, 2, 0, 10, 9, 0,
         7, 13, 0, 0, 0, 8, 0, 0, 12, 0,
@@ -394,7 +395,7 @@ fn tapes() -> Outcome {
         "closed",
         &[0, 0, 3, 1, 0, 1, 15, 255, 8, 13, 0, 0, 9, 0, 0],
     )?;
-    // Two databases; unchanged, then with each kind of change.
+    // Two databases, unchanged and then with each kind of change.
     let databases = [0, 2, 3, b'a', b'p', b'p', 3, 7, 1, b'b', 2, 9];
     let changed = |change: &[u8]| [&databases[..], change].concat();
     seed("pager_snapshot", "whole", &changed(&[0]))?;
@@ -411,8 +412,8 @@ fn tapes() -> Outcome {
     seed("pager_snapshot", "cut", &changed(&[1, 0, 3, 0, 0, 1]))?;
     let forged_head = [1, 16, 0, 0, 0, 6, 4, 0, 4, 0, 0];
     seed("pager_snapshot", "forged-head", &changed(&forged_head))?;
-    // An open segment with two transactions; a closed one, and a snapshot with a log that has its first entries; one that is packed, and
-    // one damaged.
+    // An open segment with two transactions; a closed segment, and a snapshot whose log has its first entries; a
+    // compressed snapshot; a corrupt one.
     let transactions = [2, 10, 1, 0, 2, 2, 9, 1, 2, 0];
     let databases = [2, 1, 1, 2, 0];
     seed(
@@ -426,7 +427,7 @@ fn tapes() -> Outcome {
     seed("dqlite_directory", "packed", &packed)?;
     let flipped = [&packed[..], &[3, 90, 0, 0, 0, 1, 7]].concat();
     seed("dqlite_directory", "flipped", &flipped)?;
-    // Three pages, then no change, rot, a lost end, damaged sums, a forged block.
+    // Three pages: unchanged, corrupt, truncated, with corrupt checksums, and with a forged block.
     let pages = [2, 1, 2, 3, 9, 0, 0, 0];
     let damaged = |change: &[u8]| [&pages[..], change].concat();
     seed("pager_sums", "whole", &damaged(&[0]))?;

@@ -1,4 +1,4 @@
-//! Backups: objects that anybody may have changed, and listings of whatever is in a bucket.
+//! Fuzz targets for backups: modified objects and arbitrary bucket listings.
 
 use ferrolite_backup::{
     Catalogue, Cluster, Codec, End, Entry, Name, Object, Part, Piece, Snapshot, Stretch, Summary,
@@ -23,8 +23,8 @@ const SNAPSHOT: Snapshot = Snapshot {
 };
 const TIME: Time = Time::from_micros(9);
 
-/// An object is read as what was written, or refused; and what is forged, with right checksums, does no harm. The first byte says of
-/// which kind the object is said to be, and the second how it is forged.
+/// An object decodes to what was written or is rejected, and forged content with valid checksums causes no panic. The
+/// first byte selects the kind of object, and the second how it is forged.
 pub fn backup_object(data: &[u8]) {
     let [kind, forgery, object @ ..] = data else {
         return;
@@ -92,7 +92,7 @@ pub fn backup_object(data: &[u8]) {
     }
 }
 
-/// The bytes as they are, or behind the header of a right object, or also in one block with a right checksum.
+/// Returns the bytes unchanged, after a valid header, or after a valid header as one block with a valid checksum.
 fn forged(piece: &Piece, forgery: u8, bytes: &[u8]) -> Vec<u8> {
     let header = piece.bytes.get(..44 + piece.name.len() + 4);
     let header = header.expect("every object has one");
@@ -100,7 +100,7 @@ fn forged(piece: &Piece, forgery: u8, bytes: &[u8]) -> Vec<u8> {
         0 => bytes.to_vec(),
         1 => [header, bytes].concat(),
         flags => {
-            // With the flag of an LZ4 block, the first bytes say how long its content is.
+            // With the LZ4 flag, the first bytes are the uncompressed length.
             let is_compressed = flags == 3;
             let (length, stored) = match bytes.split_first_chunk::<4>() {
                 Some((length, stored)) if is_compressed => (*length, stored),
@@ -117,8 +117,8 @@ fn forged(piece: &Piece, forgery: u8, bytes: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Whatever a bucket lists, what is planned from it exists, ends where it should, and may not be deleted. What comes after the last
-/// line break says what is to be kept.
+/// For any listing, a restore plan uses only objects that exist, ends at the right place, and needs nothing that may be
+/// deleted. The bytes after the last newline select the retention.
 pub fn backup_names(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let mut objects = Vec::new();

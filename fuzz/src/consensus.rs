@@ -1,4 +1,4 @@
-//! What nodes say to each other, and what a node keeps of itself.
+//! Fuzz targets for Raft: messages, persistent state and simulated clusters.
 
 use bytes::Bytes;
 use ferrolite_consensus::message::codec::{decode, decode_shared, encode};
@@ -18,12 +18,12 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("consensus_storm", consensus_storm),
 ];
 
-/// Events in the rough phase of a simulation, at most.
+/// The maximum number of events in the fault phase of a simulation.
 const STEPS: u32 = 600;
 
-/// Bytes as the choices of a simulated cluster: no invariant breaks, and what is healed converges.
+/// Uses the input as the choices of a simulated cluster. All invariants hold, and the healed cluster converges.
 ///
-/// `simulate --replay FILE`, an example of the crate, shows what happens in an input.
+/// The crate's example `simulate --replay FILE` prints the events of an input.
 pub fn consensus_simulation(data: &[u8]) {
     let outcome = simulator::run(simulator::Tape::from_bytes(data), STEPS, false);
     if let Some(violation) = outcome.violation {
@@ -31,20 +31,20 @@ pub fn consensus_simulation(data: &[u8]) {
     }
 }
 
-/// Bytes as events that no correct peer and no correct driver would send: the node does not panic, keeps to its bounds,
-/// and takes back nothing that it has promised.
+/// Uses the input as events that no correct peer or driver would send. The node does not panic, stays within its
+/// limits, and never revokes a promise that it has made.
 pub fn consensus_storm(data: &[u8]) {
     storm::run(data);
 }
 
-/// Bytes as a message, a configuration, and a hard state: reading never panics, and what is read survives being
-/// written and read again.
+/// Decodes the input as a message, a configuration and a hard state. Decoding never panics, and decoded values
+/// round-trip.
 pub fn consensus_message(data: &[u8]) {
     let message = decode(data);
     assert_eq!(message, decode_shared(Bytes::copy_from_slice(data)));
     if let Ok(message) = message {
         if let Body::Append { prev, entries, .. } = &message.body {
-            // Each entry takes 13 bytes at least, and they follow each other.
+            // Each entry takes at least 13 bytes, and indexes are consecutive.
             assert!(entries.len() * 13 <= data.len());
             for (nth, entry) in (1..).zip(entries) {
                 assert_eq!(prev.index.checked_add(nth), Some(entry.index));

@@ -1,4 +1,4 @@
-//! Data directories of dqlite.
+//! Fuzz target for dqlite data directories.
 
 use std::fs;
 use std::path::Path;
@@ -14,15 +14,16 @@ use crate::tape::Tape;
 /// The targets of this layer.
 pub const TARGETS: &[(&str, Target)] = &[("dqlite_directory", dqlite_directory)];
 
-/// Most files in a directory.
+/// The maximum number of files in a directory.
 const MAX_FILES: usize = 6;
-/// Most entries in a segment.
+/// The maximum number of entries in a segment.
 const MAX_ENTRIES: usize = 8;
 
-/// A directory with any files, damaged or forged.
+/// Reads a directory with arbitrary, corrupt or forged files.
 ///
-/// Whatever is in there, reading it ends without a panic, changes nothing, writes nowhere else, and makes no more of it than it is. An
-/// error names a byte that the file has, or its end, and leaves no database behind.
+/// Reading terminates without a panic, leaves the directory unchanged, writes only to the destination, and produces
+/// output that is bounded by the input. An error names an offset within the file or at its end, and leaves no database
+/// behind.
 pub fn dqlite_directory(data: &[u8]) {
     let mut tape = Tape::new(data);
     let root = directory();
@@ -76,7 +77,7 @@ fn is_in_a_file(error: &Error) {
     assert!(place.unpacked || place.offset <= bytes, "{error}");
 }
 
-/// Makes one file, or a snapshot with its other one, and returns how many bytes there are to be read.
+/// Creates one file, or a snapshot with its metadata file, and returns the number of bytes to be read.
 fn file(tape: &mut Tape<'_>, directory: &Path) -> usize {
     let kind = tape.byte();
     let number = u64::from(tape.byte() % 16);
@@ -101,7 +102,7 @@ fn file(tape: &mut Tape<'_>, directory: &Path) -> usize {
             (name, databases(tape))
         }
     };
-    // Before it is packed a snapshot is forged, and after that damaged.
+    // Changes before compression forge the snapshot, and changes after it corrupt the file.
     damage(tape, &mut bytes);
     let mut read = bytes.len();
     if kind % 5 == 4 {
@@ -131,7 +132,7 @@ fn damage(tape: &mut Tape<'_>, bytes: &mut Vec<u8>) {
     }
 }
 
-/// A segment that is sealed as it should be, and how many entries it has.
+/// Returns a segment with valid checksums, and its number of entries.
 fn entries(tape: &mut Tape<'_>) -> (Vec<u8>, u64) {
     let count = usize::from(tape.byte()) % MAX_ENTRIES;
     let mut entries = vec![Entry::configuration(1, &[])];
@@ -185,7 +186,7 @@ fn databases(tape: &mut Tape<'_>) -> Vec<u8> {
     snapshot(&[("a", main, log), ("b", Vec::new(), Vec::new())])
 }
 
-/// The files in a directory, and what is in them.
+/// Returns the names and contents of the files in a directory.
 fn contents(directory: &Path) -> Vec<(String, Vec<u8>)> {
     let entries = fs::read_dir(directory).expect("it is there");
     let paths = entries.map(|entry| entry.expect("it was listed").path());
@@ -200,7 +201,7 @@ fn contents(directory: &Path) -> Vec<(String, Vec<u8>)> {
     files
 }
 
-/// A directory in memory where the system has such a place.
+/// Creates a temporary directory, in memory if `/dev/shm` exists.
 fn directory() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     let made = match memory.is_dir() {

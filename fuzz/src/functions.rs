@@ -1,4 +1,4 @@
-//! SQL functions and operators with extreme arguments.
+//! Fuzz target for SQL functions and operators with extreme arguments.
 
 use std::cell::RefCell;
 use std::sync::{Arc, LazyLock};
@@ -13,10 +13,10 @@ use crate::tape::Tape;
 /// The targets of this layer.
 pub const TARGETS: &[(&str, Target)] = &[("sql_functions", sql_functions)];
 
-/// The largest value. The product of two such lengths is more than any memory limit of a test.
+/// The maximum value size. The product of two such lengths exceeds the memory limit of any test.
 pub const VALUE_BYTES: usize = 40_000;
 
-/// Functions that `pragma_function_list` does not name: aliases, the engine's internal ones, and ours.
+/// Functions that `pragma_function_list` omits: aliases, and the internal functions of the engine and of Ferrolite.
 const UNLISTED: &str = "array_overlaps array_upper bin_record_json_object btrim char_length chr reverse strpos \
     table_columns_json_array sqlite_compileoption_used ferrolite_as_number ferrolite_as_text ferrolite_beside \
     ferrolite_in_time ferrolite_joined ferrolite_left ferrolite_like ferrolite_max ferrolite_min ferrolite_none_left \
@@ -39,13 +39,13 @@ const QUERIES: &[&str] = &[
     "SELECT * FROM pragma_table_info(?1, ?2)",
 ];
 
-/// What can be called.
+/// A function or a query that the target can call.
 pub enum Callable {
-    /// A function, with the numbers of arguments that it is listed with; -1 is any number.
+    /// A function and its listed arities.
     Function {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its numbers of arguments.
+        /// The numbers of arguments, where -1 means any number.
         counts: Vec<i64>,
         /// Whether it is an aggregate or a window function.
         aggregates: bool,
@@ -75,7 +75,7 @@ impl Argument {
     }
 }
 
-/// `start`, as many `middle` as fit into the largest value, and `end`.
+/// Concatenates `start`, as many copies of `middle` as fit into the maximum value size, and `end`.
 fn longest(start: &str, middle: &str, end: &str) -> String {
     let count = (VALUE_BYTES - start.len() - end.len()) / middle.len();
     [start, &middle.repeat(count), end].concat()
@@ -240,10 +240,10 @@ fn argument(tape: &mut Tape<'_>) -> Argument {
     }
 }
 
-/// A session with a limit of [`VALUE_BYTES`], and all that it can call.
+/// A session with a limit of [`VALUE_BYTES`], and everything that it can call.
 pub struct Caller {
     session: Session,
-    /// Sorted, so that an input always means the same.
+    /// Sorted, so that an input always selects the same callable.
     pub callables: Vec<Callable>,
     _directory: tempfile::TempDir,
 }
@@ -325,10 +325,11 @@ impl Callable {
 }
 
 impl Caller {
-    /// Calls a function with arguments from the tape until that ends. Returns how many calls had a result.
+    /// Calls a function with arguments from the tape until the tape is exhausted. Returns the number of calls that had
+    /// a result.
     ///
     /// # Panics
-    /// If a result is longer than the limit, or the engine panics.
+    /// Panics if a result exceeds the limit or the engine panics.
     pub fn call(&self, callable: &Callable, mut tape: Tape<'_>) -> usize {
         let query = callable.query(&mut tape);
         let sql = format!("WITH three(n) AS (VALUES (1), (2), (3)) {query}");
@@ -366,10 +367,10 @@ thread_local! {
     static CALLER: RefCell<Option<Caller>> = const { RefCell::new(None) };
 }
 
-/// A function, the form of the call, and arguments: each call fails or has a result within the limit, and nothing panics or allocates
-/// without bound.
+/// Uses the input to select a function, a call form and arguments. Each call fails or returns a result within the
+/// limit, without a panic or an unbounded allocation.
 pub fn sql_functions(data: &[u8]) {
-    // A session that has panicked is not put back.
+    // A session that has panicked is not reused.
     let caller = CALLER.take().unwrap_or_default();
     let mut tape = Tape::new(data);
     let callable = &caller.callables[tape.below(caller.callables.len())];

@@ -1,4 +1,4 @@
-//! The HTTP side: whatever a client sends on a connection.
+//! Fuzz target for the HTTP server: arbitrary input on a connection.
 
 use std::io;
 use std::pin::Pin;
@@ -20,7 +20,7 @@ use crate::Target;
 /// The targets of this layer.
 pub const TARGETS: &[(&str, Target)] = &[("http_connection", http_connection)];
 
-/// What a client sends: every answer to it is one of HTTP, with JSON where it says so, and no session is left behind.
+/// For any input, the response is HTTP, a body that is declared as JSON is valid JSON, and no session leaks.
 pub fn http_connection(data: &[u8]) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
@@ -45,7 +45,7 @@ pub fn http_connection(data: &[u8]) {
     check(&sent);
 }
 
-/// A request without a length gets the one of its body, which a fuzzer seldom guesses.
+/// Adds a correct `Content-Length` to a request that has none, because a fuzzer rarely guesses it.
 fn with_length(data: &[u8]) -> Vec<u8> {
     const LENGTH: &[u8] = b"Content-Length: ";
     let has_length = data.windows(LENGTH.len()).any(|window| window == LENGTH);
@@ -58,7 +58,7 @@ fn with_length(data: &[u8]) -> Vec<u8> {
     [head, LENGTH, length.as_bytes(), b"\r\n", body].concat()
 }
 
-/// Looks at the first answer, if it is all there.
+/// Checks the first response, if it is complete.
 fn check(sent: &[u8]) {
     if sent.is_empty() {
         return;
@@ -82,15 +82,15 @@ fn check(sent: &[u8]) {
     }
 }
 
-/// A connection whose client has sent all that it will.
+/// A connection whose client has sent all its input.
 struct Wire {
     received: Vec<u8>,
     sent: Arc<Mutex<Vec<u8>>>,
-    /// How often the server has looked for more.
+    /// The number of times that the server has polled for more input.
     polls: usize,
 }
 
-/// A client that hangs up gets no answer: it waits for one, until the server has looked for more so often.
+/// A client that disconnects gets no response, so the connection stays open for this many polls.
 const MAX_POLLS: usize = 100;
 
 impl AsyncRead for Wire {
@@ -133,7 +133,7 @@ impl AsyncWrite for Wire {
     }
 }
 
-/// A node whose statements return what they are given, or fail with their own text.
+/// A mock node whose statements echo their input, or fail with their SQL as the message.
 struct Fixed(Arc<()>);
 
 struct Echo {

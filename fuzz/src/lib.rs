@@ -1,17 +1,17 @@
-//! What must hold for any bytes, layer by layer.
+//! Fuzz targets for each layer of Ferrolite.
 //!
-//! Every function in a layer's module is a *target*: it takes arbitrary bytes, gives them to one part of the layer,
-//! and panics if the part breaks a promise. The programs in `fuzz_targets/` hand these functions to libFuzzer, which
-//! searches for such bytes by coverage; the test `replay` calls them with the seeds in `corpus/` and with some
-//! thousands of variations, on any toolchain and without libFuzzer.
+//! Each function in a layer's module is a *target*: it passes arbitrary bytes to one part of the layer, and panics if
+//! an invariant is violated. The programs in `fuzz_targets/` run these functions under libFuzzer's coverage-guided
+//! search. The `replay` test runs them on the seeds in `corpus/` and on a few thousand mutations, on any toolchain and
+//! without libFuzzer.
 //!
-//! Not panicking is the least of the promises. Codecs are held to *what is read can be written and read again*; the
-//! log and the slots to *nothing is handed out that was not written*; the view and the snapshot to a naive model
-//! or to their own other half. Formats with checksums are attacked twice: with damage, which the checksum must catch,
-//! and with *forged* content, sealed anew, which must at least do no harm.
+//! The targets check more than the absence of panics. Codecs must round-trip. The log and the slot files must return
+//! nothing that was not written. The WAL view is compared with a naive model, and the snapshot sink with the snapshot
+//! source. Formats with checksums are tested twice: with corruption, which the checksum must detect, and with *forged*
+//! content under a recomputed checksum, which must at least do no harm.
 //!
 //! ```
-//! // No message, so nothing to hold it to, and no panic:
+//! // This is not a valid message, so the target only checks that nothing panics.
 //! ferrolite_fuzz::wire::wire_request(b"GET / HTTP/1.1\r\n\r\n");
 //! ```
 
@@ -39,10 +39,10 @@ pub mod wal;
 #[cfg(feature = "wire")]
 pub mod wire;
 
-/// A function that takes bytes and panics when they break a promise.
+/// A function that panics if its input causes an invariant violation.
 pub type Target = fn(&[u8]);
 
-/// All targets that were built, by name.
+/// Returns the targets of the enabled features, with their names.
 #[must_use]
 pub fn targets() -> Vec<(&'static str, Target)> {
     let layers: &[&[(&str, Target)]] = &[

@@ -1,4 +1,4 @@
-//! Database files, and snapshots of them.
+//! Fuzz targets for database files and snapshots.
 
 mod changes;
 mod content;
@@ -23,7 +23,8 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("pager_validate", pager_validate),
 ];
 
-/// Bytes as a database: looking at them ends, without a panic, and the answers agree with each other.
+/// Validates the input as a database file. Validation terminates without a panic, and its entry points agree with each
+/// other.
 pub fn pager_validate(data: &[u8]) {
     let header = validate::header(data);
     let report = validate::examine(data);

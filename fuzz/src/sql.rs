@@ -1,4 +1,4 @@
-//! What statements become before the engine compiles them.
+//! Fuzz target for the SQL rewriter, which transforms statements before the engine compiles them.
 
 use ferrolite_sql::Rewriter;
 
@@ -7,7 +7,8 @@ use crate::Target;
 /// The targets of this layer.
 pub const TARGETS: &[(&str, Target)] = &[("sql_rewriter", sql_rewriter)];
 
-/// Schemas with all that rewrites ask about: views over views, tables WITHOUT ROWID, collations, indexes, triggers.
+/// Schemas with everything that the rewrites depend on: nested views, WITHOUT ROWID tables, collations, indexes and
+/// triggers.
 const SCHEMAS: [&[&str]; 3] = [
     &["CREATE TABLE t(a, b)"],
     &[
@@ -24,7 +25,7 @@ const SCHEMAS: [&[&str]; 3] = [
     ],
 ];
 
-/// How much longer than its schema and ten times its own length a statement may become, in bytes.
+/// The number of bytes by which a rewritten statement may exceed ten times its original length.
 const GROWTH_BYTES: usize = 4 << 20;
 
 thread_local! {
@@ -34,7 +35,7 @@ thread_local! {
         .collect();
 }
 
-/// Bytes as a statement: it is refused, or what it becomes is a statement, too.
+/// Rewrites the input as a statement. It is rejected, or the result is a valid statement too.
 pub fn sql_rewriter(data: &[u8]) {
     let sql = String::from_utf8_lossy(data);
     REWRITERS.with(|rewriters| {

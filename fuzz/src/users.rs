@@ -1,4 +1,4 @@
-//! Users: what strangers show as a token, and the texts that administrators bring.
+//! Fuzz target for authentication input: tokens from clients, and keys, hashes and user files from administrators.
 
 use ferrolite_users::{Directory, Key, Principal, password, rqlite};
 
@@ -7,19 +7,19 @@ use crate::Target;
 /// The targets of this layer.
 pub const TARGETS: &[(&str, Target)] = &[("users_text", users_text)];
 
-/// Who has signed the tokens among the seeds.
+/// The public key of the issuer of the tokens in the corpus.
 const ISSUER: &str = "A6EHv_POEL4dcN0Y50vAmWfk1jCbpQ1fHdyGZBJVMbg";
-/// What they have signed, by its end.
+/// The signatures of those tokens.
 const SIGNATURES: [&str; 3] = [
     "6uL1SXMq0AOlSA5XUFzhTdr2x6MFFMQY9yY40RDQFdnlgkCS8xcEBFK4DGScyWRHEy_FiYJFUSahaBAL5sEkCg",
     "6XflmbLxCRB8TwYjBePbj8wANBie8MW9BCfr-WgjrRQqMwwCn4E6MzqCWHiY8eOSM7F8qVNiN1vmGOVVFAkyDg",
     "Gny3YyB3-AL2HLOae-4qOeT3uqeUJG9MnwoyMTQ048X88X6FiVj-4ixwb3U5NN-JzOV2ze9wD6sClbP9gbqCCw",
 ];
-/// In seconds since 1970: all of them hold.
+/// A time at which all of them are valid, in seconds since the Unix epoch.
 const NOW: u64 = 1_800_000_000;
 
-/// A token lets in whom the issuer has given it, and nobody who has changed a letter of one. A key is the same once it was stored. The
-/// users of a file can be told apart.
+/// Only unmodified tokens from the issuer are accepted. A key round-trips through its stored form. The users of a file
+/// have distinct names.
 pub fn users_text(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let mut directory = Directory::default();
@@ -38,6 +38,6 @@ pub fn users_text(data: &[u8]) {
             assert!(!users[..at].iter().any(has_same_name), "{text}");
         }
     }
-    // To check a password against it may take a second.
+    // Only parse the hash, because verifying a password against it may take a second.
     let _is_hash = password::is_hash(&text);
 }

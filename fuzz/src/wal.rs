@@ -1,4 +1,4 @@
-//! The log: transactions in entries, the files on disk, the small values beside them, and the engine's view.
+//! Fuzz targets for the log: transaction parts, segment files, slot files and the engine's WAL view.
 
 mod files;
 mod frames;

@@ -1,4 +1,4 @@
-//! The client protocol: whole messages, and streams cut anywhere.
+//! Fuzz targets for the client protocol: whole messages, and streams that are split anywhere.
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_wire::changes::{Change, Changes, Position};
@@ -18,8 +18,8 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("wire_stream", wire_stream),
 ];
 
-/// Reads the input as a message. Its length is put right, for a fuzzer seldom guesses it, and decoders that are handed
-/// a body of another length must say so.
+/// Parses the input as a message and corrects its length, which a fuzzer rarely guesses. Decoders must reject a body
+/// whose length differs from the header's.
 fn message(data: &[u8]) -> Option<(Header, Bytes)> {
     let (word, rest) = data.split_first_chunk::<{ Header::LEN_BYTES }>()?;
     let claimed = Header::decode(*word);
@@ -38,7 +38,7 @@ fn message(data: &[u8]) -> Option<(Header, Bytes)> {
     Some((header, body))
 }
 
-/// The only message in `wire`.
+/// Returns the only message in `wire`.
 fn only_message(mut wire: BytesMut) -> (Header, Bytes) {
     match take_message(&mut wire, u64::MAX) {
         Ok(Progress::Message(header, body)) => {
@@ -49,9 +49,10 @@ fn only_message(mut wire: BytesMut) -> (Header, Bytes) {
     }
 }
 
-/// What was decoded can be encoded, and means the same when it is decoded again.
+/// Checks that a decoded message can be encoded and decodes to the same value.
 ///
-/// Messages are compared by their text and by their bytes: a NaN does not equal itself, but its bits must stay.
+/// Messages are compared by their debug output and their encoding, because NaN does not equal itself, but its bits must
+/// be preserved.
 fn survives<M: std::fmt::Debug>(
     message: &M,
     encode: impl Fn(&M, &mut BytesMut) -> Result<(), WireError>,
@@ -70,8 +71,7 @@ fn survives<M: std::fmt::Debug>(
     assert_eq!(wire, encoded(&again), "{message:?} has two encodings");
 }
 
-/// Some changes: what decodes can be written, and is the same when it is read again. Rows have a value for each column, and a
-/// position is a text that leads back to it.
+/// Decoded changes round-trip. Rows have a value for each column, and positions round-trip through their string form.
 pub fn wire_changes(data: &[u8]) {
     let Ok(changes) = Changes::decode(data) else {
         return;
@@ -83,7 +83,7 @@ pub fn wire_changes(data: &[u8]) {
     let bytes = encode(&changes);
     let again = Changes::decode(&bytes);
     let again = again.unwrap_or_else(|e| panic!("{changes:?} is written as none: {e}"));
-    // By their text, for a NaN does not equal itself.
+    // Compare the debug output, because NaN does not equal itself.
     assert_eq!(format!("{changes:?}"), format!("{again:?}"));
     assert_eq!(bytes, encode(&again), "{changes:?} has two encodings");
     for (number, change) in &changes.changes {
@@ -97,7 +97,7 @@ pub fn wire_changes(data: &[u8]) {
     }
 }
 
-/// A request: decoding never panics, and what decodes survives being sent on.
+/// Decoding a request never panics, and a decoded request round-trips.
 pub fn wire_request(data: &[u8]) {
     let Some((header, body)) = message(data) else {
         return;
@@ -112,7 +112,7 @@ pub fn wire_request(data: &[u8]) {
     }
 }
 
-/// A response: as [`wire_request`]; the older list of nodes besides.
+/// Like [`wire_request`], for responses and for the older format of the node list.
 pub fn wire_response(data: &[u8]) {
     let Some((header, body)) = message(data) else {
         return;
@@ -125,22 +125,22 @@ pub fn wire_response(data: &[u8]) {
         }
         Err(error) => assert!(!error.is_encoding(), "{error}"),
     }
-    // Each node takes two words at least, whatever the message claims.
+    // Each node takes at least two words, whatever count the message claims.
     if let Ok(nodes) = decode_nodes_v0(header, body.clone()) {
         assert!(nodes.len() * 2 * WORD_BYTES <= body.len());
     }
 }
 
-/// A stream: however it is cut, the same messages come off it, and nothing is reserved that was not announced.
+/// A stream yields the same messages however it is split, and no more memory is reserved than a header announces.
 ///
-/// The first bytes say how large a body may be, and how the rest is cut.
+/// The first bytes select the body size limit and the chunk size.
 pub fn wire_stream(data: &[u8]) {
     let mut tape = Tape::new(data);
     let limit_bytes = u64::from(tape.short());
     let cut = usize::from(tape.byte()) + 1;
     let stream = tape.rest();
     if let Some(word) = stream.first_chunk() {
-        // Whatever the first word says, only the two versions are versions.
+        // Only the two known versions are accepted.
         if let Ok(version) = Version::decode(*word) {
             assert_eq!(version.encode(), *word);
         }
@@ -153,7 +153,7 @@ pub fn wire_stream(data: &[u8]) {
         "cutting the stream every {cut} bytes changes it"
     );
 
-    // Put together again, the messages are the front of the stream.
+    // The concatenated messages are a prefix of the stream.
     let mut front = Vec::new();
     for (header, body) in &whole.0 {
         assert!(header.body_len_bytes() <= limit_bytes);
@@ -166,7 +166,7 @@ pub fn wire_stream(data: &[u8]) {
         stream.len(),
         "bytes are lost or made up"
     );
-    // Two bytes of a header are not used, and are not kept.
+    // Two bytes of each header are unused and are not preserved.
     let mut at = 0;
     for (_, body) in &whole.0 {
         let len = Header::LEN_BYTES + body.len();
@@ -176,7 +176,7 @@ pub fn wire_stream(data: &[u8]) {
     }
 }
 
-/// The messages of a stream, how many bytes were left over, and why no more came.
+/// The messages of a stream, the number of remaining bytes, and the error that ended it.
 type Received = (Vec<(Header, Bytes)>, usize, Option<WireError>);
 
 fn messages<'a>(chunks: impl IntoIterator<Item = &'a [u8]>, limit_bytes: u64) -> Received {

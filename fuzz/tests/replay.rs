@@ -1,20 +1,21 @@
-//! Every target on its seeds, and on thousands of variations of them, without libFuzzer.
+//! Runs each target on its seeds and on thousands of mutations of them, without libFuzzer. Only the targets of the
+//! enabled features have a test.
 //!
-//! The variations come from a fixed generator, so that a failure comes again. `FERROLITE_FUZZ_ROUNDS` says how many
-//! there are for each target. An input that fails is kept in `artifacts/`, where libFuzzer keeps its own, and both
-//! can be given to a target's program, or be put into `corpus/` to be tried by this test from then on.
+//! The mutations are deterministic, so failures are reproducible. `FERROLITE_FUZZ_ROUNDS` sets their number per target.
+//! A failing input is saved in `artifacts/`, like libFuzzer's. It can be passed to the target's program, or added to
+//! `corpus/` as a regression test.
 
 use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 
 use ferrolite_fuzz::{Target, targets};
 
-// What is built for libFuzzer is linked with it, which asks for a taker of inputs. Here nobody calls it.
+// With this feature, libFuzzer is linked and requires an entry point, which is never called here.
 #[cfg(feature = "libfuzzer")]
 libfuzzer_sys::fuzz_target!(|_data: &[u8]| ());
 
 const DEFAULT_ROUNDS: u64 = 4000;
-/// Longest input that is made up from nothing, in bytes.
+/// The maximum length of a purely random input, in bytes.
 const LONGEST_NEW_BYTES: u64 = 600;
 
 /// A small deterministic generator (splitmix64).
@@ -42,7 +43,7 @@ fn manifest_dir() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Names and contents of the files in a directory, in order.
+/// Returns the paths and contents of the files in a directory, sorted by path.
 fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let entries = std::fs::read_dir(dir).unwrap_or_else(|e| panic!("{}: {e}", dir.display()));
     let mut paths: Vec<_> = entries
@@ -58,7 +59,7 @@ fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
         .collect()
 }
 
-/// A seed with a few changes, two seeds in one, or bytes from nothing.
+/// Returns a mutated seed, a splice of two seeds, or random bytes.
 fn variation(rng: &mut Rng, seeds: &[(PathBuf, Vec<u8>)]) -> Vec<u8> {
     if seeds.is_empty() || rng.below(8) == 0 {
         let len = rng.next() % LONGEST_NEW_BYTES;
@@ -81,7 +82,7 @@ fn variation(rng: &mut Rng, seeds: &[(PathBuf, Vec<u8>)]) -> Vec<u8> {
             3 => input.truncate(at),
             4 => input.insert(at, rng.byte()),
             5 => {
-                // Numbers that lengths and counts go wrong with.
+                // Boundary values for lengths and counts.
                 let edges = [0, 1, 0x7f, 0x80, 0xff, 0xffff, u64::MAX >> 1, u64::MAX];
                 let number = edges[rng.below(edges.len())].to_le_bytes();
                 let width = [1, 2, 4, 8][rng.below(4)];
@@ -109,7 +110,7 @@ fn variation(rng: &mut Rng, seeds: &[(PathBuf, Vec<u8>)]) -> Vec<u8> {
     input
 }
 
-/// Calls the target, and keeps an input that it fails on.
+/// Calls the target, and saves the input if it fails.
 fn try_input(name: &str, target: Target, input: &[u8], what: &str) {
     if catch_unwind(|| target(input)).is_err() {
         let dir = manifest_dir().join("artifacts").join(name);
@@ -142,7 +143,7 @@ fn replay(name: &str) {
 macro_rules! replays {
     ($($feature:literal $name:ident)*) => {
         $(
-            /// No seed of this target, and no variation of one, breaks a promise.
+            /// The target's invariants hold for its seeds and their mutations.
             #[cfg(feature = $feature)]
             #[test]
             fn $name() {
@@ -180,7 +181,7 @@ replays! {
     "wire" wire_stream
 }
 
-/// A target that has a program or seeds, but is not replayed here, would rot.
+/// Every target that has a program or seeds must be listed here, or it would go untested.
 #[test]
 fn every_target_is_replayed() {
     for dir in ["fuzz_targets", "corpus"] {

@@ -1,4 +1,4 @@
-//! The rows that two states of a database differ in.
+//! Fuzz target for row-level differences between two states of a database.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +11,7 @@ use ferrolite_pager::validate;
 use crate::tape::Tape;
 
 const PAGE_BYTES: usize = 512;
-/// Most places with changed rows that are asked for.
+/// The maximum number of changed positions that are requested.
 const MAX_CHANGES: usize = 1 << 16;
 const MAX_RECORD_BYTES: u64 = 1 << 20;
 
@@ -22,7 +22,7 @@ impl Pages {
         Self(bytes.chunks_exact(PAGE_BYTES).map(Arc::from).collect())
     }
 
-    /// The rows of a table; none if the database is damaged.
+    /// Returns the rows of a table, or `None` if the database is corrupt.
     fn rows(bytes: &[u8], root: u32) -> Option<BTreeMap<i64, Vec<u8>>> {
         let content = Content::open(bytes).ok()?;
         let (mut tree, mut rows) = (content.tree(root), BTreeMap::new());
@@ -44,9 +44,9 @@ impl State for Pages {
     }
 }
 
-/// Two states of a database, one behind the other, with the number of the first one's pages in front.
+/// The input is the page count of the first state, followed by two states of a database.
 ///
-/// Whatever they are, looking for changes ends. What is found in two sound ones is what their rows differ in.
+/// The comparison terminates for any input. If both states are valid, it finds exactly the rows that differ.
 pub fn pager_changes(data: &[u8]) {
     let mut tape = Tape::new(data);
     let pages = usize::from(tape.short());
@@ -97,7 +97,7 @@ pub fn pager_changes(data: &[u8]) {
             assert!(wanted.is_none(), "{found:?}");
             continue;
         };
-        // A change of one row takes the place of all that lie beside it.
+        // A change to one row moves the positions of its neighbours.
         let mut record = Vec::new();
         let mut read = |when, place| {
             let row_id = changes.read(when, place, &mut record);

@@ -1,15 +1,15 @@
-//! Any kind of database file, read tree by tree and written anew.
+//! Fuzz target for reading the B-trees of any database file and rebuilding them.
 
 use std::io::Cursor;
 
 use ferrolite_pager::content::{Builder, Content, Kind, Settings, Value, values};
 use ferrolite_pager::validate;
 
-/// Longest record that is looked at, in bytes. A few bytes can speak of many.
+/// The maximum record size that is read, in bytes. A few input bytes can declare a huge record.
 const MAX_RECORD_BYTES: u64 = 1 << 20;
 
-/// Bytes as a database: its trees are read to their ends or to an error. What is sound is written into pages of another size, is sound there,
-/// and is the same.
+/// Reads each B-tree of the input to its end or to an error. A valid database is rebuilt with another page size, and
+/// the copy must be valid and have the same content.
 pub fn pager_content(data: &[u8]) {
     let Ok(content) = Content::open(data) else {
         return;

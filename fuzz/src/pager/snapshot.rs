@@ -1,4 +1,4 @@
-//! A snapshot's stream, cut anywhere, damaged and forged.
+//! Fuzz target for snapshot streams that are split anywhere, corrupt or forged.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,13 +12,14 @@ use ferrolite_wal::backend::MemBackend;
 use crate::tape::Tape;
 
 const PAGE: u32 = 512;
-/// Bytes of the stream's first record, with its checksum.
+/// The size of the stream's first record, including its checksum.
 const HEAD_BYTES: usize = 44;
 
-/// A stream that the input describes, changed and cut as it says.
+/// Builds, modifies and splits a stream as the input specifies.
 ///
-/// Whatever comes, the sink does not panic, writes nothing outside of its directory, and counts only what it took. When
-/// all came, the snapshot is installed, and a snapshot of what was installed is the very stream that was taken. Every page has the sum that it should have.
+/// For any stream, the sink does not panic, writes nothing outside its directory, and counts only the bytes that it
+/// accepted. A complete snapshot is installed, a snapshot of the installed files equals the accepted stream, and every
+/// page has the correct checksum.
 pub fn pager_snapshot(data: &[u8]) {
     let mut tape = Tape::new(data);
     let root = directory();
@@ -61,7 +62,7 @@ pub fn pager_snapshot(data: &[u8]) {
         .apply(&databases)
         .expect("what was written is installed");
     pending.clear().expect("it was applied");
-    // Each with its sums.
+    // Each database has a checksum file.
     assert_eq!(names(&databases).len(), list.len() * 2);
 
     let mark = CheckpointMark::open(&MemBackend::new()).expect("a mark in memory");
@@ -87,7 +88,7 @@ pub fn pager_snapshot(data: &[u8]) {
     assert!(stream != valid || found_size == page_size);
 }
 
-/// A directory in memory where the system has such a place: the sink syncs what it writes.
+/// Creates a temporary directory, in memory if `/dev/shm` exists, because the sink syncs its writes.
 fn directory() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     let made = if memory.is_dir() {
@@ -110,7 +111,7 @@ fn names(dir: &Path) -> Vec<String> {
     names
 }
 
-/// The stream of a few databases, with names and sizes from the tape.
+/// Builds the stream of a few databases, with names and sizes from the tape.
 fn stream(root: &Path, tape: &mut Tape<'_>) -> (Vec<u8>, u32) {
     let page_size = PAGE << (tape.byte() % 3);
     let source = root.join("source");
@@ -127,7 +128,7 @@ fn stream(root: &Path, tape: &mut Tape<'_>) -> (Vec<u8>, u32) {
         }
         let (pages, fill) = (u32::from(tape.byte() % 4), tape.byte());
         let file = PageFile::open(&source.join(file)).expect("room for a file");
-        // One page fewer than announced: what is past the end reads as zeros.
+        // Write one page fewer than announced. Pages past the end read as zeros.
         let image = vec![fill.wrapping_add(nth); (pages.saturating_sub(1) * page_size) as usize];
         file.write_at(0, &image).expect("room for a file");
         files.push((name, Arc::new(file), pages));
@@ -136,7 +137,7 @@ fn stream(root: &Path, tape: &mut Tape<'_>) -> (Vec<u8>, u32) {
     (whole(&source), page_size)
 }
 
-/// All of a source's stream, in chunks of one record.
+/// Reads a source's whole stream, one record at a time.
 fn whole(source: &SnapshotSource) -> Vec<u8> {
     let mut stream = Vec::new();
     loop {
@@ -151,7 +152,7 @@ fn whole(source: &SnapshotSource) -> Vec<u8> {
     }
 }
 
-/// Changes the stream: damage, a record more or less, or a head that is forged.
+/// Corrupts the stream, adds or removes data, or forges its header.
 fn change(stream: &mut Vec<u8>, tape: &mut Tape<'_>) {
     let at = tape.place(stream.len());
     match tape.byte() % 8 {
@@ -175,7 +176,7 @@ fn change(stream: &mut Vec<u8>, tape: &mut Tape<'_>) {
             let piece = stream[at..at + len].to_vec();
             stream.extend(piece);
         }
-        // Any head, and any first database, with the checksums that they should have.
+        // An arbitrary header or first database record, with valid checksums.
         6 => {
             let piece = tape.piece(9);
             let at = at % (HEAD_BYTES - 4);
@@ -194,7 +195,7 @@ fn change(stream: &mut Vec<u8>, tape: &mut Tape<'_>) {
             stream.truncate(HEAD_BYTES);
             stream.extend_from_slice(record);
             stream.extend_from_slice(&checksum);
-            // The length that follows from it, so that the sink goes on.
+            // Adjust the total length to match, so that the sink continues.
             let pages = record
                 .last_chunk()
                 .map_or(0, |pages| u32::from_le_bytes(*pages));
@@ -210,7 +211,7 @@ fn change(stream: &mut Vec<u8>, tape: &mut Tape<'_>) {
     }
 }
 
-/// Puts both checksums of the first record right.
+/// Recomputes both checksums of the first record.
 fn seal_head(stream: &mut [u8]) {
     if let Some(head) = stream.first_chunk_mut::<HEAD_BYTES>() {
         let checksum = crc32fast::hash(&head[..12]).to_le_bytes();
@@ -220,7 +221,8 @@ fn seal_head(stream: &mut [u8]) {
     }
 }
 
-/// Sends the stream in chunks of any size, goes on after a refusal as far as the sink got, and returns what it took.
+/// Sends the stream in chunks of arbitrary size, resuming at the sink's offset after a rejection. Returns the accepted
+/// bytes.
 fn send(sink: &mut SnapshotSink, stream: &[u8], tape: &mut Tape<'_>) -> Vec<u8> {
     let mut refusals = 0;
     while let Some(rest) = usize::try_from(sink.offset())
@@ -240,7 +242,7 @@ fn send(sink: &mut SnapshotSink, stream: &[u8], tape: &mut Tape<'_>) -> Vec<u8> 
             Err(error) => {
                 assert!(!error.is_io(), "{error}");
                 assert!((offset..offset + len as u64).contains(&sink.offset()));
-                // A chunk that is cut in the middle of a record is refused; a longer one may not be.
+                // A chunk that ends in the middle of a record is rejected, but a longer one may be accepted.
                 refusals += 1;
                 if refusals == 8 {
                     let offset = sink.offset();
@@ -251,7 +253,7 @@ fn send(sink: &mut SnapshotSink, stream: &[u8], tape: &mut Tape<'_>) -> Vec<u8> 
             }
         }
         if let Some(total) = sink.total() {
-            // The length alone proves nothing: only when all databases are known is it compared with what they take.
+            // The declared total is validated only once all databases are known, so it proves nothing before then.
             assert!(!sink.is_complete() || sink.offset() == total);
         }
     }

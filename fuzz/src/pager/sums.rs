@@ -1,4 +1,4 @@
-//! Database files with sums beside them that say anything.
+//! Fuzz target for database files with arbitrary checksum files.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,16 +11,16 @@ use crate::tape::Tape;
 
 const PAGE: u32 = 512;
 const PAGE_BYTES: usize = 512;
-/// Bytes of a block of the sums, with the checksum at its end.
+/// The size of a block in the checksum file, including its trailing checksum.
 const BLOCK_BYTES: usize = 512;
 const NAME: &str = "a.sqlite";
 const SUMS: &str = "a.sqlite-sums";
 
-/// A database is written, then pages and sums are damaged and forged as the input says.
+/// Writes a database, and then corrupts or forges pages and checksums as the input specifies.
 ///
-/// Whatever stands in the sums, nothing panics, and what is read is what stands in the file, or an error. As long as only
-/// the database is damaged, or only the sums, nothing is read that was not written. What is damaged is reported by whoever looks,
-/// awake or asleep, and the file can be written to as before.
+/// For any checksum file, nothing panics, and a read returns the file's contents or an error. If only the database or
+/// only the checksum file is corrupt, no read returns data that was not written. Both online and offline verification
+/// report corruption, and the file stays writable.
 pub fn pager_sums(data: &[u8]) {
     let mut tape = Tape::new(data);
     let disk = FaultBackend::new();
@@ -101,7 +101,7 @@ pub fn pager_sums(data: &[u8]) {
     assert!(pages_changed || sums_changed || found.rot.is_empty());
     assert!(pages_changed || sums_changed || seen == 0 || verified.is_ok());
     for (_, rot) in found.rot {
-        // The bytes that were written put it right, unless the sum itself was forged.
+        // The original bytes repair the page, unless its checksum was forged.
         let image = images.get(rot.page_no as usize - 1).map(|(_, image)| image);
         let Some(image) = image else { continue };
         let repaired = file.repair(rot.page_no, image, index);
@@ -128,8 +128,8 @@ fn image(no: u32, byte: u8) -> Vec<u8> {
     image
 }
 
-/// Changes a file: a bit, any bytes, its length, or a block that is forged with the checksum that it should have. Says
-/// whether it did.
+/// Flips a bit, overwrites bytes, changes the length, or forges a block with a valid checksum. Returns whether the file
+/// was changed.
 fn change(databases: &FaultBackend, name: &str, tape: &mut Tape<'_>) -> bool {
     let file = databases.open(name, false).expect("it was made");
     let len = usize::try_from(file.len().expect("the disk works")).expect("it is small");

@@ -1,13 +1,13 @@
-//! Directories in memory, copied and damaged.
+//! Copying and corruption of in-memory directories.
 
 use ferrolite_wal::backend::{Backend, MemBackend};
 
 use crate::tape::Tape;
 
-/// Files by name, apart from any directory.
+/// The names and contents of files, detached from any directory.
 pub(super) type Files = Vec<(String, Vec<u8>)>;
 
-/// What a directory holds.
+/// Returns the files of a directory.
 pub(super) fn contents(backend: &MemBackend) -> Files {
     let mut names = backend.list().expect("memory lists");
     names.sort();
@@ -23,7 +23,7 @@ pub(super) fn contents(backend: &MemBackend) -> Files {
         .collect()
 }
 
-/// A directory that holds these files.
+/// Creates a directory with these files.
 pub(super) fn directory(files: &Files) -> MemBackend {
     let backend = MemBackend::new();
     for (name, bytes) in files {
@@ -33,7 +33,7 @@ pub(super) fn directory(files: &Files) -> MemBackend {
     backend
 }
 
-/// Damages one file in one way.
+/// Corrupts one file in one way.
 pub(super) fn damage(files: &mut Files, tape: &mut Tape<'_>) {
     if files.is_empty() {
         return;
@@ -44,7 +44,7 @@ pub(super) fn damage(files: &mut Files, tape: &mut Tape<'_>) {
     let bytes = &mut files[nth].1;
     let at = tape.place(bytes.len());
     match way & 0xf {
-        // A few bytes as the input has them.
+        // Overwrite a few bytes with input bytes.
         0..=3 => {
             let piece = tape.take(usize::from(way & 3) * 4 + 1);
             put(bytes, at, piece);
@@ -55,7 +55,7 @@ pub(super) fn damage(files: &mut Files, tape: &mut Tape<'_>) {
         7 => bytes.truncate(at),
         8 => bytes.resize(bytes.len() + tape.below(8192), tape.byte()),
         9 => bytes.clear(),
-        // A piece of one file in another: what a misdirected write leaves.
+        // Copy part of one file into another, like a misdirected write.
         10 | 11 => {
             let from = tape.place(other.len());
             let to = (from + tape.below(8192)).min(other.len());
@@ -69,7 +69,7 @@ pub(super) fn damage(files: &mut Files, tape: &mut Tape<'_>) {
             let (name, bytes) = files[nth].clone();
             files.push((format!("{name}.new"), bytes));
         }
-        // A small number as the input has it, at a place where numbers stand.
+        // Write a small number from the input at an aligned offset, where numeric fields are.
         _ => {
             let number = u64::from(tape.long());
             put(bytes, at / 8 * 8, &number.to_le_bytes());
@@ -77,7 +77,7 @@ pub(super) fn damage(files: &mut Files, tape: &mut Tape<'_>) {
     }
 }
 
-/// Turns over one bit, and says in which file, if there was one.
+/// Flips one bit in one of the files, if there is any.
 pub(super) fn flip(files: &mut Files, tape: &mut Tape<'_>) {
     let nth = usize::from(tape.byte()) % files.len().max(1);
     if let Some((_, bytes)) = files.get_mut(nth) {
@@ -88,7 +88,7 @@ pub(super) fn flip(files: &mut Files, tape: &mut Tape<'_>) {
     }
 }
 
-/// Writes into a file, as far as it reaches.
+/// Overwrites bytes of a file without extending it.
 fn put(bytes: &mut [u8], at: usize, piece: &[u8]) {
     let end = bytes.len().min(at + piece.len());
     if let Some(target) = bytes.get_mut(at..end) {

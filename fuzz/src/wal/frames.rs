@@ -1,4 +1,4 @@
-//! Transactions in entries.
+//! Fuzz target for the encoding of transactions in log entries.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use ferrolite_wal::view::FramePlace;
 
 use crate::tape::Tape;
 
-/// This many of the largest pages fill more than one part.
+/// This many pages of the largest size need more than one part.
 const MAX_PAGES: usize = 20;
 
-/// Bytes as a part of a transaction: reading never panics, and pages that come out whole go back in and come out the
-/// same. The same bytes as pages: every page that is written is read again. The same bytes as what leaders do: the parts of a
-/// transaction are found.
+/// Uses the input in three ways. As a transaction part, it decodes without a panic, and its full pages round-trip. As
+/// pages, each one that is written can be read back. As the actions of leaders, the parts of each transaction are
+/// assembled correctly.
 pub fn wal_frames(data: &[u8]) {
     if let Ok(part) = Part::decode(Bytes::copy_from_slice(data)) {
         read_part(&part, data);
@@ -47,10 +47,10 @@ fn read_part(part: &Part, data: &[u8]) {
         part.user()
             .is_none_or(|user| part.is_last() && user.len() < data.len())
     );
-    // A frame takes 16 bytes at least, so a count is never more than the bytes are worth.
+    // A frame takes at least 16 bytes, so the input size bounds the count.
     assert!(part.frames().len() * 16 <= data.len());
 
-    // Differences need a base; any will do, but the result is the one that was meant or none.
+    // Deltas need a base. With an arbitrary base, the result is the intended page or an error.
     for frame in part.frames() {
         let mut page = vec![0x5a; part.page_size() as usize];
         let difference = frame.difference(part.page_size());
@@ -86,7 +86,7 @@ fn read_part(part: &Part, data: &[u8]) {
     assert_eq!(last.user(), part.user());
 }
 
-/// Writes the input as pages, of which some are dull enough to be squeezed.
+/// Writes the input as pages, some of which are compressible.
 fn write_parts(tape: &mut Tape<'_>) {
     let page_size = 512_u32 << (tape.byte() % 8);
     let db_size = u32::from(tape.byte()) + 1;
@@ -107,7 +107,7 @@ fn write_parts(tape: &mut Tape<'_>) {
             let content = piece.iter().copied();
             content.cycle().take(page_size as usize).collect()
         };
-        // Against an image of the tape's choice, in an entry before.
+        // Encode against an image in an earlier entry, which the tape chooses.
         let mut before = page.clone();
         for byte in tape.piece(16) {
             let at = usize::from(*byte) * 97 % before.len();
@@ -141,14 +141,14 @@ fn write_parts(tape: &mut Tape<'_>) {
     );
 }
 
-/// A transaction that a leader has not finished: its writer, and the entries that a reader has seen of it.
+/// An unfinished transaction: its writer, and the entries of it that the reader has seen.
 struct Open {
     writer: PartWriter,
     parts: Vec<u64>,
     whole: bool,
 }
 
-/// Leaders write transactions of some databases at the same time, and a reader begins anywhere in the log.
+/// Leaders interleave the transactions of several databases, and a reader starts anywhere in the log.
 fn assemble(tape: &mut Tape<'_>) {
     let mut assembler = Assembler::default();
     let mut open: BTreeMap<u8, Open> = BTreeMap::new();
@@ -172,7 +172,7 @@ fn assemble(tape: &mut Tape<'_>) {
                 }
                 continue;
             }
-            // Given up without a word.
+            // The transaction is abandoned without an aborting part.
             2 => drop(open.remove(&database)),
             _ => {}
         }
@@ -211,7 +211,7 @@ fn assemble(tape: &mut Tape<'_>) {
     }
 }
 
-/// Bytes that cannot be squeezed.
+/// Returns incompressible bytes.
 fn noise(seed: u32) -> impl Iterator<Item = u8> {
     let mut state = seed;
     std::iter::repeat_with(move || {
@@ -223,7 +223,7 @@ fn noise(seed: u32) -> impl Iterator<Item = u8> {
     })
 }
 
-/// An image in entry 1.
+/// Returns a base image in entry 1.
 fn base(image: &[u8]) -> Base<'_> {
     Base {
         place: FramePlace {
@@ -238,8 +238,8 @@ fn base(image: &[u8]) -> Base<'_> {
     }
 }
 
-/// The parts are numbered, only the last one commits, and together they hold these pages. Some are differences against
-/// `bases`, by the number of the page.
+/// Checks that the parts are numbered in order, that only the last one commits, and that together they hold `pages`.
+/// `bases` has the base images of the pages that are stored as deltas.
 fn same_pages(parts: &[Bytes], pages: &[(u32, Vec<u8>)], bases: &BTreeMap<usize, Vec<u8>>) {
     let mut found = Vec::new();
     for (nth, bytes) in parts.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The log's files, damaged and forged.
+//! Fuzz target for corrupt and forged log files.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -10,16 +10,15 @@ use ferrolite_wal::{Log, LogOptions, Record, inspect};
 use super::files::{Files, contents, damage, directory, flip};
 use crate::tape::Tape;
 
-/// The salt of the log: known here, so that records can be forged.
+/// The log's salt, which is fixed so that records can be forged.
 const SALT: u64 = 42;
-/// Where records begin in a segment.
+/// The offset of the first record in a segment.
 const RECORDS_AT: usize = 4096;
 
-/// A log whose files were damaged: opening it does not panic, no entry comes out of it that was not written, and it can
-/// be used on.
+/// Opening a corrupt log does not panic and returns no entry that was never written, and the log stays usable.
 ///
-/// The first byte says what is done to the files: one bit turned over (then what is lost must be *reported*), damage
-/// of any kind, or forgery, which puts the checksums right again (then anything may come out, but no panic).
+/// The first byte selects the fault: a single flipped bit, after which any loss must be *reported*; arbitrary
+/// corruption; or forgery with recomputed checksums, after which any content is allowed, but no panic.
 pub fn wal_log(data: &[u8]) {
     let mut tape = Tape::new(data);
     let valid = valid_log();
@@ -44,14 +43,14 @@ pub fn wal_log(data: &[u8]) {
     }
 }
 
-/// What a log holds after what was done to its files.
+/// What the log guarantees after a fault.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Guarantee {
-    /// Every entry, or a report that it is damaged.
+    /// Every entry is present or reported as corrupt.
     AllOrReported,
-    /// No entry that was never appended.
+    /// No entry appears that was never appended.
     OnlyWritten,
-    /// Whatever was forged.
+    /// Any forged content may appear.
     Anything,
 }
 
@@ -63,12 +62,12 @@ fn options() -> LogOptions {
     options
 }
 
-/// A log that was written without a fault.
+/// A log that was written without faults.
 struct ValidLog {
     files: Files,
-    /// What it holds, by index.
+    /// Its entries, by index.
     entries: BTreeMap<u64, Record>,
-    /// What it held, and that was superseded.
+    /// The entries that were superseded.
     superseded: Vec<Record>,
 }
 
@@ -83,7 +82,7 @@ fn record(index: u64, term: u64, len: usize) -> Record {
     }
 }
 
-/// Three segments: the second supersedes the end of the first, the third begins because the second is full.
+/// Builds three segments. The second supersedes the end of the first, and the third starts because the second is full.
 fn valid_log() -> &'static ValidLog {
     static VALID: OnceLock<ValidLog> = OnceLock::new();
     VALID.get_or_init(|| {
@@ -135,9 +134,9 @@ fn check(disk: &MemBackend, valid: &ValidLog, holds: Guarantee) {
         (recovery.first_index, recovery.last_index),
         (log.first_index(), log.last_index())
     );
-    // Nobody can forge more entries than fit into these files.
+    // Only forgery can claim more entries than these files hold.
     assert!(holds == Guarantee::Anything || log.last_index() <= 14);
-    // Inspection says the same.
+    // Offline inspection agrees with recovery.
     let report = report.expect("the log can be opened");
     assert_eq!(
         (report.first_index, report.last_index, report.torn_bytes),
@@ -173,10 +172,10 @@ fn check(disk: &MemBackend, valid: &ValidLog, holds: Guarantee) {
     append_and_reopen(disk, log, readable, holds);
 }
 
-/// The entries that can be read, each by itself and as part of a range.
+/// Returns the readable entries, each read both alone and as part of a range.
 fn readable(log: &Log) -> BTreeMap<u64, Record> {
     let (first, last) = (log.first_index(), log.last_index());
-    // Forged headers may claim any number of entries; the first and the last hundred speak for them.
+    // Forged headers may claim any number of entries, so read only the first and last hundred.
     let ends = (first..=last)
         .take(100)
         .chain(last.saturating_sub(99).max(first)..=last);
@@ -185,7 +184,7 @@ fn readable(log: &Log) -> BTreeMap<u64, Record> {
         match log.entry(index) {
             Ok(entry) => {
                 assert_eq!(entry.index, index);
-                // No entry is of term 0, but a forged one: there it says that the term is not known.
+                // Only a forged entry has term 0, for which the log reports an unknown term.
                 assert_eq!(log.term(index).unwrap_or(0), entry.term);
                 assert_eq!(
                     log.payload_len(index).ok().map(|len| len as usize),
@@ -200,13 +199,13 @@ fn readable(log: &Log) -> BTreeMap<u64, Record> {
             Err(error) => assert!(error.is_damaged(), "entry {index}: {error}"),
         }
     }
-    // Drops nothing, but a log that has stopped refuses it.
+    // This drops nothing, but fails if the log has stopped.
     log.drop_prefix(0)
         .expect("what cannot be read does not stop the log");
     found
 }
 
-/// A log that was opened takes new entries, and keeps them and the old ones, even when its end was lost.
+/// An opened log accepts new entries and keeps them along with the old ones, even if its tail was lost.
 fn append_and_reopen(
     disk: &MemBackend,
     log: Log,
@@ -244,7 +243,7 @@ fn append_and_reopen(
     }
 }
 
-/// Changes a header of a segment or of a record, and puts its checksum right.
+/// Modifies a segment header or a record header and recomputes its checksum.
 fn forge(files: &mut Files, tape: &mut Tape<'_>) {
     let mut segments: Vec<_> = files
         .iter_mut()
@@ -262,7 +261,7 @@ fn forge(files: &mut Files, tape: &mut Tape<'_>) {
         _ => u64::from(tape.long()) << 32 | u64::from(tape.long()),
     };
     if what & 2 == 0 {
-        // Both copies of the segment's header; all fields but the last two have eight bytes.
+        // Modify both copies of the segment header. All fields except the last two have eight bytes.
         for copy in [0, 2048] {
             let header = &mut bytes[copy..copy + 92];
             let at = 8 + field % 10 * 8;
@@ -271,7 +270,7 @@ fn forge(files: &mut Files, tape: &mut Tape<'_>) {
             seal(header, 88);
         }
     } else {
-        // At one of the first places of a record, or at any.
+        // Choose one of the first possible record offsets, or any offset.
         let places = (bytes.len() - RECORDS_AT) / 8 - 8;
         let place = tape.place(if what & 4 == 0 { 64 } else { places });
         let offset = RECORDS_AT + place.min(places) * 8;
@@ -294,7 +293,7 @@ fn forge(files: &mut Files, tape: &mut Tape<'_>) {
     }
 }
 
-/// Puts the checksum of the first `len` bytes after them.
+/// Writes the checksum of the first `len` bytes after them.
 fn seal(bytes: &mut [u8], len: usize) {
     let checksum = crc32fast::hash(&bytes[..len]);
     bytes[len..len + 4].copy_from_slice(&checksum.to_le_bytes());

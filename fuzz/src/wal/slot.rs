@@ -1,4 +1,4 @@
-//! Small values that must survive.
+//! Fuzz target for slot files, which store small values durably.
 
 use ferrolite_wal::backend::{Backend, MemBackend};
 use ferrolite_wal::{Error, SlotFile, SlotKind, inspect};
@@ -12,10 +12,10 @@ const KIND: SlotKind = SlotKind {
     version: 1,
 };
 
-/// A slot file that was damaged, or never was one: what it yields was saved, and one flipped bit or one lost block
-/// takes nothing away. What could be opened, whatever it held, keeps what is saved from then on.
+/// A corrupt or arbitrary slot file yields only values that were saved, and one flipped bit or lost block loses
+/// nothing. Any file that can be opened keeps the values that are saved afterwards.
 ///
-/// The first byte says which of these is tried.
+/// The first byte selects the case.
 pub fn wal_slot(data: &[u8]) {
     let mut tape = Tape::new(data);
     match tape.byte() % 4 {
@@ -25,7 +25,7 @@ pub fn wal_slot(data: &[u8]) {
     }
 }
 
-/// A file of a few saves, with damage.
+/// Saves a few values and corrupts the file.
 fn damaged(tape: &mut Tape<'_>) {
     let backend = MemBackend::new();
     let mut saved = vec![vec![1; usize::from(tape.byte())]];
@@ -68,7 +68,7 @@ fn damaged(tape: &mut Tape<'_>) {
     }
 }
 
-/// A file of these bytes.
+/// Uses the input as the contents of the file.
 fn any_file(bytes: &[u8]) {
     let disk = directory(&vec![(KIND.name.to_owned(), bytes.to_vec())]);
     look(&disk);
@@ -82,7 +82,7 @@ fn any_file(bytes: &[u8]) {
     }
 }
 
-/// These bytes as the value: kept, or refused.
+/// Uses the input as a value, which is stored or rejected.
 fn any_value(bytes: &[u8]) {
     let disk = MemBackend::new();
     match SlotFile::create(&disk, KIND, bytes) {
@@ -97,7 +97,7 @@ fn any_value(bytes: &[u8]) {
     }
 }
 
-/// Inspection shows the value that opening the file yields, and damage where there is none.
+/// Inspection reports the value that opening the file yields, or corruption if there is no value.
 fn look(disk: &MemBackend) {
     let before = contents(disk);
     let report = inspect::slot(disk, KIND);
@@ -114,7 +114,7 @@ fn look(disk: &MemBackend) {
     assert!(contents(disk) == before, "looking changed something");
 }
 
-/// What could be opened can be saved to, and yields what was saved last.
+/// An opened file accepts new values and yields the last one saved.
 fn save_and_reopen(disk: &dyn Backend, slots: &SlotFile) {
     for value in [&b"again"[..], b"", &[9; 300]] {
         slots.save(value).expect("memory takes it");

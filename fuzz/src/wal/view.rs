@@ -1,4 +1,4 @@
-//! The view, beside a naive twin.
+//! Fuzz target that compares the WAL view with a naive model.
 
 use std::collections::HashMap;
 use std::io;
@@ -15,12 +15,12 @@ use crate::tape::Tape;
 const PAGE: usize = 512;
 const FRAME: usize = FRAME_HEADER_BYTES + PAGE;
 const LIMIT_BYTES: usize = 12 * FRAME;
-/// Calls in one run at most.
+/// The maximum number of calls in one run.
 const MAX_CALLS: usize = 400;
 
-/// A view that is used as an engine and a replica use it, and as they never would, does and shows what its twin says.
+/// The view behaves like the model, both for the calls of an engine and a replica and for calls that they never make.
 ///
-/// Once with memory for everything, and once with so little that most pages are spilled.
+/// Each input runs twice: with enough memory for all pages, and with so little that most pages are spilled.
 pub fn wal_view(data: &[u8]) {
     let disk = Disk::default();
     let page_size = u32::try_from(PAGE).expect("a page is small");
@@ -48,7 +48,7 @@ fn run(view: &WalView, disk: &Disk, mut tape: Tape<'_>) {
         assert_eq!(view.backfilled(), model.backfilled as u64);
         assert_eq!(view.oldest_needed_index(), model.oldest_needed_index());
     }
-    // Everything is read once more, piece by piece.
+    // Finally, read each header and page again.
     read(view, &model, disk, 0, WAL_HEADER_BYTES);
     for nth in 0..model.frames.len() {
         let at = WAL_HEADER_BYTES + nth * FRAME;
@@ -57,7 +57,7 @@ fn run(view: &WalView, disk: &Disk, mut tape: Tape<'_>) {
     }
 }
 
-/// One call of the view, and of the twin.
+/// Makes one call on both the view and the model.
 fn call(view: &WalView, model: &mut Model, disk: &Disk, tape: &mut Tape<'_>, fill: usize) {
     match tape.byte() % 16 {
         0 => {
@@ -68,7 +68,7 @@ fn call(view: &WalView, model: &mut Model, disk: &Disk, tape: &mut Tape<'_>, fil
             let header = vec![seed(fill); len];
             same(view.write_at(0, &header), model.write(0, &header));
         }
-        // What an engine does: frames at the end of what is taken or staged.
+        // A normal engine write: frames after the taken or staged ones.
         kind @ 1..=6 => {
             let first = match kind {
                 1 => model.taken,
@@ -79,7 +79,7 @@ fn call(view: &WalView, model: &mut Model, disk: &Disk, tape: &mut Tape<'_>, fil
             let at = WAL_HEADER_BYTES + first * FRAME;
             same(view.write_at(at as u64, &frames), model.write(at, &frames));
         }
-        // What it never does: anything anywhere.
+        // A write that an engine never makes: arbitrary bytes at an arbitrary offset.
         7 => {
             let at = tape.below(model.len() + 2 * FRAME);
             let mut bytes = frames(tape, fill);
@@ -124,12 +124,12 @@ fn call(view: &WalView, model: &mut Model, disk: &Disk, tape: &mut Tape<'_>, fil
     }
 }
 
-/// A byte that tells calls apart.
+/// Returns a fill byte that distinguishes calls.
 fn seed(fill: usize) -> u8 {
     u8::try_from(fill % 251 + 1).expect("below 252")
 }
 
-/// Some frames, the last of which may commit.
+/// Builds some frames, the last of which may commit.
 fn frames(tape: &mut Tape<'_>, fill: usize) -> Vec<u8> {
     let (count, commits) = (tape.byte() % 6, tape.byte());
     let mut bytes = Vec::new();
@@ -169,7 +169,7 @@ fn read(view: &WalView, model: &Model, disk: &Disk, at: usize, len: usize) {
     }
 }
 
-/// The transaction that is handed out is the one that was staged: the last image of each page, in order.
+/// The returned transaction must be the staged one: the last image of each page, in order.
 fn take(view: &WalView, model: &mut Model) {
     let found = view.take();
     let expected = model.take();
@@ -192,7 +192,7 @@ fn take(view: &WalView, model: &mut Model) {
     assert!(found == pages, "other pages than were staged");
 }
 
-/// Frames up to `last` are in the log, each with the image that it had.
+/// Binds the frames up to `last` to locations in the log, which stores their current images.
 fn bind(view: &WalView, model: &mut Model, disk: &Disk, last: usize, index: u8) {
     let mut places = Vec::new();
     for nth in 1..=last {
@@ -211,7 +211,7 @@ fn bind(view: &WalView, model: &mut Model, disk: &Disk, last: usize, index: u8) 
             frame.index = Some(place.index);
         }
     }
-    // No frame has the number 0.
+    // Frame numbers start at 1, so this binding is invalid.
     places.push((
         0,
         FramePlace {
@@ -224,7 +224,7 @@ fn bind(view: &WalView, model: &mut Model, disk: &Disk, last: usize, index: u8) 
     view.bind(places);
 }
 
-/// The log and the database file that the view reads back from.
+/// The log and the database file from which the view reads pages back.
 #[derive(Debug, Clone, Default)]
 struct Disk {
     pages: Arc<Mutex<Pages>>,
@@ -271,7 +271,7 @@ impl PageSource for Disk {
     }
 }
 
-/// What comes of a call.
+/// The result of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Answer {
     Done,
@@ -285,9 +285,9 @@ enum Answer {
 struct ModelFrame {
     header: Vec<u8>,
     page: Vec<u8>,
-    /// A later frame of its transaction replaced it.
+    /// Whether a later frame of the same transaction has replaced it.
     dead: bool,
-    /// The entry that the log has it in.
+    /// The index of the log entry that stores it.
     index: Option<u64>,
 }
 
@@ -301,7 +301,7 @@ impl ModelFrame {
     }
 }
 
-/// The view, in the simplest way: all frames in memory, for ever.
+/// The simplest implementation of the view, which keeps all frames in memory.
 #[derive(Debug, Default)]
 struct Model {
     closed: bool,
@@ -309,7 +309,7 @@ struct Model {
     frames: Vec<ModelFrame>,
     taken: usize,
     backfilled: usize,
-    /// After the last frame that commits.
+    /// The position after the last commit frame.
     open_from: usize,
 }
 
@@ -366,7 +366,7 @@ impl Model {
                 self.drop_from(first);
                 return Answer::TooLarge;
             }
-            // One image a page: the last that the transaction wrote.
+            // Keep one image per page: the last one that the transaction wrote.
             for earlier in open.iter_mut() {
                 earlier.dead |= earlier.page_no() == frame.page_no();
             }
@@ -379,7 +379,7 @@ impl Model {
         Answer::Done
     }
 
-    /// Drops frames, the last first. The image of each goes back to the frame whose place it had taken.
+    /// Drops frames from the end. Each dropped image moves to the frame that it had replaced.
     fn drop_from(&mut self, first: usize) {
         while self.frames.len() > first {
             let Some(dropped) = self.frames.pop() else {
@@ -418,7 +418,7 @@ impl Model {
         Answer::Done
     }
 
-    /// First and last frame, and the pages, of the transaction that is handed out.
+    /// Returns the first frame, the last frame and the pages of the next transaction.
     #[allow(clippy::type_complexity)]
     fn take(&mut self) -> Option<(usize, usize, Vec<(u64, u32, Vec<u8>)>)> {
         let first = self.taken;
@@ -442,7 +442,7 @@ impl Model {
         Some((first + 1, last + 1, pages))
     }
 
-    /// Frames up to `to` are in the file; says which pages a checkpoint writes.
+    /// Marks the frames up to `to` as checkpointed, and returns the pages that the checkpoint writes.
     fn backfill(&mut self, to: usize) -> Vec<(u32, Vec<u8>)> {
         let to = to.min(self.taken);
         let from = self.backfilled;

@@ -1,4 +1,4 @@
-//! Programs with all mutants built in.
+//! Builds the workspace with all mutants compiled in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -6,13 +6,13 @@ use std::process::{Command, Stdio};
 
 use crate::mutant::{ASKS, apply};
 
-/// Parts of the workspace that are not its source.
+/// Directories of the workspace that are not copied.
 const NO_SOURCES: &[&str] = &["target", "fuzz"];
 
-/// Programs with all mutants in them, and what they were built of.
+/// The executables of a build with all mutants.
 pub struct Built {
     executables: Vec<Executable>,
-    /// Where files may be kept until the sources change.
+    /// A directory for files that stay valid until the sources change.
     pub directory: PathBuf,
     /// A checksum of the sources.
     pub sources: u32,
@@ -20,14 +20,14 @@ pub struct Built {
 
 struct Executable {
     name: String,
-    /// The directory of its crate, in the workspace.
+    /// The directory of its crate, relative to the workspace.
     home: PathBuf,
     is_test: bool,
     path: PathBuf,
 }
 
 impl Built {
-    /// A program.
+    /// Returns the path of a program.
     pub fn program(&self, name: &str) -> Result<&Path, String> {
         let mut programs = self.executables.iter().filter(|one| !one.is_test);
         let program = programs.find(|one| one.name == name);
@@ -35,20 +35,20 @@ impl Built {
         Ok(&program.path)
     }
 
-    /// The programs that run the tests of a crate, which is given by its directory.
+    /// Returns the test executables of the crate in the directory `home`.
     pub fn tests(&self, home: &Path) -> impl Iterator<Item = &Path> {
         let tests = self.executables.iter().filter(|one| one.is_test);
         let tests = tests.filter(move |one| one.home == home);
         tests.map(|one| one.path.as_path())
     }
 
-    /// Where the sources are that it was built of.
+    /// Returns the directory of the mutated sources.
     pub fn scratch(&self) -> PathBuf {
         self.directory.join("source")
     }
 }
 
-/// Builds what cargo is told to by these words.
+/// Runs cargo with these arguments on the mutated sources.
 pub fn build(what: &[&str]) -> Result<Built, String> {
     let home = Path::new(env!("CARGO_MANIFEST_DIR"));
     let workspace = home.ancestors().nth(2).unwrap_or(home);
@@ -70,7 +70,8 @@ pub fn build(what: &[&str]) -> Result<Built, String> {
     refresh(&scratch, &files)
         .map_err(|error| format!("copying the sources to {}: {error}", scratch.display()))?;
     eprintln!("building with all mutants");
-    // As for tests, with all that the sources assert. Messages come as JSON, since the mutants make the compiler warn of much.
+    // Build as for tests, with all assertions enabled. Messages are requested as JSON, because the mutants cause many
+    // warnings.
     let mut cargo = Command::new(env!("CARGO"));
     cargo
         .args(what)
@@ -88,13 +89,13 @@ pub fn build(what: &[&str]) -> Result<Built, String> {
     }
     let lines = said.lines().filter_map(|line| executable(line, &scratch));
     built.executables.extend(lines);
-    // A crate's unit tests, which are called as it is, come first: they take the least time.
+    // A crate's unit tests, which have the crate's name, come first because they are the fastest.
     let is_crate = |one: &Executable| one.name.starts_with("ferrolite");
     built.executables.sort_by_key(|one| !is_crate(one));
     Ok(built)
 }
 
-/// The compiler's error that a line of cargo's is about, if it is about one.
+/// Extracts the compiler error from a cargo message, if it has one.
 fn error(line: &str) -> Option<String> {
     let said: serde_json::Value = serde_json::from_str(line).ok()?;
     let message = said.get("message")?;
@@ -103,11 +104,11 @@ fn error(line: &str) -> Option<String> {
     is_error.then(|| rendered.to_owned())
 }
 
-/// The executable that a line of cargo's is about, if it is about one.
+/// Extracts the executable from a cargo message, if it has one.
 fn executable(line: &str, scratch: &Path) -> Option<Executable> {
     let said: serde_json::Value = serde_json::from_str(line).ok()?;
     let home = Path::new(said.get("manifest_path")?.as_str()?).parent()?;
-    // The system may have another name for the directory than we have.
+    // The directory may be reached through a symbolic link.
     let scratch = scratch.canonicalize().ok()?;
     Some(Executable {
         name: said.get("target")?.get("name")?.as_str()?.to_owned(),
@@ -122,7 +123,7 @@ fn executable(line: &str, scratch: &Path) -> Option<Executable> {
     })
 }
 
-/// All sources, by their paths in the workspace, with all mutants in them.
+/// Returns all source files by workspace path, with all mutants applied.
 fn mutated(workspace: &Path) -> Result<BTreeMap<PathBuf, Vec<u8>>, String> {
     let mut files = BTreeMap::new();
     read(workspace, Path::new(""), &mut files).map_err(|error| error.to_string())?;
@@ -172,7 +173,7 @@ fn read(
     Ok(())
 }
 
-/// Makes `scratch` hold these files and no others. One that is there already is not touched, so that it is not built again.
+/// Makes `scratch` contain exactly these files. Unchanged files are not touched, so they are not rebuilt.
 fn refresh(scratch: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> std::io::Result<()> {
     std::fs::create_dir_all(scratch)?;
     let mut old = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Bugs that other implementations of Raft shipped, which the consensus's own simulator should find.
+//! The consensus suite: bugs that other Raft implementations have shipped, which the consensus simulator should detect.
 
 mod bugs;
 
@@ -11,10 +11,10 @@ use crate::{Arguments, build};
 pub use bugs::BUGS;
 use bugs::{Bug, IMPOSSIBLE};
 
-/// Steps of a run, and how many runs: first many short ones, then fewer long ones.
+/// Pairs of steps per run and number of runs: first many short runs, then fewer long ones.
 const ROUNDS: &[(u32, u64)] = &[(400, 300_000), (4000, 100_000)];
 
-/// Tries the bugs that were asked for, and returns the names of those that were not caught.
+/// Tests the selected bugs, and returns the names of those that were not detected.
 pub fn run(arguments: &Arguments) -> Result<Vec<&'static str>, String> {
     let chosen = BUGS
         .iter()
@@ -53,7 +53,7 @@ pub fn run(arguments: &Arguments) -> Result<Vec<&'static str>, String> {
     Ok(missed)
 }
 
-/// The invariant that a mutant breaks first, and with which seed; none if all hold.
+/// Returns the first invariant that a mutant violates and the seed, or `None` if all invariants hold.
 fn first_failure(
     simulator: &Path,
     mutant: &str,

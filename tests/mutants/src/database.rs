@@ -1,4 +1,4 @@
-//! Defects of the database, which the simulator of whole clusters should find.
+//! The database suite: defects that the cluster simulator should detect.
 
 mod engine;
 mod log;
@@ -13,7 +13,8 @@ use std::time::Duration;
 use crate::mutant::{Mutant, expression, statements, text};
 use crate::{Arguments, build};
 
-/// What builds the simulator: as the tests are built, so that both share what they stand on. With a test come the programs.
+/// The cargo arguments that build the simulator. Building its test also builds the program, and shares the dependencies
+/// with the other tests.
 const SIMULATOR: &[&str] = &[
     "test",
     "--no-run",
@@ -22,7 +23,7 @@ const SIMULATOR: &[&str] = &[
     "--test",
     "simulator",
 ];
-/// How many seeds are tried, unless it is said.
+/// The default number of seeds.
 const SEEDS: u64 = 200;
 
 /// The mutants of all layers.
@@ -40,8 +41,8 @@ pub fn all() -> impl Iterator<Item = (&'static str, &'static Mutant)> {
     layers.flat_map(|(layer, mutants)| mutants.iter().map(|mutant| (*layer, mutant)))
 }
 
-/// What the simulator is asked for besides the seed, for a mutant that seeds alone seldom bring to light: load and faults that
-/// have to come together.
+/// Returns extra simulator arguments for a mutant that random seeds rarely expose, because it needs a particular
+/// combination of load and faults.
 pub fn circumstances(mutant: &str) -> &'static [&'static str] {
     const DEPOSED: &[&str] = &["--workload", "register", "--with", "partition,suspension"];
     const LEASES: &[&str] = &[
@@ -67,9 +68,11 @@ pub fn circumstances(mutant: &str) -> &'static [&'static str] {
     }
 }
 
-/// Tries the mutants that were asked for, and returns the names of those that were not caught. For each the simulator runs seed after
-/// seed until a simulation fails. A seed that fails without any mutant proves nothing, and is passed over. Which those are is
-/// remembered until the sources change. Where no seed fails, a test of the crate may.
+/// Tests the selected mutants, and returns the names of those that were not detected.
+///
+/// For each mutant, the simulator runs one seed after another until a simulation fails. A seed that also fails without
+/// a mutant proves nothing and is skipped; such seeds are cached until the sources change. If no seed fails, the tests
+/// of the mutated crate are tried.
 pub fn run(arguments: &Arguments) -> Result<Vec<&'static str>, String> {
     let chosen: Vec<(&str, &Mutant)> = all()
         .filter(|(layer, mutant)| arguments.choose(layer, mutant))

@@ -1,17 +1,18 @@
-//! Puts defects into the database, one at a time, and prints what a simulator catches each of them with.
+//! Mutation testing: enables defects in the database one at a time, and prints how a simulator detects each.
 //!
 //! ```text
 //! cargo run -p ferrolite-mutants -- [database|consensus] [--only NAME] [--limit SEEDS] [--list]
 //! ```
 //!
-//! There are two suites: [defects of the database](database), which the simulator of whole clusters should find, and
-//! [bugs that other implementations of Raft shipped](consensus), for the simulator that the consensus has to itself.
+//! There are two suites: [database defects](database) for the cluster simulator, and
+//! [bugs from other Raft implementations](consensus) for the consensus simulator.
 //!
-//! This program does not link the simulators, so that it is built at once. The workspace's sources are copied to `target/mutants`,
-//! where the [mutants](mutant) are built into them: all at once, each behind a question to the environment, so that one build
+//! This program does not link the simulators, so it builds quickly. It copies the workspace's sources to
+//! `target/mutants` and applies all [mutants](mutant) there, each guarded by an environment variable, so that one build
 //! serves them all.
 //!
-//! The exit status says whether all were caught. Interrupted, it leaves nothing but that directory, which the next run uses.
+//! The exit status reports whether all mutants were detected. An interrupted run leaves only that directory, which the
+//! next run reuses.
 
 mod build;
 mod consensus;
@@ -64,7 +65,7 @@ enum Suite {
 }
 
 impl Arguments {
-    /// Whether a mutant of this layer was asked for.
+    /// Returns whether a mutant of this layer is selected.
     fn choose(&self, layer: &str, mutant: &Mutant) -> bool {
         let mut words = self.only.iter();
         self.only.is_empty()

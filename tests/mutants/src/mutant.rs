@@ -1,16 +1,16 @@
-//! What a mutant is, and how it is put into the source.
+//! Mutants and their application to source code.
 //!
-//! A checker that has never caught anything has not been tested. Each [`Mutant`] replaces a few lines of the source and so
-//! brings in one defect: a sync that is left out, an answer that does not wait, an index that is one off.
+//! A checker that has never detected a bug is untested. Each [`Mutant`] replaces a few lines of source code to
+//! introduce one defect, such as a missing sync, a premature response or an off-by-one index.
 //!
-//! All of them are built in at once, because a build takes longer than most searches: where a mutant replaces something, both
-//! versions are compiled, and which of them runs is asked of [the environment](SWITCH). With none switched on it is the
-//! program that it was.
+//! All mutants are compiled in at once, because a build takes longer than most searches. Both versions of each replaced
+//! fragment are compiled, and [an environment variable](SWITCH) selects which one runs. With no mutant enabled, the
+//! program behaves as usual.
 
-/// The variable of the environment that names the mutant which is switched on.
+/// The environment variable that names the enabled mutant.
 pub const SWITCH: &str = "FERROLITE_MUTANT";
 
-/// What each crate with a mutant in it has at its end.
+/// The code that is appended to each mutated crate.
 pub const ASKS: &str = r#"
 pub(crate) fn mutant(name: &str) -> bool {
     extern crate std;
@@ -21,27 +21,27 @@ pub(crate) fn mutant(name: &str) -> bool {
 
 /// One defect.
 pub struct Mutant {
-    /// What it is called on the command line.
+    /// The name on the command line.
     pub name: &'static str,
-    /// What is wrong with the program that has it.
+    /// A description of the defect.
     pub defect: &'static str,
     pub edits: &'static [Edit],
 }
 
-/// A replacement in one file of the workspace; white space does not count in finding the place.
+/// A replacement in one file of the workspace. Matching ignores whitespace.
 pub struct Edit {
     pub file: &'static str,
     pub from: &'static str,
     pub to: To,
 }
 
-/// What comes in the place.
+/// The replacement code.
 pub enum To {
     /// Other statements, or none.
     Statements(&'static str),
     /// Another expression of the same type.
     Expression(&'static str),
-    /// Text in which `ON` is whether the mutant is switched on.
+    /// Code in which `ON` evaluates to whether the mutant is enabled.
     Text(&'static str),
 }
 
@@ -60,7 +60,7 @@ pub const fn text(file: &'static str, from: &'static str, to: &'static str) -> E
     Edit { file, from, to }
 }
 
-/// Makes an edit. The text must stand in the source exactly once.
+/// Applies an edit. Its text must occur exactly once in the source.
 pub fn apply(source: &str, mutant: &Mutant, edit: &Edit) -> Result<String, String> {
     let solid: Vec<(usize, char)> = source
         .char_indices()

@@ -1,4 +1,4 @@
-//! One run of a program with a mutant switched on, or with none.
+//! Runs a program with one mutant enabled, or with none.
 
 use std::io::Error;
 use std::path::Path;
@@ -9,29 +9,29 @@ use tempfile::NamedTempFile;
 
 use crate::mutant::SWITCH;
 
-/// How often it is looked at whether a program has ended.
+/// The interval at which the process is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How a run ended.
 pub enum End {
-    /// By itself.
+    /// The process exited.
     Exited(ExitStatus),
-    /// It was not waited for any longer.
+    /// The process was killed after the timeout.
     TimedOut,
-    /// It was ended because more of it would have told nothing.
+    /// The process was killed because its result was no longer needed.
     Stopped,
 }
 
-/// What came of a run.
+/// The result of a run.
 pub struct Ended {
     pub end: End,
-    /// What it wrote to its standard output.
+    /// The standard output.
     pub said: String,
-    /// What it wrote to its standard error.
+    /// The standard error.
     pub complained: String,
 }
 
-/// Runs a program until it ends, `timeout` does, or `is_enough` of the file that it has written to.
+/// Runs a program until it exits, `timeout` expires, or `is_enough` returns `true` for its output file.
 pub fn run(
     program: &Path,
     prepare: impl FnOnce(&mut Command),
@@ -75,7 +75,7 @@ pub fn run(
     })
 }
 
-/// What is in a file so far.
+/// Returns the current contents of a file.
 pub fn text(path: &Path) -> String {
     let bytes = std::fs::read(path).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()

@@ -1,4 +1,4 @@
-//! The mutants still fit the source.
+//! Checks that the mutants still apply to the source code.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -7,8 +7,8 @@ use std::path::Path;
 
 use crate::mutant::{ASKS, SWITCH, apply};
 
-/// Protects: the proof that the simulators find defects, which would silently rot as the source changes. The edits are made one
-/// after the other, as they are for the search, in which they must not get into each other's way.
+/// Mutants would silently become obsolete as the source changes. The edits are applied cumulatively, as in a real run,
+/// because they must not conflict.
 #[test]
 fn every_mutant_still_applies() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -28,14 +28,14 @@ fn every_mutant_still_applies() {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
-/// Protects: the choice of one mutant by its name.
+/// A name must select exactly one mutant.
 #[test]
 fn names_are_unique() {
     let names: BTreeSet<&str> = crate::all().map(|mutant| mutant.name).collect();
     assert_eq!(names.len(), crate::all().count());
 }
 
-/// Protects: what is compiled into the crates asks for the variable that the search sets.
+/// The code that is compiled into the crates reads the variable that the search sets.
 #[test]
 fn the_switch_is_the_one_that_is_asked_for() {
     assert!(ASKS.contains(&format!("{:?}", SWITCH)));

@@ -1,4 +1,4 @@
-//! Seeds, one after the other, until one fails.
+//! The search for the first seed that detects a mutant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -15,32 +15,32 @@ use super::circumstances;
 use crate::build::Built;
 use crate::run::{End, run};
 
-/// Of the reason for a failure the table has so many characters.
+/// The maximum length of a failure reason in the table.
 const MAX_REASON_CHARS: usize = 100;
 
-/// A simulation that has failed.
+/// A failed simulation.
 #[derive(Debug, Clone)]
 pub struct Caught {
     pub seed: u64,
     pub why: String,
 }
 
-/// A seed, and what is asked for besides.
+/// A seed and the extra simulator arguments.
 type Simulation = (u64, String);
 
-/// Looks for seeds that fail.
+/// Searches for failing seeds.
 pub struct Search {
     program: PathBuf,
     workload: Option<String>,
     seeds: RangeInclusive<u64>,
     jobs: usize,
     timeout: Duration,
-    /// Whether a simulation passes without any mutant, where that is known.
+    /// Whether each simulation passes without a mutant, as far as that is known.
     sound: Mutex<BTreeMap<Simulation, bool>>,
     known: PathBuf,
 }
 
-/// How far the search for one mutant is.
+/// The progress of the search for one mutant.
 #[derive(Default)]
 struct State {
     next: u64,
@@ -76,14 +76,14 @@ impl Search {
         })
     }
 
-    /// Simulations that are known to fail without any mutant.
+    /// Returns the simulations that are known to fail without a mutant.
     pub fn unsound(&self) -> BTreeSet<Simulation> {
         let sound = self.sound.lock();
         let failing = sound.iter().filter(|(_, passes)| !**passes);
         failing.map(|(simulation, _)| simulation.clone()).collect()
     }
 
-    /// What the simulator is asked for besides the seed.
+    /// Returns the extra simulator arguments for a mutant.
     pub fn asked(&self, mutant: &str) -> Vec<String> {
         match &self.workload {
             Some(load) => vec!["--workload".to_owned(), load.clone()],
@@ -94,7 +94,7 @@ impl Search {
         }
     }
 
-    /// The first seed that fails because of `mutant`, if any does, and how many it took.
+    /// Returns the first seed that fails because of `mutant`, if any, and the number of seeds tried.
     pub fn first_failure(
         &self,
         mutant: &str,
@@ -147,11 +147,11 @@ impl Search {
         Ok((state.caught, tried.count()))
     }
 
-    /// The next seed that is worth a simulation.
+    /// Returns the next seed to simulate.
     fn take(&self, state: &Mutex<State>, simulation: impl Fn(u64) -> Simulation) -> Option<u64> {
         let mut state = state.lock();
         if state.caught.is_some() || state.error.is_some() {
-            // Those before it are all under way.
+            // All earlier seeds have already been started.
             return None;
         }
         while self.sound.lock().get(&simulation(state.next)) == Some(&false) {
@@ -162,7 +162,7 @@ impl Search {
         seed
     }
 
-    /// Whether this seed fails with the mutant, and only with it.
+    /// Returns the failure if this seed fails with the mutant and passes without it.
     fn judge(
         &self,
         mutant: &str,
@@ -176,7 +176,7 @@ impl Search {
         Ok(self.passes(seed, asked)?.then_some(Caught { seed, why }))
     }
 
-    /// Whether this seed passes without any mutant.
+    /// Returns whether this seed passes without a mutant.
     fn passes(&self, seed: u64, asked: &[String]) -> Result<bool, String> {
         let simulation = (seed, asked.join(" "));
         if let Some(passes) = self.sound.lock().get(&simulation) {
@@ -194,7 +194,7 @@ impl Search {
         Ok(passes)
     }
 
-    /// Runs a simulation, and says why it failed if it did. It is ended when it `is_obsolete`.
+    /// Runs a simulation, and returns the reason if it fails. It is killed as soon as `is_obsolete` returns `true`.
     fn simulate(
         &self,
         mutant: Option<&str>,
@@ -224,7 +224,7 @@ impl Search {
     }
 }
 
-/// The reason for a failure, short enough for a table.
+/// Returns the reason for a failure, shortened for the table.
 fn why(said: &str, complained: &str, status: ExitStatus) -> String {
     let failed = said.lines().find_map(|line| line.strip_prefix("FAILED: "));
     let crashed = || {
