@@ -1,8 +1,9 @@
-//! A commit is counted before a reader can have seen it.
+//! Model: a commit is counted before a reader can see it.
 //!
-//! The engine writes the frames of a transaction into the view of the log, which counts the commit under its lock, and then
-//! publishes the last frame's number in an atomic of its own. A reader takes that number, and afterwards asks for the count:
-//! it covers all that the reader can have seen, or an answer would leave the node before a quorum has what is in it.
+//! The engine writes a transaction's frames into the WAL view, which counts the commit under its lock. The engine then
+//! publishes the number of the last frame in its own atomic. A reader loads that number and then the count. The count
+//! must cover everything that the reader can have seen, or a response could leave the node before a quorum has its
+//! data.
 
 use loom::sync::atomic::{AtomicU64, Ordering};
 use loom::sync::{Arc, Mutex};
@@ -11,7 +12,7 @@ use loom::thread;
 struct View {
     frames: Mutex<u64>,
     commits: AtomicU64,
-    /// The engine's, which it publishes when the frames are written.
+    /// The engine's atomic, which it updates after the frames are written.
     shown: AtomicU64,
 }
 
@@ -60,7 +61,7 @@ fn what_was_seen_was_counted() {
     });
 }
 
-/// The engine shows a commit before it is written.
+/// Bug: the engine publishes a commit before writing it.
 #[test]
 #[should_panic(expected = "counted")]
 fn the_other_way_round_it_is_found() {

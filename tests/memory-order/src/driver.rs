@@ -1,11 +1,13 @@
-//! An event that is left to another thread is taken by it.
+//! Model: an event that is left to another thread is processed by that thread.
 //!
-//! Whoever brings an event puts it into a queue, under the queue's lock, and then tries the replica's. If another has that,
-//! the event is left to it; and whoever lets go of the replica looks into the queue once more. Neither lock is held while
-//! the other is waited for, so this is the pattern in which two threads may each miss what the other wrote. They do not:
-//! whichever has the queue's lock later sees all that the other did before it had it.
+//! A sender pushes its event under the queue's lock and then tries to lock the replica. If another thread holds the
+//! replica, the event is left to it, and every thread checks the queue again after unlocking the replica. Neither lock
+//! is held while waiting for the other, so this is the pattern in which two threads can each miss the other's write.
+//! That cannot happen here, because the thread that takes the queue's lock second sees everything that the first did
+//! before taking it.
 //!
-//! The replica's lock is an atomic here, with the orderings of the standard library's: to fail to take it orders nothing.
+//! The replica's lock is modelled as an atomic with the orderings of the standard library's mutex: a failed attempt to
+//! lock orders nothing.
 
 use loom::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use loom::sync::{Arc, Mutex};
@@ -14,7 +16,7 @@ use loom::thread;
 struct Driver {
     waiting: Mutex<usize>,
     driven: AtomicBool,
-    /// What the replica has taken: only whoever drives it changes that.
+    /// The number of processed events. Only the thread that holds the replica changes it.
     taken: AtomicUsize,
 }
 
@@ -62,7 +64,7 @@ fn every_event_is_taken() {
     model(true);
 }
 
-/// Who lets go of the replica does not look into the queue again.
+/// Bug: the queue is not checked again after the replica is unlocked.
 #[test]
 #[should_panic(expected = "left lying")]
 fn a_forgotten_look_is_found() {

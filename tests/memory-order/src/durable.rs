@@ -1,14 +1,14 @@
-//! What is said to be durable was synced, and never less is said.
+//! Model: the durable position covers only synced data, and never decreases.
 //!
-//! Two threads may sync the log at the same time, without a lock, and say so in any order; whoever sees a position takes all
-//! before it for durable.
+//! Two threads may sync the log concurrently without a lock, and publish their positions in any order. A thread that
+//! sees a position treats everything before it as durable.
 
 use loom::sync::Arc;
 use loom::sync::atomic::{AtomicU64, Ordering};
 use loom::thread;
 
 struct Log {
-    /// How far the file is synced: what the system knows.
+    /// The position up to which the operating system has synced the file.
     synced: AtomicU64,
     durable: AtomicU64,
 }
@@ -44,14 +44,14 @@ fn what_is_durable_was_synced() {
     });
 }
 
-/// The position is stored, whatever stands there.
+/// Bug: the position is stored unconditionally.
 #[test]
 #[should_panic(expected = "taken back")]
 fn a_store_is_found() {
     model(|durable, end| durable.store(end, Ordering::Release));
 }
 
-/// The position is there for others before what it stands for.
+/// Bug: the position becomes visible before the sync that it reports.
 #[test]
 #[should_panic(expected = "not synced")]
 fn a_weaker_ordering_is_found() {

@@ -1,8 +1,9 @@
-//! Who knows of another leader does not see a lease.
+//! Model: a thread that knows of a new leader does not see the old lease.
 //!
-//! The replica takes its lease back before the message leaves that lets another node be elected. A client that was told of
-//! what the other has committed, and then asks here, must not be answered under the old lease: what it reads here is older.
-//! That the other's answer comes after that message, the network sees to; its place is taken by a release and an acquire.
+//! The replica revokes its lease before it sends the message that allows another node to be elected. A client that has
+//! seen the new leader's commit and then queries this node must not be served under the old lease, because it would
+//! read older data. The network orders the new leader's response after that message, which is modelled by a release and
+//! an acquire.
 
 use loom::sync::Arc;
 use loom::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,7 +14,7 @@ const NOW: u64 = 10;
 
 struct Node {
     until: AtomicU64,
-    /// A message of this node that let another one lead.
+    /// Whether this node has sent the message that allows another node to be elected.
     sent: AtomicBool,
 }
 
@@ -52,7 +53,7 @@ fn a_lease_ends_before_another_can_lead() {
     });
 }
 
-/// The message leaves first.
+/// Bug: the message is sent before the lease is revoked.
 #[test]
 #[should_panic(expected = "old lease")]
 fn a_lease_that_ends_late_is_found() {

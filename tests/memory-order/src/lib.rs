@@ -1,20 +1,21 @@
-//! What threads of a node tell each other without a lock, tried in every order that a weakly ordered memory allows.
+//! Memory ordering tests: `loom` models of a node's lock-free communication between threads.
 //!
-//! An emulator on x86-64 shows the instructions of ARM or POWER and not their memory, where a thread may see what another
-//! wrote in another order. So the few places where more than a count goes through an atomic are modelled here, with the
-//! same operations and orderings and nothing around them, and `loom` runs each model through every interleaving and every
-//! value that the language lets a load return. What "data" is in a place is a relaxed atomic here: it guarantees nothing by
-//! itself, so a model that holds with it holds with what is there in its place.
+//! An emulator on x86-64 reproduces the instructions of ARM or POWER but not their weak memory models, in which a
+//! thread may see another thread's writes out of order. The few atomics that are more than counters are therefore
+//! modelled here in isolation, with the same operations and orderings. `loom` runs each model through every
+//! interleaving and every value that the language allows a load to return. The protected data is modelled as a relaxed
+//! atomic, which guarantees nothing by itself, so a model that holds with it also holds with the real data.
 //!
-//! Every model has a twin with the mistake that it is to find, which must fail: a model that cannot fail shows nothing.
+//! Each model has a variant with the bug that it should detect. That variant must fail, because a model that cannot
+//! fail proves nothing.
 //!
-//! | module | models | in |
+//! | module | property | modelled code |
 //! |---|---|---|
-//! | `counted` | a commit is counted before a reader can have seen it | `WalView::commits`, below the engine |
-//! | `line` | whoever waits for a commit is woken or has seen it, and sees what was said with it | `CommitWatermark` |
-//! | `driver` | an event that is left to another thread is taken by it | `Driver` |
-//! | `lease` | who knows of another leader does not see a lease | `Lease` |
-//! | `durable` | what is said to be durable was synced, and never less is said | `Log::durable` |
+//! | `counted` | a commit is counted before a reader can see it | `WalView::commits`, below the engine |
+//! | `line` | a waiter is woken or sees the commit, and sees the data published with it | `CommitWatermark` |
+//! | `driver` | an event that is left to another thread is processed by that thread | `Driver` |
+//! | `lease` | a thread that knows of a new leader does not see the old lease | `Lease` |
+//! | `durable` | the durable position covers only synced data, and never decreases | `Log::durable` |
 #![cfg(test)]
 #![allow(clippy::unwrap_used)]
 

@@ -1,8 +1,8 @@
-//! Whoever waits for a commit is woken or has seen it, and sees what was said with it.
+//! Model: a thread that waits for a commit is woken or sees the commit, and sees the data published with it.
 //!
-//! The line keeps its number in an atomic, for those whose commit is reached already, and those who wait under a lock. The
-//! number is changed under the lock too, and looked at again under it before somebody waits. What a commit brings with it,
-//! the size of the database, is written before the number.
+//! The commit number is an atomic, which is the fast path for commits that have already been reached. Waiters register
+//! under a lock. The number is also changed under that lock, and checked again under it before a thread waits. The data
+//! of a commit, the size of the database, is written before the number.
 
 use loom::sync::atomic::{AtomicU64, Ordering};
 use loom::sync::{Arc, Mutex};
@@ -97,7 +97,7 @@ fn a_loss_wakes_who_waits() {
     model(Line::lose, true);
 }
 
-/// Who waits does not look again once he has the lock.
+/// Bug: the waiter does not check again after taking the lock.
 #[test]
 #[should_panic(expected = "sleeps for ever")]
 fn a_forgotten_look_is_found() {

@@ -1,17 +1,17 @@
-//! Bugs that other implementations of Raft shipped, put into this one.
+//! Bugs that other Raft implementations have shipped, as mutants of this one.
 //!
-//! The numbers and sources are those of the field: issues and pull requests of the projects named. What cannot exist here is in
-//! [`IMPOSSIBLE`], with the reason.
+//! Each source is an issue or a pull request of the named project. [`IMPOSSIBLE`] lists the bugs that cannot exist in
+//! this design, with the reason.
 
 use crate::mutant::{Mutant, expression, statements, text};
 
-/// A bug, and who had it.
+/// A bug and its origin.
 pub struct Bug {
     pub source: &'static str,
     pub mutant: Mutant,
 }
 
-/// Bugs that can exist in this design, and how to make them.
+/// The bugs that can exist in this design, with the edits that introduce them.
 pub const BUGS: &[Bug] = &[
     Bug {
         source: "nearly made here",
@@ -657,7 +657,7 @@ pub const BUGS: &[Bug] = &[
     },
 ];
 
-/// Bugs of the list that cannot exist in this design.
+/// The known bugs that cannot exist in this design.
 pub const IMPOSSIBLE: &[(&str, &str, &str)] = &[
     (
         "deadlock while PreVote is being rolled out",

@@ -1,4 +1,4 @@
-//! Defects of what the engine stands on: its files, its checkpoints, the write lock.
+//! Mutants of the layer below the SQL engine: its files, its checkpoints and the write lock.
 
 use super::{Mutant, expression, statements, text};
 

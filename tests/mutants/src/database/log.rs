@@ -1,4 +1,4 @@
-//! Defects of the log: what is durable, what a crash leaves of it, and what a place in it is.
+//! Mutants of the log: durability, crash recovery and positions.
 
 use super::{Mutant, expression, statements};
 

@@ -1,4 +1,4 @@
-//! The tests that each crate has of its own: they find what no simulated cluster shows.
+//! The fallback to each crate's own tests, which detect mutants that no simulated cluster exposes.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,15 +9,15 @@ use crate::build::{Built, build};
 use crate::mutant::Mutant;
 use crate::run::{End, run, text};
 
-/// Tests that take longer do not end.
+/// The time after which a test is considered to hang.
 const PATIENCE: Duration = Duration::from_secs(900);
-/// Of tests that simulate from many seeds, a few are enough.
+/// Reduced seed counts for the tests that run many simulations.
 const SEEDS: [(&str, &str); 2] = [
     ("FERROLITE_SIM_SEEDS", "10"),
     ("FERROLITE_UNDONE_SEEDS", "4"),
 ];
 
-/// The tests of the crates that have mutants.
+/// The cargo arguments that build the tests of the crates with mutants.
 const TESTS: &[&str] = &[
     "test",
     "--no-run",
@@ -32,12 +32,12 @@ const TESTS: &[&str] = &[
     "ferrolite-pager",
 ];
 
-/// Tests with all mutants in them, which are built when they are first needed.
+/// The mutated test executables, which are built on first use.
 #[derive(Default)]
 pub struct Tests(Option<Built>);
 
 impl Tests {
-    /// A test that fails because of the mutant, of the crates that it is in.
+    /// Returns a test of the mutated crates that fails because of the mutant.
     pub fn first_failure(&mut self, mutant: &Mutant) -> Result<Option<String>, String> {
         let built = match self.0.take() {
             Some(built) => built,
@@ -73,13 +73,13 @@ fn failure(program: &Path, directory: &Path, mutant: &str) -> Result<Option<Stri
         (None, End::Exited(status)) if status.success() => return Ok(None),
         (None, _) => (Vec::new(), "the tests do not come to an end"),
     };
-    // One that fails without any mutant as well proves nothing.
+    // A test that also fails without a mutant proves nothing.
     let without = tests(None, &only, &|_| false)?;
     let passes = matches!(without.end, End::Exited(status) if status.success());
     Ok(passes.then(|| name.to_owned()))
 }
 
-/// The first test that has failed.
+/// Returns the name of the first failed test in the output.
 fn failed(said: &str) -> Option<&str> {
     let mut lines = said.lines();
     lines.find_map(|line| line.strip_prefix("test ")?.strip_suffix(" ... FAILED"))

@@ -1,4 +1,4 @@
-//! Defects of the database files, their sums, the mark and snapshots.
+//! Mutants of the database files, their checksums, the checkpoint mark and snapshots.
 
 use super::{Mutant, expression, statements};
 

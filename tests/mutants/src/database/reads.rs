@@ -1,4 +1,4 @@
-//! Defects of what has to be true before an answer leaves the node.
+//! Mutants of the conditions that must hold before a response leaves the node.
 
 use super::{Mutant, expression, statements, text};
 

@@ -1,4 +1,4 @@
-//! Defects of the replica: what it tells whom, what it carries into the files, and what it lets go of.
+//! Mutants of the replica: its responses, its checkpoints and the data that it discards.
 
 use super::{Mutant, expression, statements, text};
 
