@@ -102,8 +102,6 @@ fn an_open_query_keeps_its_rows() {
     run(&mut session, "INSERT INTO other VALUES (1)").unwrap();
 }
 
-/// A single writer is never refused, whenever another thread runs checkpoints.
-=======
 /// Supplies the frames that a checkpoint moves to the file while a reader still refers to them.
 struct FilePages(Arc<PageFile>);
 
