@@ -3,9 +3,7 @@
 //! The engine counts those that remain in the program. A rewrite can remove one, such as an unused column of a subquery, and the
 //! client still sends a value for it.
 
-use std::collections::HashSet;
-
-use crate::parser::schema_text::tokens;
+use ferrolite_sql_text::Parameters;
 
 /// The highest parameter number in `sql`, given that the engine has found `compiled`.
 pub(crate) fn count(sql: &str, compiled: usize) -> usize {
@@ -15,33 +13,7 @@ pub(crate) fn count(sql: &str, compiled: usize) -> usize {
     if markers <= compiled && !bytes.windows(2).any(is_numbered) {
         return compiled;
     }
-    let (mut highest, mut names) = (0, HashSet::new());
-    let mut tokens = tokens(sql).peekable();
-    while let Some(token) = tokens.next() {
-        let mut suffix = || {
-            let is_word = |text: &str| text.starts_with(|c: char| c.is_alphanumeric() || c == '_');
-            let is_digit = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
-            let fits = |text| {
-                if token.is("?") {
-                    is_digit(text)
-                } else {
-                    is_word(text)
-                }
-            };
-            tokens.next_if(|next| next.start == token.end() && fits(next.text))
-        };
-        highest = match token.text {
-            "?" => suffix().map_or(highest + 1, |number| {
-                number.text.parse().unwrap_or(0).max(highest)
-            }),
-            ":" | "@" => {
-                let name = suffix().and_then(|name| sql.get(token.start..name.end()));
-                highest + usize::from(name.is_some_and(|name| names.insert(name)))
-            }
-            name => highest + usize::from(name.starts_with('$') && names.insert(name)),
-        };
-    }
-    highest.max(compiled)
+    Parameters::of(sql).count().max(compiled)
 }
 
 #[cfg(test)]

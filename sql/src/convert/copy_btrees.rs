@@ -12,13 +12,14 @@ use ferrolite_pager::content::{
     Builder, Content, Encoding, Kind, Sorter, Tree, TreeBuilder, Value, compare_keys, encode,
     values,
 };
+use ferrolite_sql_text::literal;
 
 use super::layout::Layout;
 use super::plan::{Object, Order, Plan, Rows};
 use super::{ConversionOptions, Progress, Stop, Target};
 use crate::apply::NEWEST_SCHEMA_FORMAT;
 use crate::error::Error;
-use crate::import_check::{Unsupported, by_dump, quoted};
+use crate::import_check::{Unsupported, by_dump};
 
 /// A row that is not copied as it is lies in memory as a whole.
 const MAX_ROW_BYTES: u64 = 256 << 20;
@@ -412,7 +413,10 @@ impl Texts {
             return Err(Stop::Unsupported(Unsupported {
                 object: format!("index {index}"),
                 reason: "it has texts that its table does not have".to_owned(),
-                remedy: format!("in a copy of the file, run: REINDEX {}", quoted(index)),
+                remedy: format!(
+                    "in a copy of the file, run: REINDEX {}",
+                    literal::identifier(index)
+                ),
             }));
         }
         if self.lossy || self.lost == 0 {

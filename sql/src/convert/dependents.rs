@@ -10,10 +10,11 @@
 use std::sync::Arc;
 
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_text::literal;
 use limbo_core::{Connection, NamespaceId};
 
 use super::Stop;
-use crate::import_check::{obstacle, plain, quoted};
+use crate::import_check::{obstacle, plain};
 
 /// Refuses the first of these views and triggers that the engine cannot compile.
 pub(super) fn check(users: &[SchemaEntry], connection: &Arc<Connection>) -> Result<(), Stop> {
@@ -30,7 +31,7 @@ pub(super) fn check(users: &[SchemaEntry], connection: &Arc<Connection>) -> Resu
 /// Statements that have the engine compile a view or a trigger.
 fn statements(user: &SchemaEntry, connection: &Connection) -> Vec<String> {
     if user.kind == "view" {
-        return vec![format!("SELECT * FROM {}", quoted(&user.name))];
+        return vec![format!("SELECT * FROM {}", literal::identifier(&user.name))];
     }
     let schema = connection.current_schema();
     let table = schema.get_btree_table(NamespaceId::ROOT, &user.table.to_ascii_lowercase());
@@ -40,10 +41,10 @@ fn statements(user: &SchemaEntry, connection: &Connection) -> Vec<String> {
     let columns = table.columns().iter();
     let columns = columns.filter(|column| !column.is_generated());
     let set: Vec<String> = columns
-        .filter_map(|column| column.name.as_deref().map(quoted))
+        .filter_map(|column| column.name.as_deref().map(literal::identifier))
         .map(|column| format!("{column} = {column}"))
         .collect();
-    let name = quoted(&user.table);
+    let name = literal::identifier(&user.table);
     vec![
         format!("INSERT INTO {name} DEFAULT VALUES"),
         format!("UPDATE {name} SET {}", set.join(", ")),

@@ -7,12 +7,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ferrolite_pager::{PageFile, write_transaction};
+use ferrolite_sql_text::literal;
 use ferrolite_wal::view::{NoPages, WalView};
 
 use super::Stop;
 use crate::database::Database;
 use crate::error::Error;
-use crate::import_check::{index_obstacle, quoted, says_nothing_of_schema};
+use crate::import_check::{index_obstacle, says_nothing_of_schema};
 use crate::session::Step;
 
 /// Most bytes of such indexes together. They are in memory until all are made.
@@ -56,7 +57,9 @@ fn make(
 ) -> Result<(), Error> {
     let mut session = database.connect()?;
     session.take_write_lock(database.write_queue().try_take().ok_or(Error::Busy)?);
-    if let Some(mut statement) = session.prepare(&format!("REINDEX {}", quoted(index)))? {
+    if let Some(mut statement) =
+        session.prepare(&format!("REINDEX {}", literal::identifier(index)))?
+    {
         while session.step(&mut statement)? == Step::Row {}
     }
     session.settle(taken);

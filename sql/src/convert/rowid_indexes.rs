@@ -8,12 +8,13 @@ use std::cmp::Ordering;
 use std::io::{Seek, Write};
 
 use ferrolite_pager::content::{Column, TreeBuilder, Value, compare, encode, values};
+use ferrolite_sql_text::literal;
 
 use super::Stop;
 use super::copy_btrees::{Filling, damaged};
 use super::layout::Layout;
 use super::plan::{Object, Order};
-use crate::import_check::{Unsupported, quoted};
+use crate::import_check::Unsupported;
 
 /// What stands between a key and what belongs to it: rows come before the entries of the index.
 const ROW: Value<'static> = Value::Integer(0);
@@ -122,7 +123,7 @@ fn strange(index: &Object) -> Stop {
         reason: format!("it names rows that table {} does not have", index.table),
         remedy: format!(
             "in a copy of the file, run: REINDEX {}",
-            quoted(&index.name)
+            literal::identifier(&index.name)
         ),
     })
 }

@@ -11,13 +11,15 @@
 use std::sync::Arc;
 
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
+use ferrolite_sql_text::literal;
 use limbo_core::{Dialect as _, SqliteDialect};
 use turso_parser::ast::{Cmd, CreateTableBody, CreateVirtualTable, Stmt};
 
 use super::Stop;
 use super::layout::Layout;
 use super::plan::{Object, Rows, uses};
-use crate::import_check::{Unsupported, leave_out, quoted};
+use crate::import_check::{Unsupported, leave_out};
 
 /// What the modules call their own tables, behind the name of the virtual one.
 const OWN_TABLES: [(&str, &[&str]); 4] = [
@@ -66,7 +68,7 @@ pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Obje
         Stop::Unsupported(Unsupported {
             object: format!("virtual table {name}"),
             reason: "clusters have no virtual tables, and the rows of this one cannot be read without its module".to_owned(),
-            remedy: format!("{}, run: DROP TABLE {}", leave_out(names), quoted(name)),
+            remedy: format!("{}, run: DROP TABLE {}", leave_out(names), literal::identifier(name)),
         })
     };
     let module = module(entry).ok_or_else(refuse)?;
@@ -98,7 +100,7 @@ pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Obje
     if names.is_empty() || module.args.iter().any(|it| is_option(it, "compress")) {
         return Err(refuse());
     }
-    let names: Vec<String> = names.iter().map(|name| quoted(name)).collect();
+    let names: Vec<String> = names.iter().map(|name| literal::identifier(name)).collect();
     let layout = Layout {
         root: u32::try_from(content.root).unwrap_or(0),
         old: places.into_iter().map(Some).collect(),
@@ -112,7 +114,7 @@ pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Obje
         table: entry.name.clone(),
         sql: Some(format!(
             "CREATE TABLE {}({})",
-            quoted(&entry.name),
+            literal::identifier(&entry.name),
             names.join(", ")
         )),
         rows: Rows::Table(Arc::new(layout)),
@@ -136,18 +138,13 @@ fn column_names(entry: &SchemaEntry) -> Option<Vec<String>> {
 
 /// The column that an argument of FTS5 names, unless it is an option.
 fn column(argument: &str) -> Option<String> {
-    let argument = argument.trim();
-    let first = argument.chars().next()?;
-    let close = match first {
-        '"' | '\'' | '`' => first,
-        '[' => ']',
-        _ if argument.contains('=') => return None,
-        _ => return argument.split_whitespace().next().map(str::to_owned),
-    };
-    let twice = format!("{close}{close}");
-    let inner = argument.get(1..)?.replace(&twice, "\0");
-    let (name, _) = inner.split_once(close)?;
-    Some(name.replace('\0', &close.to_string()))
+    let first = Scanner::new(argument).next()?;
+    match first.kind {
+        LexemeKind::Quoted => Some(first.value().into_owned()),
+        LexemeKind::UnclosedQuote => None,
+        _ if argument.contains('=') => None,
+        _ => argument.split_whitespace().next().map(str::to_owned),
+    }
 }
 
 fn is_option(argument: &str, name: &str) -> bool {

@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, LimboError};
 use turso_parser::ast::{
@@ -157,7 +158,7 @@ impl Alteration {
         if !has_parent || !has_value || !connection.foreign_keys_enabled() {
             return Ok(());
         }
-        let table = schema_text::quoted(&target.name);
+        let table = literal::identifier(&target.name);
         let look = format!("SELECT 1 FROM {}.{table} LIMIT 1", target.database());
         if connection.prepare(look)?.run_collect_rows()?.is_empty() {
             return Ok(());

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::literal;
 use limbo_core::LimboError;
 
 use super::Result;
@@ -53,7 +55,7 @@ pub(super) fn check_text(before: &Row, after: &Row, change: &str) -> Result {
 pub(super) fn check_dropped(before: &Row, after: &Row, column: &str) -> Result {
     let sql = after.sql.as_deref().unwrap_or_default();
     let as_name = format!("`{}`", column.replace('`', "``"));
-    let quoted = schema_text::tokens(sql).filter(|word| word.text.starts_with('"'));
+    let quoted = Scanner::new(sql).filter(|word| word.text.starts_with('"'));
     let (mut strict, mut at) = (String::new(), 0);
     for word in quoted.filter(|word| word.value().eq_ignore_ascii_case(column)) {
         strict.push_str(sql.get(at..word.start).unwrap_or_default());
@@ -72,7 +74,7 @@ fn compile(client: &Arc<SessionContext>, view: &Row) -> Result {
     let sql = format!(
         "SELECT * FROM {}.{}",
         view.database(),
-        schema_text::quoted(&view.name)
+        literal::identifier(&view.name)
     );
     let prepare = || client.connection.prepare(&sql).map(drop);
     client.with_context(sql.as_ptr().addr(), prepare).0

@@ -10,6 +10,8 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::literal;
 use limbo_core::schema::{ForeignKey, Schema, Trigger};
 use limbo_core::{Connection, LimboError, SqliteDialect};
 use turso_parser::ast::{
@@ -103,12 +105,12 @@ impl Steps {
         let rename =
             |from: &str, to: &str| format!("ALTER TABLE {table} RENAME COLUMN {from} TO {to}");
         let new = match new.quoted() {
-            true => schema_text::quoted(new.as_str()),
+            true => literal::identifier(new.as_str()),
             false => new.as_str().to_owned(),
         };
         Self {
             sql: vec![
-                rename(&schema_text::quoted(old.as_str()), MEANWHILE),
+                rename(&literal::identifier(old.as_str()), MEANWHILE),
                 rename(MEANWHILE, &new),
             ],
             ..Self::default()
@@ -179,7 +181,7 @@ fn triggers(schema: &Schema, is_such: impl Fn(&Trigger) -> bool) -> Vec<Trigger>
 }
 
 fn asks_view(trigger: &Trigger, schema: &Schema) -> bool {
-    let mut words = schema_text::tokens(&trigger.sql);
+    let mut words = Scanner::new(&trigger.sql);
     words.any(|word| schema.get_view(MAIN, &word.value()).is_some())
 }
 
@@ -194,8 +196,7 @@ fn is_opaque(trigger: &Trigger, schema: &Schema) -> bool {
     trigger.time == TriggerTime::InsteadOf
         || schema_text::begins_with_quote(&trigger.name)
         || schema_text::begins_with_quote(&trigger.table_name)
-        || schema_text::tokens(&trigger.sql)
-            .any(|word| word.is("with") || is_function(&word.value()))
+        || Scanner::new(&trigger.sql).any(|word| word.is("with") || is_function(&word.value()))
 }
 
 fn quote_refusal(name: &str) -> String {

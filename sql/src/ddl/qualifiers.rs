@@ -6,15 +6,15 @@
 //! CREATE INDEX by_id ON job('id')
 //! ```
 
+use ferrolite_sql_text::lexer::{Lexeme, Scanner};
+use ferrolite_sql_text::literal;
 use turso_parser::ast::Name;
-
-use crate::parser::schema_text::{self, Token};
 
 /// A qualified name: `[database.]table.column`.
 pub(super) struct Path<'t> {
-    pub(super) database: Option<Token<'t>>,
-    pub(super) table: Token<'t>,
-    pub(super) column: Token<'t>,
+    pub(super) database: Option<Lexeme<'t>>,
+    pub(super) table: Lexeme<'t>,
+    pub(super) column: Lexeme<'t>,
 }
 
 impl Path<'_> {
@@ -28,7 +28,7 @@ impl Path<'_> {
 
 /// All qualified names of a text. A table after its database has the form of one, too.
 pub(super) fn paths(sql: &str) -> Vec<Path<'_>> {
-    let all: Vec<Token<'_>> = schema_text::tokens(sql).collect();
+    let all: Vec<Lexeme<'_>> = Scanner::new(sql).collect();
     let (mut rest, mut found) = (all.as_slice(), Vec::new());
     loop {
         let (database, table, column) = match rest {
@@ -55,8 +55,8 @@ pub(super) fn paths(sql: &str) -> Vec<Path<'_>> {
 }
 
 /// The columns of a table's keys or of an index that are named in single quotes, as in `PRIMARY KEY ('id')`.
-pub(super) fn key_strings(sql: &str, is_index: bool) -> Vec<Token<'_>> {
-    let all: Vec<Token<'_>> = schema_text::tokens(sql).collect();
+pub(super) fn key_strings(sql: &str, is_index: bool) -> Vec<Lexeme<'_>> {
+    let all: Vec<Lexeme<'_>> = Scanner::new(sql).collect();
     // For each open parenthesis, whether it encloses the columns of a key.
     let mut open: Vec<bool> = Vec::new();
     let mut is_first = true;
@@ -81,14 +81,14 @@ pub(super) fn key_strings(sql: &str, is_index: bool) -> Vec<Token<'_>> {
     found
 }
 
-pub(super) fn is_named(token: &Token<'_>, name: &str) -> bool {
+pub(super) fn is_named(token: &Lexeme<'_>, name: &str) -> bool {
     token.value().eq_ignore_ascii_case(name)
 }
 
 /// The text with `name` in place of some of its tokens, which are given in order. It is quoted where SQLite would quote it.
 pub(super) fn replaced<'t>(
     sql: &str,
-    tokens: impl Iterator<Item = Token<'t>>,
+    tokens: impl Iterator<Item = Lexeme<'t>>,
     name: &Name,
     is_table: bool,
 ) -> String {
@@ -96,7 +96,7 @@ pub(super) fn replaced<'t>(
     for token in tokens {
         changed.push_str(sql.get(at..token.start).unwrap_or_default());
         if is_table || name.quoted() || token.is_quoted() {
-            changed.push_str(&schema_text::quoted(name.as_str()));
+            changed.push_str(&literal::identifier(name.as_str()));
         } else {
             changed.push_str(name.as_str());
         }

@@ -1,5 +1,7 @@
 //! The text of a row after a change of the schema: as written, with no more changed than has to be.
 
+use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::literal;
 use limbo_core::SqliteDialect;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
@@ -76,7 +78,7 @@ pub(super) fn altered(written: &str, engines: &str, sql: &str, change: &AlterTab
 }
 
 fn edited(written: &str, engines: &str, sql: &str, change: &AlterTableBody) -> Option<String> {
-    let quoted = |name: &Name| schema_text::quoted(name.as_str());
+    let quoted = |name: &Name| literal::identifier(name.as_str());
     let renamed = |name: &Name, word: &dyn Fn(&schema_text::Token<'_>) -> String| {
         let (before, after) = (in_engines_words(written)?, in_engines_words(engines)?);
         // The engine writes some names in small letters, and not all with the same quotes.
@@ -193,7 +195,7 @@ pub(crate) fn means_the_same_but(
     let (Some(one), Some(other)) = (meaning(one), meaning(other)) else {
         return false;
     };
-    let (mut one, mut other) = (schema_text::tokens(&one), schema_text::tokens(&other));
+    let (mut one, mut other) = (Scanner::new(&one), Scanner::new(&other));
     loop {
         match (one.next(), other.next()) {
             (None, None) => return true,

@@ -1,32 +1,25 @@
 //! Parts of a text that are nothing in SQL: `unrecognized token: "1a"`.
 
-use crate::parser::schema_text::{Token, tokens};
+use ferrolite_sql_text::lexer::{Lexeme, LexemeKind, Scanner};
 
 /// The first such part of a statement.
 pub(super) fn illegal(sql: &str) -> Option<&str> {
-    let mut tokens = tokens(sql).peekable();
+    let mut tokens = Scanner::new(sql).peekable();
     while let Some(token) = tokens.next() {
         let next = tokens.peek().filter(|next| next.start == token.end());
         let end = match token.text.chars().next()? {
             ';' => return None,
-            quote @ ('"' | '\'' | '`') => {
-                let is_open = token.text.matches(quote).count() % 2 == 1;
-                is_open.then_some(token.end())
-            }
-            '[' => (!token.text.ends_with(']')).then_some(token.end()),
+            _ if token.kind == LexemeKind::UnclosedQuote => Some(token.end()),
             '0'..='9' => (!is_number(token.text, next)).then_some(token.end()),
             '#' | '\\' | '^' | '{' | '}' => Some(token.end()),
-            '$' => (token.text == "$").then_some(token.end()),
-            '@' | ':' => next
-                .is_none_or(|next| !next.text.starts_with(is_in_name))
-                .then_some(token.end()),
+            '$' | '@' | ':' => (token.kind != LexemeKind::Parameter).then_some(token.end()),
             '!' => next
                 .is_none_or(|next| next.text != "=")
                 .then_some(token.end()),
             'x' | 'X' => next
                 .filter(|next| token.text.len() == 1 && next.text.starts_with('\''))
                 .filter(|next| !is_blob(next.text))
-                .map(Token::end),
+                .map(Lexeme::end),
             _ => None,
         };
         if let Some(end) = end {
@@ -36,12 +29,8 @@ pub(super) fn illegal(sql: &str) -> Option<&str> {
     None
 }
 
-fn is_in_name(c: char) -> bool {
-    c.is_alphanumeric() || c == '_'
-}
-
 /// Whether a word that begins with a digit is a number, or the part of one up to a sign.
-fn is_number(word: &str, next: Option<&Token<'_>>) -> bool {
+fn is_number(word: &str, next: Option<&Lexeme<'_>>) -> bool {
     let is_whole = |text: &str| {
         text.bytes()
             .all(|byte| byte.is_ascii_digit() || byte == b'_')

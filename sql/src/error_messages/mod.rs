@@ -7,6 +7,8 @@ mod illegal_tokens;
 mod refine;
 pub(crate) mod unique;
 
+use ferrolite_sql_text::lexer::{Lexeme, Scanner};
+
 use crate::guard::Words;
 
 pub(crate) use refine::refine;
@@ -160,10 +162,11 @@ fn fit<'a>(pattern: &str, message: &'a str) -> Option<Vec<&'a str>> {
 fn in_index(expr: &str, place: &str) -> String {
     const AGGREGATES: [&str; 7] = ["avg", "count", "group_concat", "max", "min", "sum", "total"];
     let words: Vec<&str> = Words::of(expr).collect();
+    let is_parameter = |token: Lexeme<'_>| token.text.starts_with('?') || token.is_any(&[":", "@"]);
     if words.iter().any(|word| word.eq_ignore_ascii_case("select")) {
         return format!("subqueries prohibited in {place}");
     }
-    if words.iter().any(|word| matches!(*word, "?" | ":" | "@")) {
+    if Scanner::new(expr).any(is_parameter) {
         return format!("parameters prohibited in {place}");
     }
     if let [name] = words.as_slice() {

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use limbo_core::{Connection, Dialect as _, NamespaceId, SqliteDialect};
 
 use super::fit;
 use super::illegal_tokens::illegal;
 use super::unique::written;
 use crate::error::{Error, code};
-use crate::parser::schema_text::{Token, tokens};
 use crate::pragma::References;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -47,7 +47,7 @@ fn with_names(sql: &str, message: &str) -> Option<String> {
     let mut parts = pattern.split("{}");
     let mut named = parts.next()?.to_owned();
     for (name, part) in names.into_iter().zip(parts) {
-        let written = tokens(sql).find(|token| token.value().eq_ignore_ascii_case(name));
+        let written = Scanner::new(sql).find(|token| token.value().eq_ignore_ascii_case(name));
         named.push_str(&written.map_or_else(|| name.into(), |token| token.value()));
         named.push_str(part);
     }
@@ -64,7 +64,7 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
             .then(|| format!("unrecognized token: \"{token}\""));
     }
     if let Some(how) = message.strip_prefix("table sqlite_master may not be ") {
-        let change = tokens(sql).next().filter(|_| how == "modified")?;
+        let change = Scanner::new(sql).next().filter(|_| how == "modified")?;
         return change
             .is("alter")
             .then(|| "table sqlite_master may not be altered".to_owned());
@@ -119,7 +119,7 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
             exists.then(|| format!("wrong number of arguments to function {name}()"))
         }
         "duplicate column name" => {
-            let mut words = tokens(sql).skip_while(|token| !token.is("table"));
+            let mut words = Scanner::new(sql).skip_while(|token| !token.is("table"));
             let (_, table, change) = (words.next()?, words.next()?, words.next()?);
             let name = name.trim_matches('"');
             change.is("rename").then(|| {
@@ -147,7 +147,7 @@ fn is_about_text(message: &str) -> bool {
 
 fn no_table(connection: &Arc<Connection>, sql: &str, name: &str) -> Option<String> {
     let schema = connection.current_schema();
-    let mut all = tokens(sql);
+    let mut all = Scanner::new(sql);
     if all.next()?.is("drop") && all.next()?.is("table") {
         let is_view = schema.get_view(MAIN, name).is_some();
         let name = written(connection, name).filter(|_| is_view)?;
@@ -156,8 +156,8 @@ fn no_table(connection: &Arc<Connection>, sql: &str, name: &str) -> Option<Strin
     if name.contains('.') {
         return None;
     }
-    let is_it = |token: &Token<'_>| token.value().eq_ignore_ascii_case(name);
-    let count = tokens(sql).filter(is_it).count();
+    let is_it = |token: &Lexeme<'_>| token.value().eq_ignore_ascii_case(name);
+    let count = Scanner::new(sql).filter(is_it).count();
     if count == 0 {
         // A view or a trigger names it, which are about their own database.
         return Some(format!("no such table: main.{name}"));
@@ -172,7 +172,7 @@ fn no_table(connection: &Arc<Connection>, sql: &str, name: &str) -> Option<Strin
 fn place(sql: &str, number: &str) -> Option<&'static str> {
     const PLACES: [&str; 5] = ["1st", "2nd", "3rd", "4th", "5th"];
     let mut terms = 0;
-    for token in tokens(sql) {
+    for token in Scanner::new(sql) {
         match token.text {
             "," => terms += 1,
             text if text == number => return PLACES.get(terms).copied(),
@@ -185,7 +185,7 @@ fn place(sql: &str, number: &str) -> Option<&'static str> {
 
 /// What stands behind a name and a dot.
 fn qualified<'a>(sql: &'a str, name: &str) -> Vec<&'a str> {
-    let all: Vec<Token<'a>> = tokens(sql).collect();
+    let all: Vec<Lexeme<'a>> = Scanner::new(sql).collect();
     let found = all.windows(3).filter_map(|three| match three {
         [table, dot, column] if dot.is(".") && table.value().eq_ignore_ascii_case(name) => {
             Some(column.text)

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::{Connection, NamespaceId, Numeric, Value};
 
 use crate::error::{Error, code};
@@ -87,8 +88,8 @@ fn unique(connection: &Arc<Connection>, list: &str) -> Option<Error> {
 /// The name of a table or an index as it was written.
 pub(crate) fn written(connection: &Arc<Connection>, name: &str) -> Option<String> {
     let sql = format!(
-        "SELECT name, sql FROM main.sqlite_schema WHERE name = '{}' COLLATE NOCASE",
-        name.replace('\'', "''")
+        "SELECT name, sql FROM main.sqlite_schema WHERE name = {} COLLATE NOCASE",
+        literal::text(name)
     );
     let rows = connection.prepare(sql).ok()?.run_collect_rows().ok()?;
     let [Value::Text(name), sql] = rows.first()?.as_slice() else {
@@ -134,7 +135,7 @@ fn named(list: &str) -> Option<(&str, Vec<&str>)> {
 
 /// The columns of the table's primary key, as far as the engine tells.
 fn primary_key(connection: &Arc<Connection>, table: &str) -> Option<Vec<String>> {
-    let sql = format!("PRAGMA table_info(\"{}\")", table.replace('"', "\"\""));
+    let sql = format!("PRAGMA table_info({})", literal::identifier(table));
     let rows = connection.prepare(sql).ok()?.run_collect_rows().ok()?;
     let key = rows.iter().filter_map(|row| match row.as_slice() {
         [

@@ -9,6 +9,8 @@ mod nesting;
 
 use std::ops::Range;
 
+use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
+
 use crate::error::{Error, code};
 use nesting::Nesting;
 
@@ -202,23 +204,23 @@ fn inspect_words(sql: &str) -> Result<Kind, Error> {
 /// Where the first statement of `sql` ends, if it commits a transaction.
 #[must_use]
 pub fn commit(sql: &str) -> Option<usize> {
-    let mut words = Words::of(sql);
-    let first = words.next()?;
-    let commits = ["commit", "end"]
-        .iter()
-        .any(|word| first.eq_ignore_ascii_case(word));
-    if !commits || words.quoted {
+    let mut tokens = Scanner::new(sql);
+    if !tokens.next()?.is_any(&["commit", "end"]) {
         return None;
     }
-    words.by_ref().for_each(drop);
-    let rest = words.rest.strip_prefix(';').unwrap_or(words.rest);
-    Some(sql.len() - rest.len())
+    Some(statement_end(tokens))
 }
 
-/// Words and punctuation of a SQL text, without quotes, spaces and comments, to the first `;`.
+/// Returns the byte offset after the next semicolon, or the length of the input if there is none.
+pub(crate) fn statement_end(mut tokens: Scanner<'_>) -> usize {
+    let semicolon = tokens.find(|token| token.kind == LexemeKind::Semicolon);
+    semicolon.map_or_else(|| tokens.offset(), |token| token.end())
+}
+
+/// The tokens of a [`Scanner`] up to the first semicolon, each without its enclosing quotes.
 pub(crate) struct Words<'a> {
     rest: &'a str,
-    /// Whether the last word stood in quotes.
+    /// Whether the last word was quoted.
     quoted: bool,
 }
 
@@ -230,37 +232,21 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// The text from the next word on.
+    /// Returns the input from the next word on.
     pub(crate) fn next_on(&mut self) -> &'a str {
-        self.skip_blank();
-        self.rest
+        let next = Scanner::new(self.rest).next();
+        next.and_then(|token| self.rest.get(token.start..))
+            .unwrap_or_default()
     }
 
-    /// What follows the last word.
+    /// Returns the input after the last word.
     pub(crate) fn rest(&self) -> &'a str {
         self.rest
     }
 
-    /// Whether the last word stood in quotes.
+    /// Returns whether the last word was quoted.
     pub(crate) fn is_quoted(&self) -> bool {
         self.quoted
-    }
-
-    fn skip_blank(&mut self) {
-        loop {
-            let before = self.rest.len();
-            self.rest = self
-                .rest
-                .trim_start_matches(|c: char| c.is_ascii_whitespace() || c == '\u{feff}');
-            if let Some(comment) = self.rest.strip_prefix("--") {
-                self.rest = comment.split_once('\n').map_or("", |(_, rest)| rest);
-            } else if let Some(comment) = self.rest.strip_prefix("/*") {
-                self.rest = comment.split_once("*/").map_or("", |(_, rest)| rest);
-            }
-            if self.rest.len() == before {
-                return;
-            }
-        }
     }
 }
 
@@ -268,52 +254,13 @@ impl<'a> Iterator for Words<'a> {
     type Item = &'a str;
 
     fn next(&mut self) -> Option<&'a str> {
-        self.skip_blank();
-        let first = self.rest.chars().next().filter(|first| *first != ';')?;
-        self.quoted = matches!(first, '"' | '\'' | '`' | '[');
-        let (word, rest) = match first {
-            '"' | '\'' | '`' | '[' => {
-                let close = if first == '[' { ']' } else { first };
-                let inner = self.rest.get(1..)?;
-                inner.split_once(close).unwrap_or((inner, ""))
-            }
-            c if c.is_alphanumeric() || c == '_' => {
-                let end = self
-                    .rest
-                    .find(|c: char| !(c.is_alphanumeric() || c == '_' || c == '$'))
-                    .unwrap_or(self.rest.len());
-                self.rest.split_at_checked(end)?
-            }
-            '$' | ':' | '@' => self.rest.split_at_checked(parameter(self.rest))?,
-            c => self.rest.split_at_checked(c.len_utf8())?,
-        };
-        self.rest = rest;
-        Some(word)
+        let mut tokens = Scanner::new(self.rest);
+        let token = tokens
+            .next()
+            .filter(|token| token.kind != LexemeKind::Semicolon)?;
+        (self.rest, self.quoted) = (tokens.rest(), token.is_quoted());
+        Some(token.inner())
     }
-}
-
-/// The length of the parameter at the beginning of a text, as in `$name`, `:ns::name` and `@name(anything)`; 1 if there is no name.
-fn parameter(text: &str) -> usize {
-    let is_in_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii();
-    let mut rest = text.get(1..).unwrap_or_default();
-    let mut is_named = false;
-    loop {
-        let behind = rest.trim_start_matches(is_in_name);
-        is_named |= behind.len() < rest.len();
-        rest = behind;
-        match rest.strip_prefix("::") {
-            Some(behind) => rest = behind,
-            None => break,
-        }
-    }
-    if !is_named {
-        return 1;
-    }
-    if let Some(inner) = rest.strip_prefix('(') {
-        let behind = inner.trim_start_matches(|c: char| c != ')' && !c.is_ascii_whitespace());
-        rest = behind.strip_prefix(')').unwrap_or(behind);
-    }
-    text.len() - rest.len()
 }
 
 #[cfg(test)]

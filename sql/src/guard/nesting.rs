@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use ferrolite_sql_text::lexer::{LexemeKind, Scanner, skip_empty_statements};
+
 use super::{Marks, Words};
 
 /// Functions of the engine that read numbers in their bytes as the machine's own, whichever way round that is.
@@ -152,35 +154,28 @@ impl Nesting {
     /// Of the first statement of a text, which may be the first of very many: no more than that is read.
     pub(super) fn of(sql: &str) -> Self {
         let mut found = Self::default();
-        let mut words = Words::of(sql);
-        words.skip_blank();
-        while let Some(rest) = words.rest.strip_prefix(';') {
-            words.rest = rest;
-            words.skip_blank();
+        let statement = skip_empty_statements(sql);
+        let start = sql.len() - statement.len();
+        let mut tokens = Scanner::new(statement);
+        let mut in_trigger = begins_trigger(statement);
+        found.ends_early = found.add_statement(&mut tokens);
+        while in_trigger && !tokens.rest().is_empty() {
+            // A trigger continues past its semicolons, up to the one after its END.
+            in_trigger = !is_first(tokens.rest(), "end");
+            found.add_statement(&mut tokens);
         }
-        found.place.start = sql.len() - words.rest.len();
-        let mut goes_on = begins_trigger(words.rest);
-        found.ends_early = found.add_statement(&mut words);
-        while let Some(rest) = words.rest.strip_prefix(';') {
-            words.rest = rest;
-            if !goes_on {
-                break;
-            }
-            // A trigger goes on behind its semicolons, up to that of its END.
-            goes_on = !is_first(rest, "end");
-            found.add_statement(&mut words);
-        }
-        found.place.end = sql.len() - words.rest.len();
+        found.place = start..start + tokens.offset();
         found
     }
 
     /// Answers whether the statement ends where UNION or its like has announced another query.
-    fn add_statement(&mut self, words: &mut Words<'_>) -> bool {
+    fn add_statement(&mut self, tokens: &mut Scanner<'_>) -> bool {
         let mut open = vec![Depth::default()];
         let (mut queries, mut compound) = (0_usize, 0_usize);
         let (mut may_be_vector, mut is_first) = (false, false);
         let mut is_announced = false;
-        while let Some(word) = words.next() {
+        for token in tokens.take_while(|token| token.kind != LexemeKind::Semicolon) {
+            let word = token.inner();
             // A quoted name may be that of a function or a schema.
             self.marks.note(word);
             self.vectors |= may_be_vector && word == "(";
@@ -194,7 +189,7 @@ impl Nesting {
                 return false;
             };
             let was_announced = std::mem::take(&mut is_announced);
-            if words.quoted {
+            if token.is_quoted() || token.kind == LexemeKind::Parameter {
                 continue;
             }
             match word {
@@ -217,11 +212,9 @@ impl Nesting {
                     close(&mut open);
                 }
                 "," => here.next_element(),
-                ")" | "." | "?" | "#" => {}
+                ")" | "." | "#" => {}
                 word if word.starts_with(['$', ':', '@']) => {}
-                word if !word.starts_with(|c: char| c.is_alphanumeric() || c == '_') => {
-                    here.operators += 1;
-                }
+                _ if token.kind == LexemeKind::Punctuation => here.operators += 1,
                 word => match Sense::of(word) {
                     Sense::And => here.next_operand(),
                     Sense::Or => here.next_all(),

@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use ferrolite_pager::validate::{self, SchemaEntry};
 use ferrolite_pager::{PageFile, auto_vacuum};
+use ferrolite_sql_text::literal;
 use ferrolite_wal::view::{NoPages, WalView};
 use limbo_core::{Connection, MemoryIO, NamespaceId, Numeric, Value};
 
@@ -155,7 +156,7 @@ fn virtual_table(entry: &SchemaEntry) -> Option<Unsupported> {
         remedy: format!(
             "{}, run: DROP TABLE {}",
             leave_out([entry.name.as_str()]),
-            quoted(&entry.name)
+            literal::identifier(&entry.name)
         ),
     })
 }
@@ -177,7 +178,7 @@ pub(crate) fn leave_out<'n>(names: impl IntoIterator<Item = &'n str>) -> String 
 }
 
 pub(crate) fn obstacle(entry: &SchemaEntry, reason: String) -> Unsupported {
-    let name = quoted(&entry.name);
+    let name = literal::identifier(&entry.name);
     let remedy = match entry.kind.as_str() {
         "table" => by_dump(way_out(entry.sql.as_deref().unwrap_or_default())),
         "index" => without_index(&entry.name),
@@ -199,7 +200,7 @@ fn without_index(name: &str) -> String {
         "{}, run: DROP INDEX {}; if you need it, make it anew after the import, with texts in single quotes, and \
          without functions and collations of an application",
         leave_out([name]),
-        quoted(name)
+        literal::identifier(name)
     )
 }
 
@@ -234,10 +235,6 @@ pub(crate) fn by_dump(what: &str) -> String {
     format!(
         "run: sqlite3 FILE .dump > dump.sql, change {what} in dump.sql, and run: sqlite3 NEWFILE < dump.sql"
     )
-}
-
-pub(crate) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// What the engine says, without the kind of error in front.
@@ -287,7 +284,10 @@ fn descending(
     }
     let descends = |entry: &&SchemaEntry| {
         let columns = connection
-            .prepare(format!("PRAGMA index_xinfo({})", quoted(&entry.name)))
+            .prepare(format!(
+                "PRAGMA index_xinfo({})",
+                literal::identifier(&entry.name)
+            ))
             .and_then(|mut statement| statement.run_collect_rows());
         // Of each column: number, place in the table, name, whether it descends.
         let is_one = |column: &Vec<Value>| {
@@ -310,7 +310,7 @@ fn descending(
 fn unwritable(entries: &[SchemaEntry], connection: &Arc<Connection>) -> Option<Unsupported> {
     let tables = entries.iter().filter(|entry| entry.kind == "table");
     for table in tables.filter(|table| !is_internal(table)) {
-        let name = quoted(&table.name);
+        let name = literal::identifier(&table.name);
         let Err(error) = connection.prepare(format!("INSERT INTO {name} DEFAULT VALUES")) else {
             continue;
         };

@@ -125,8 +125,8 @@ fn types(sql: &str) -> Types {
 }
 
 fn ends_expression(word: &str) -> bool {
-    let is_word = word.starts_with(|c: char| c.is_alphanumeric() || "_$:@".contains(c));
-    matches!(word, ")" | "?" | "]")
+    let is_word = word.starts_with(|c: char| c.is_alphanumeric() || "_$:@?".contains(c));
+    matches!(word, ")" | "]")
         || is_word
             && !BEFORE_NAMES
                 .iter()

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use ferrolite_sql_text::literal;
 use limbo_core::Value;
 
 use super::settings::{Change, Settings};
@@ -313,7 +314,7 @@ impl<'a> Plan<'a> {
                 Some(value) if IN_HEADER.contains(&name.as_str()) => {
                     let schema = pragma
                         .schema
-                        .map(|schema| format!("{}.", schema_functions::quoted(schema)));
+                        .map(|schema| format!("{}.", literal::identifier(schema)));
                     let schema = schema.unwrap_or_default();
                     Cow::Owned(format!("PRAGMA {schema}{name} = {}", small_number(value)))
                 }

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
+use ferrolite_sql_text::literal;
 use limbo_core::{Connection, LimboError, Value};
-
-use super::schema_functions::quoted;
 
 /// Names of columns with the texts of their defaults.
 pub(super) fn written(
@@ -17,11 +17,11 @@ pub(super) fn written(
 ) -> Result<Vec<(String, String)>, LimboError> {
     let is_temporary = crate::dialect::running().is_some_and(|client| client.temporary.has(table));
     let schema = schema.or(is_temporary.then_some("temp"));
-    let schema = schema.map(|schema| format!("{}.", quoted(schema)));
+    let schema = schema.map(|schema| format!("{}.", literal::identifier(schema)));
     let sql = format!(
-        "SELECT sql FROM {}sqlite_schema WHERE type = 'table' AND name = '{}' COLLATE NOCASE",
+        "SELECT sql FROM {}sqlite_schema WHERE type = 'table' AND name = {} COLLATE NOCASE",
         schema.unwrap_or_default(),
-        table.replace('\'', "''")
+        literal::text(table)
     );
     let rows = connection.prepare_internal(sql)?.run_collect_rows()?;
     Ok(match rows.first().and_then(|row| row.first()) {
@@ -33,23 +33,21 @@ pub(super) fn written(
 /// Those of a CREATE TABLE.
 fn read(sql: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
-    let mut tokens = Tokens(sql);
-    // What stands before the columns.
-    tokens
-        .by_ref()
-        .take_while(|token| *token != "(")
-        .for_each(drop);
-    // The name of the column that the token belongs to, and how many brackets are open in its definition.
+    let mut tokens = Scanner::new(sql);
+    // Skip to the list of columns.
+    tokens.find(|token| token.is("("));
+    // The column that the token belongs to, and the number of open parentheses in its definition.
     let (mut column, mut depth) = (None, 0_usize);
     while let Some(token) = tokens.next() {
-        match (token, &column) {
-            (_, None) => column = Some(name(token)),
+        match (token.text, &column) {
+            (_, None) => column = Some(token.value().into_owned()),
             ("(", _) => depth += 1,
             (")", _) if depth == 0 => break,
             (")", _) => depth -= 1,
             (",", _) if depth == 0 => column = None,
-            (word, Some(column)) if depth == 0 && word.eq_ignore_ascii_case("default") => {
-                found.push((column.clone(), tokens.value().to_owned()));
+            (_, Some(column)) if depth == 0 && token.is("default") => {
+                let value = default_value(sql, &mut tokens).unwrap_or_default();
+                found.push((column.clone(), value.to_owned()));
             }
             _ => {}
         }
@@ -57,111 +55,42 @@ fn read(sql: &str) -> Vec<(String, String)> {
     found
 }
 
-/// A name without its quotes.
-fn name(token: &str) -> String {
-    let Some(first) = token
-        .chars()
-        .next()
-        .filter(|first| "\"'`[".contains(*first))
-    else {
-        return token.to_owned();
+/// Reads the value after DEFAULT and returns its text, without enclosing parentheses.
+fn default_value<'a>(sql: &'a str, tokens: &mut Scanner<'a>) -> Option<&'a str> {
+    let first = tokens.next()?;
+    if first.is("(") {
+        let mut depth = 1_usize;
+        let closer = tokens.find(|token| {
+            depth = depth + usize::from(token.is("(")) - usize::from(token.is(")"));
+            depth == 0
+        });
+        let end = closer.map_or(sql.len(), |closer| closer.start);
+        return sql.get(first.end()..end).map(str::trim);
+    }
+    let mut last = match first.is_any(&["-", "+"]) {
+        true => tokens.next()?,
+        false => first,
     };
-    let close = if first == '[' { ']' } else { first };
-    let inner = token.strip_prefix(first).unwrap_or(token);
-    let inner = inner.strip_suffix(close).unwrap_or(inner);
-    inner.replace(&format!("{close}{close}"), &close.to_string())
-}
-
-/// What is left of a text, token by token, as it is written.
-struct Tokens<'a>(&'a str);
-
-impl<'a> Tokens<'a> {
-    /// The value behind DEFAULT.
-    fn value(&mut self) -> &'a str {
-        self.skip_blank();
-        let from = self.0;
-        let Some(first) = self.next() else {
-            return "";
+    // A number such as `1.5e-3`, and a blob such as `x'00'`, consist of several adjacent tokens.
+    let is_number = last
+        .text
+        .starts_with(|c: char| c.is_ascii_digit() || c == '.');
+    while let Some(next) = tokens
+        .clone()
+        .next()
+        .filter(|next| next.start == last.end())
+    {
+        let is_part = match next.kind {
+            LexemeKind::Word => is_number,
+            LexemeKind::Quoted => last.is("x") && next.text.starts_with('\''),
+            _ => is_number && next.is_any(&[".", "-", "+"]),
         };
-        if first == "(" {
-            let (from, mut depth) = (self.0, 1_usize);
-            loop {
-                let end = from.len() - self.0.len();
-                match self.next() {
-                    Some("(") => depth += 1,
-                    Some(")") if depth == 1 => return from.get(..end).unwrap_or("").trim(),
-                    Some(")") => depth -= 1,
-                    Some(_) => {}
-                    None => return from.trim(),
-                }
-            }
+        if !is_part {
+            break;
         }
-        let is_blob = first.eq_ignore_ascii_case("x") && self.0.starts_with('\'');
-        if is_blob || matches!(first, "-" | "+") {
-            self.next();
-        }
-        from.get(..from.len() - self.0.len()).unwrap_or("")
+        last = tokens.next()?;
     }
-
-    fn skip_blank(&mut self) {
-        loop {
-            let rest = self.0.trim_start();
-            self.0 = if let Some(comment) = rest.strip_prefix("--") {
-                comment.split_once('\n').map_or("", |(_, rest)| rest)
-            } else if let Some(comment) = rest.strip_prefix("/*") {
-                comment.split_once("*/").map_or("", |(_, rest)| rest)
-            } else {
-                rest
-            };
-            if self.0.len() == rest.len() {
-                return;
-            }
-        }
-    }
-}
-
-impl<'a> Iterator for Tokens<'a> {
-    type Item = &'a str;
-
-    fn next(&mut self) -> Option<&'a str> {
-        self.skip_blank();
-        let mut rest = self.0.char_indices().peekable();
-        let (_, first) = rest.next()?;
-        let is_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '$' | '.');
-        let end = match first {
-            '"' | '\'' | '`' | '[' => {
-                let close = if first == '[' { ']' } else { first };
-                loop {
-                    match rest.next() {
-                        None => break self.0.len(),
-                        // Twice, it stands for itself.
-                        Some((_, c))
-                            if c == close
-                                && first != '['
-                                && rest.next_if(|(_, next)| *next == close).is_some() => {}
-                        Some((at, c)) if c == close => break at + c.len_utf8(),
-                        Some(_) => {}
-                    }
-                }
-            }
-            c if is_word(c) => {
-                let mut before = c;
-                loop {
-                    let is_exponent = matches!(before, 'e' | 'E') && first.is_ascii_digit();
-                    match rest
-                        .next_if(|(_, c)| is_word(*c) || is_exponent && matches!(c, '-' | '+'))
-                    {
-                        Some((_, c)) => before = c,
-                        None => break rest.peek().map_or(self.0.len(), |(at, _)| *at),
-                    }
-                }
-            }
-            c => c.len_utf8(),
-        };
-        let (token, rest) = self.0.split_at_checked(end)?;
-        self.0 = rest;
-        Some(token)
-    }
+    sql.get(first.start..last.end())
 }
 
 #[cfg(test)]
@@ -174,7 +103,7 @@ mod tests {
         let sql = "CREATE TABLE \"a(b\" (id INTEGER, a TEXT DEFAULT 'it''s, (', \"b\"\"c\" DEFAULT ( 1+1 ) NOT NULL,
             -- x DEFAULT 5
             d DECIMAL(10, 2) DEFAULT - 1.50, e DEFAULT 1e-5, f DEFAULT(datetime('now', '-1 day'))UNIQUE,
-            g CHECK (g > 'DEFAULT') DEFAULT CURRENT_TIMESTAMP, h, CHECK (a <> b))";
+            g CHECK (g > 'DEFAULT') DEFAULT CURRENT_TIMESTAMP, h, i DEFAULT x'00'NOT NULL, j DEFAULT +.5E+1, CHECK (a <> b))";
         let found = read(sql);
         let found: Vec<(&str, &str)> = found
             .iter()
@@ -187,6 +116,8 @@ mod tests {
             ("e", "1e-5"),
             ("f", "datetime('now', '-1 day')"),
             ("g", "CURRENT_TIMESTAMP"),
+            ("i", "x'00'"),
+            ("j", "+.5E+1"),
         ];
         assert_eq!(found, wanted);
         for broken in [

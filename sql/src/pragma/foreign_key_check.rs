@@ -8,11 +8,12 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
 use limbo_core::{Connection, LimboError, NamespaceId, Statement, StepResult, Value};
 
 use super::names::{Kind, Names, References};
-use super::schema_functions::{Asked, Rows, quoted};
+use super::schema_functions::{Asked, Rows};
 use crate::ddl::temporary_tables;
 use crate::dialect::{database_of, has_rowid, leads_to_key};
 use crate::transaction::Nested;
@@ -173,8 +174,8 @@ fn query(
     parent: Option<&BTreeTable>,
 ) -> Result<String> {
     let rowid = if child.has_rowid { "rowid" } else { "NULL" };
-    let name = quoted(&child.name);
-    let own = |column: &String| format!("child.{}", quoted(column));
+    let name = literal::identifier(&child.name);
+    let own = |column: &String| format!("child.{}", literal::identifier(column));
     let given = key.child_columns.iter();
     let given: Vec<String> = given
         .map(|column| format!("{} IS NOT NULL", own(column)))
@@ -198,11 +199,17 @@ fn query(
     let pairs = columns.iter().zip(key.child_columns.iter());
     // What a function gives has no type, so that only the parent's counts.
     let same: Vec<String> = pairs
-        .map(|(column, child)| format!("parent.{} = ifnull({}, NULL)", quoted(column), own(child)))
+        .map(|(column, child)| {
+            format!(
+                "parent.{} = ifnull({}, NULL)",
+                literal::identifier(column),
+                own(child)
+            )
+        })
         .collect();
     sql.push_str(&format!(
         " AND NOT EXISTS (SELECT 1 FROM {database}.{} AS parent WHERE {})",
-        quoted(&parent.name),
+        literal::identifier(&parent.name),
         same.join(" AND ")
     ));
     Ok(sql)

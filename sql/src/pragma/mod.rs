@@ -17,7 +17,7 @@ mod settings;
 
 use std::borrow::Cow;
 
-use crate::guard::Words;
+use ferrolite_sql_text::lexer::{Lexeme, LexemeKind, Scanner};
 
 pub(crate) use catalog::Plan;
 pub(crate) use names::References;
@@ -40,43 +40,37 @@ pub struct Pragma<'a> {
 /// Reads the first statement of `sql`, if it is a PRAGMA.
 #[must_use]
 pub fn pragma(sql: &str) -> Option<Pragma<'_>> {
-    let mut words = Words::of(sql);
-    let first = words.next()?;
-    if words.is_quoted() || !first.eq_ignore_ascii_case("pragma") {
+    let mut scanner = Scanner::new(sql);
+    let mut tokens = scanner
+        .by_ref()
+        .take_while(|token| token.kind != LexemeKind::Semicolon);
+    if !tokens.next()?.is("pragma") {
         return None;
     }
-    let (mut schema, mut name) = (None, words.next()?);
-    let mut then = words.next();
-    if then == Some(".") {
-        (schema, name) = (Some(name), words.next()?);
-        then = words.next();
+    let (mut schema, mut name) = (None, tokens.next()?.inner());
+    let mut then = tokens.next();
+    if then.is_some_and(|token| token.is(".")) {
+        (schema, name) = (Some(name), tokens.next()?.inner());
+        then = tokens.next();
     }
-    let behind = words.rest();
-    let word = match then {
-        Some("=" | "(") => words.next(),
-        _ => None,
-    };
-    let mut end = behind.len() - words.rest().len();
-    let mut further = 0;
-    while let Some(next) = words.next() {
-        if then == Some("(") && next == ")" && !words.is_quoted() {
-            break;
+    let opener = then.filter(|token| token.is_any(&["=", "("]));
+    let value = opener.and_then(|opener| {
+        let first = tokens.next()?;
+        let is_closer = |token: &Lexeme<'_>| opener.is("(") && token.is(")");
+        match tokens.by_ref().take_while(|token| !is_closer(token)).last() {
+            // A value with doubled quotes cannot be borrowed unescaped, so it keeps its quotes.
+            None if first.value() == first.inner() => Some(first.inner()),
+            last => sql
+                .get(opener.end()..last.unwrap_or(first).end())
+                .map(str::trim),
         }
-        end = behind.len() - words.rest().len();
-        further += 1;
-    }
-    words.by_ref().for_each(drop);
-    let value = if further == 0 {
-        word
-    } else {
-        word.and(behind.get(..end)).map(str::trim)
-    };
-    let rest = words.rest().strip_prefix(';').unwrap_or(words.rest());
+    });
+    tokens.for_each(drop);
     Some(Pragma {
         schema,
         name,
         value,
-        tail: sql.len() - rest.len(),
+        tail: scanner.offset(),
     })
 }
 

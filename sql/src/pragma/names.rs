@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, LimboError, NamespaceId, Value};
 use turso_parser::ast::{
@@ -193,8 +194,8 @@ pub(crate) struct References(Vec<Reference>);
 impl References {
     pub(crate) fn of(database: &str, table: &str, connection: &Arc<Connection>) -> Result<Self> {
         let sql = format!(
-            "SELECT sql FROM {database}.sqlite_schema WHERE type = 'table' AND name = '{}' COLLATE NOCASE",
-            table.replace('\'', "''")
+            "SELECT sql FROM {database}.sqlite_schema WHERE type = 'table' AND name = {} COLLATE NOCASE",
+            literal::text(table)
         );
         let rows = connection.prepare_internal(sql)?.run_collect_rows()?;
         let text = rows.first().and_then(|row| row.first());

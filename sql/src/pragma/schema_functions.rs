@@ -6,6 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, InternalVirtualTable, InternalVirtualTableCursor, LimboError, Value};
 use parking_lot::RwLock;
@@ -153,10 +154,9 @@ pub(super) fn select(name: &str, value: Option<&str>, schema: Option<&str>) -> O
     if function.needs_argument && value.is_none() {
         return Some(catalog::NOTHING.to_owned());
     }
-    let text = |text: &str| format!("'{}'", text.replace('\'', "''"));
     let conditions = [("arg", value), ("schema", schema)];
     let conditions = conditions.iter().filter_map(|(column, value)| {
-        let value = text((*value)?);
+        let value = literal::text((*value)?);
         Some(format!("{column} = {value}"))
     });
     let conditions: Vec<String> = conditions.collect();
@@ -387,11 +387,11 @@ pub(super) fn ask(
     about: &str,
     schema: Option<&str>,
 ) -> Result<Vec<Vec<Value>>> {
-    let schema = schema.map(|schema| format!("{}.", quoted(schema)));
+    let schema = schema.map(|schema| format!("{}.", literal::identifier(schema)));
     let schema = schema.unwrap_or_default();
     let about = match about {
         "" => String::new(),
-        about => format!("('{}')", about.replace('\'', "''")),
+        about => format!("({})", literal::text(about)),
     };
     let sql = format!("PRAGMA {schema}{name}{about}");
     let _nested = Nested::part(connection);
@@ -437,8 +437,4 @@ fn show_column(row: &mut [Value], written: &[(String, String)]) {
     if let Some((_, own)) = own {
         *default = Value::from_text(own.clone());
     }
-}
-
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }

@@ -19,6 +19,7 @@ fn pragmas() {
         ("PRAGMA x =", "x", None, ""),
         ("PRAGMA x = -5 ; y", "x", Some("-5"), " y"),
         ("PRAGMA x(1.5)", "x", Some("1.5"), ""),
+        ("PRAGMA x('a''b')", "x", Some("'a''b'"), ""),
         ("PRAGMA x y", "x", None, ""),
     ] {
         let found = pragma(sql).unwrap();

@@ -5,6 +5,7 @@ use std::fmt;
 use std::num::NonZero;
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Dialect as _, LimboError, MemoryIO, SqliteDialect, Statement, Value};
 use turso_parser::ast::{
     Cmd, ColumnConstraint, CreateTableBody, GeneratedColumnType, Name, QualifiedName, Stmt,
@@ -13,7 +14,6 @@ use turso_parser::ast::{
 use crate::database::{connect, open_engine};
 use crate::dialect::guard_functions;
 use crate::error::Error;
-use crate::import_check::quoted;
 use crate::value::ValueRef;
 
 pub(super) struct Model {
@@ -74,7 +74,7 @@ impl Model {
         }
         let names = |places: &[usize]| {
             let names = places.iter().filter_map(|place| columns.get(*place));
-            let names = names.map(|column| quoted(column.col_name.as_str()));
+            let names = names.map(|column| literal::identifier(column.col_name.as_str()));
             names.collect::<Vec<_>>().join(", ")
         };
         let marks = vec!["?"; written.len()].join(", ");

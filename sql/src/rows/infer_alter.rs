@@ -4,10 +4,10 @@
 //! these steps carried out has to mean the same as the new one. Whatever is not explained in this way is another table.
 
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_text::literal;
 
 use super::columns::Table;
 use crate::ddl::means_the_same_but;
-use crate::import_check::quoted;
 use crate::parser::schema_text::Columns;
 
 /// What has happened to the columns of a table.
@@ -91,21 +91,24 @@ impl Steps {
         is_renamed: impl Fn(&str, &str) -> bool,
     ) -> Option<Vec<String>> {
         let (from, to) = (old.sql.as_deref()?, new.sql.as_deref()?);
-        let name = quoted(&new.name);
+        let name = literal::identifier(&new.name);
         let mut statements = Vec::new();
         if !old.name.eq_ignore_ascii_case(&new.name) {
             statements.push(format!(
                 "ALTER TABLE {} RENAME TO {name}",
-                quoted(&old.name)
+                literal::identifier(&old.name)
             ));
         }
         let mut text = from.to_owned();
         for column in &self.dropped {
             text = Columns::of(&text)?.without(column)?;
-            statements.push(format!("ALTER TABLE {name} DROP COLUMN {}", quoted(column)));
+            statements.push(format!(
+                "ALTER TABLE {name} DROP COLUMN {}",
+                literal::identifier(column)
+            ));
         }
         for (from, to) in &self.renamed {
-            let (from, to) = (quoted(from), quoted(to));
+            let (from, to) = (literal::identifier(from), literal::identifier(to));
             statements.push(format!("ALTER TABLE {name} RENAME COLUMN {from} TO {to}"));
         }
         let added = self.columns.iter().enumerate();

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use ferrolite_pager::changes::{Changes, When};
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_text::literal;
 
 use super::columns::Table;
 use super::infer_alter::Steps;
@@ -15,7 +16,7 @@ use super::plan::{Compared, Plan, Rooted, is_told};
 use super::{Definition, Kind, Operation, failed};
 use crate::ddl::means_the_same_but;
 use crate::error::Error;
-use crate::import_check::{is_internal, quoted};
+use crate::import_check::is_internal;
 
 /// A table before and after.
 #[derive(Clone, Copy)]
@@ -250,7 +251,11 @@ fn dropped(kind: Kind, entry: &SchemaEntry) -> Definition {
     Definition {
         deed: Operation::Delete,
         text: None,
-        ..defined(kind, entry, format!("DROP {word} {}", quoted(&entry.name)))
+        ..defined(
+            kind,
+            entry,
+            format!("DROP {word} {}", literal::identifier(&entry.name)),
+        )
     }
 }
 

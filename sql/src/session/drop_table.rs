@@ -5,13 +5,14 @@
 //! Where that makes a difference, the rows are really deleted first, without setting off the table's triggers. So it is where a foreign
 //! key leads to the table and to none of its keys, for which the engine would refuse to drop it.
 
+use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::literal;
 use limbo_core::NamespaceId;
 
 use super::{Session, Statement, Step};
 use crate::dialect;
 use crate::error::Error;
-use crate::guard::{Kind, Words};
-use crate::parser::schema_text;
+use crate::guard::Kind;
 use crate::pragma::catalog;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -63,7 +64,7 @@ impl Session {
             };
             run(&format!(
                 "DELETE FROM {database}.{}",
-                schema_text::quoted(table)
+                literal::identifier(table)
             ))?;
             self.advance(statement)
         };
@@ -103,22 +104,19 @@ impl Session {
 
 /// The table that a statement drops, if it does, and whether it is temporary.
 fn dropped(sql: &str, client: &dialect::SessionContext) -> Option<(String, bool)> {
-    let mut words = Words::of(sql);
-    let mut next_is = |wanted: &str| {
-        let word = words.next();
-        word.is_some_and(|word| word.eq_ignore_ascii_case(wanted))
-    };
-    if !next_is("drop") || !next_is("table") {
+    let mut tokens = Scanner::new(sql);
+    if !tokens.next()?.is("drop") || !tokens.next()?.is("table") {
         return None;
     }
-    let mut name = words.next()?;
-    if name.eq_ignore_ascii_case("if") && !words.is_quoted() {
-        words.next();
-        name = words.next()?;
+    let mut name = tokens.next()?;
+    if name.is("if") {
+        name = tokens.nth(1)?;
     }
-    if !words.rest().trim_start().starts_with('.') {
-        return Some((name.to_owned(), client.temporary.has(name)));
+    let name = name.value();
+    if !tokens.next().is_some_and(|token| token.is(".")) {
+        let is_temporary = client.temporary.has(&name);
+        return Some((name.into_owned(), is_temporary));
     }
-    words.next();
-    Some((words.next()?.to_owned(), name.eq_ignore_ascii_case("temp")))
+    let table = tokens.next()?.value().into_owned();
+    Some((table, name.eq_ignore_ascii_case("temp")))
 }

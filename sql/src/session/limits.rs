@@ -2,6 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
+use ferrolite_sql_text::lexer::Scanner;
+
 use super::{Session, Statement};
 use crate::budget::{self, Limits, Stoppable};
 use crate::error::Error;
@@ -74,7 +76,7 @@ impl Session {
         if is_urgent {
             return Err(Error::AllowanceExceeded);
         }
-        let bytes = crate::parser::schema_text::tokens(sql).count() as u64 * BYTES_PER_TOKEN;
+        let bytes = Scanner::new(sql).count() as u64 * BYTES_PER_TOKEN;
         budget::admit_memory(bytes).map_err(|error| self.explain_write(error))
     }
 

@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use ferrolite_wal::view::TakenTransaction;
 use limbo_core::schema::BTreeTable;
 use limbo_core::{Connection, NamespaceId};
@@ -117,12 +118,12 @@ fn rebuild(session: &Session, tables: &[Arc<BTreeTable>]) -> Result<(), Error> {
 }
 
 fn rebuild_one(session: &Session, table: &BTreeTable) -> Result<(), Error> {
-    let old = quoted(&table.name);
-    let literal = table.name.replace('\'', "''");
+    let old = literal::identifier(&table.name);
+    let name_literal = literal::text(&table.name);
     let written = run(
         session,
         &format!(
-            "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND lower(name) = '{literal}'"
+            "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND lower(name) = {name_literal}"
         ),
     )?;
     let (name, text) = written.into_iter().next().unwrap_or_default();
@@ -130,23 +131,29 @@ fn rebuild_one(session: &Session, table: &BTreeTable) -> Result<(), Error> {
     let triggers = run(
         session,
         &format!(
-            "SELECT name, sql FROM sqlite_schema WHERE type = 'trigger' AND instr(lower(sql), '{literal}')"
+            "SELECT name, sql FROM sqlite_schema WHERE type = 'trigger' AND instr(lower(sql), {name_literal})"
         ),
     )?;
     for (trigger, _) in &triggers {
-        run(session, &format!("DROP TRIGGER {}", quoted(trigger)))?;
+        run(
+            session,
+            &format!("DROP TRIGGER {}", literal::identifier(trigger)),
+        )?;
     }
     let columns = table.columns().iter();
     let columns = columns.filter(|column| !column.is_generated());
     let columns: Vec<String> = columns
-        .filter_map(|column| column.name.as_deref().map(quoted))
+        .filter_map(|column| column.name.as_deref().map(literal::identifier))
         .collect();
     let columns = columns.join(", ");
     for sql in [
         &dialect::kept_table(&text, Some(MEANWHILE))?,
         &format!("INSERT INTO {MEANWHILE} ({columns}) SELECT {columns} FROM {old}"),
         &format!("DROP TABLE {old}"),
-        &format!("ALTER TABLE {MEANWHILE} RENAME TO {}", quoted(&name)),
+        &format!(
+            "ALTER TABLE {MEANWHILE} RENAME TO {}",
+            literal::identifier(&name)
+        ),
     ] {
         run(session, sql)?;
     }
@@ -173,10 +180,6 @@ fn run(session: &Session, sql: &str) -> Result<Vec<(String, String)>, Error> {
         ));
     }
     Ok(rows)
-}
-
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 #[cfg(test)]

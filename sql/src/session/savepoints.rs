@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use crate::parser::schema_text;
+use ferrolite_sql_text::lexer::Scanner;
 
 /// Their names, the first of which has begun the transaction.
 #[derive(Debug, Default)]
@@ -57,7 +57,7 @@ enum Deed {
 
 impl Deed {
     fn of(sql: &str) -> Option<Self> {
-        let mut words = schema_text::tokens(sql).take_while(|token| !token.is(";"));
+        let mut words = Scanner::new(sql).take_while(|token| !token.is(";"));
         let first = words.next()?;
         // ROLLBACK TRANSACTION TO SAVEPOINT name: all but the first and the last may be missing.
         let name = words.last()?.value().into_owned();

@@ -1,5 +1,7 @@
 //! Rows are deleted from a large [tree](crate::dialect), or get other keys, without a look through all of it for each.
 
+use ferrolite_sql_text::literal;
+
 use super::{Session, Statement, Step};
 use crate::dialect::Orphans;
 use crate::error::{Error, code};
@@ -85,8 +87,8 @@ impl Session {
     }
 
     fn has_many_rows(&self, table: &str) -> Result<bool, Error> {
-        let table = table.replace('"', "\"\"");
-        let sql = format!("SELECT 1 FROM main.\"{table}\" LIMIT 1 OFFSET {FEW_ROWS}");
+        let table = literal::identifier(table);
+        let sql = format!("SELECT 1 FROM main.{table} LIMIT 1 OFFSET {FEW_ROWS}");
         let rows = self.connection.prepare(sql);
         let rows = rows.and_then(|mut rows| rows.run_collect_rows());
         let rows = rows.map_err(|error| self.explain_write(error))?;

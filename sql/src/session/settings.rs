@@ -1,9 +1,11 @@
 //! PRAGMA statements of a session, and what they set.
 
+use ferrolite_sql_text::lexer::Scanner;
+
 use super::{Session, Statement};
 use crate::dialect;
 use crate::error::{Error, code};
-use crate::guard::{Kind, Marks, Words};
+use crate::guard::{self, Kind, Marks};
 use crate::pragma::{self, Change, Plan, Settings, catalog};
 
 /// How often others have changed the database.
@@ -115,14 +117,11 @@ impl Session {
 
     /// EXPLAIN of a PRAGMA says how little the engine has to do for it. Nothing is set by that.
     fn explain_pragma(&self, sql: &str, marks: Marks) -> Result<Option<Statement>, Error> {
-        let mut words = Words::of(sql);
-        let first = words.next().unwrap_or_default();
-        if !first.eq_ignore_ascii_case("explain") {
+        let mut tokens = Scanner::new(sql);
+        if !tokens.next().is_some_and(|token| token.is("explain")) {
             return Err(Error::statement(code::ERROR, "incomplete input"));
         }
-        words.by_ref().for_each(drop);
-        let rest = words.rest();
-        let tail = sql.len() - rest.strip_prefix(';').unwrap_or(rest).len();
+        let tail = guard::statement_end(tokens);
         let text = format!("EXPLAIN {}", catalog::NOTHING);
         let explained = self.compile(&text, Kind::Query, marks)?;
         Ok(explained.map(|statement| Statement { tail, ..statement }))

@@ -111,6 +111,18 @@ fn dropped_parents() {
     );
 }
 
+/// A name with a doubled quote is not mistaken for the table that its first part names.
+#[test]
+fn dropping_a_table_empties_no_other_table() {
+    play(
+        r#"CREATE TABLE a(id INTEGER PRIMARY KEY, up REFERENCES a)
+        CREATE TABLE "a""b"(x)
+        INSERT INTO a VALUES (1, NULL)
+        DROP TABLE "a""b"
+        SELECT id FROM a => 1"#,
+    );
+}
+
 /// Child keys are not rewritten when foreign keys are off or the parent key does not change.
 #[test]
 fn keys_stay_as_they_are_written() {
