@@ -1,7 +1,7 @@
 //! One database with its engine, on a page file and a view of the log.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ferrolite_pager::PageFile;
 use ferrolite_wal::view::WalView;
@@ -9,6 +9,7 @@ use limbo_core::{
     CheckpointMode, ConnectOpts, Connection, Database as Engine, DatabaseOpts, IO, OpenFlags,
     OpenOptions,
 };
+use parking_lot::Mutex;
 
 use crate::budget::Limits;
 use crate::dialect::{self, Dialect, RewrittenSchemas, SessionContext};
@@ -129,12 +130,11 @@ impl Database {
 
     /// Sets the limits with which new sessions start.
     pub fn set_limits(&self, limits: Limits) {
-        *self.limits.lock().unwrap_or_else(PoisonError::into_inner) = limits;
+        *self.limits.lock() = limits;
     }
 
     pub(crate) fn limits(&self) -> Limits {
-        let limits = self.limits.lock();
-        limits.unwrap_or_else(PoisonError::into_inner).clone()
+        self.limits.lock().clone()
     }
 
     /// An upper bound of the database's size, in bytes.
@@ -226,11 +226,7 @@ impl Database {
     }
 
     fn run_checkpoint(&self, mode: CheckpointMode) -> Result<u64, Error> {
-        let connection = self
-            .running()?
-            .checkpointer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let connection = self.running()?.checkpointer.lock();
         let result = self
             .io
             .gate

@@ -85,6 +85,7 @@ mod pragma;
 pub mod rows;
 mod schema;
 mod session;
+mod sys;
 mod transaction;
 mod vacuum;
 mod value;

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fs::File;
 use std::io::{Seek, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -68,9 +67,9 @@ impl<'a> Filling<'a> {
         watch: &'a Progress,
     ) -> Result<Self, Stop> {
         let file = || -> std::io::Result<_> {
-            let mut options = File::options();
+            let mut options = crate::sys::private_file_options();
             let options = options.read(true).write(true).create_new(true);
-            let file = options.mode(0o600).open(spill)?;
+            let file = options.open(spill)?;
             std::fs::remove_file(spill)?;
             Ok(Arc::new(file))
         };

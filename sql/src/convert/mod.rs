@@ -25,7 +25,6 @@ mod virtual_tables;
 
 use std::fs::File;
 use std::io::BufWriter;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -193,10 +192,9 @@ fn attempt(
 const WRITE_BYTES: usize = 1 << 20;
 
 fn create(path: &Path) -> std::io::Result<File> {
-    File::options()
+    crate::sys::private_file_options()
         .write(true)
         .create(true)
         .truncate(true)
-        .mode(0o600)
         .open(path)
 }

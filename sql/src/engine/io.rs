@@ -30,10 +30,9 @@ type Result<T> = std::result::Result<T, LimboError>;
 
 /// Creates a temporary file with mode 0600 before the engine would create it with a wider mode.
 fn create_private(path: &str) {
-    use std::os::unix::fs::OpenOptionsExt;
-    let mut options = std::fs::File::options();
+    let mut options = crate::sys::private_file_options();
     // The engine opens the file next, and reports any error.
-    drop(options.write(true).create_new(true).mode(0o600).open(path));
+    drop(options.write(true).create_new(true).open(path));
 }
 
 /// Whether the engine may write to the database file: only while a checkpoint runs.

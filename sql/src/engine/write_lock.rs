@@ -12,9 +12,11 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::mpsc::channel;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 type Grant = Box<dyn FnOnce(WriteLock) + Send>;
 
@@ -113,7 +115,7 @@ impl WriteQueue {
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
         // The queue is consistent at every point where a callback could panic: none runs under the lock.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 
     /// Joins the queue. `grant` is called with the lock when it is free, perhaps before this returns, on the thread that has

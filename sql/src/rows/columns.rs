@@ -4,12 +4,13 @@
 //! default in rows from before. A REAL column may keep whole numbers as integers.
 
 use std::borrow::Cow;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use ferrolite_pager::content;
 use ferrolite_pager::validate::SchemaEntry;
 use limbo_core::schema::Type;
 use limbo_core::{Dialect as _, SqliteDialect, Value};
+use parking_lot::Mutex;
 
 use super::computed_values::Model;
 use crate::dialect;
@@ -126,7 +127,7 @@ impl Table {
 
     /// Does something with the table's model, in which the engine works out values.
     fn with_model<T>(&self, act: impl FnOnce(&mut Model) -> Result<T, Error>) -> Result<T, Error> {
-        let mut model = self.model.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut model = self.model.lock();
         let model = match &mut *model {
             Some(model) => model,
             none => none.insert(Model::new(&self.sql)?),

@@ -1,8 +1,7 @@
 //! The savepoints of a transaction that began with one, because it ends when that is released.
 
-use std::sync::{Mutex, PoisonError};
-
 use ferrolite_sql_text::lexer::Scanner;
+use parking_lot::Mutex;
 
 /// Their names, the first of which has begun the transaction.
 #[derive(Debug, Default)]
@@ -11,13 +10,13 @@ pub(super) struct Savepoints(Mutex<Vec<String>>);
 impl Savepoints {
     /// Whether a statement releases the savepoint that has begun the transaction.
     pub(super) fn ends_with(&self, sql: &str) -> bool {
-        let names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let names = self.0.lock();
         matches!(Deed::of(sql), Some(Deed::Release(name)) if place(&names, &name) == Some(0))
     }
 
     /// A statement about savepoints has run. `was_open` is whether there was a transaction before.
     pub(super) fn ran(&self, sql: &str, was_open: bool) {
-        let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.0.lock();
         match Deed::of(sql) {
             // Those behind a BEGIN end nothing.
             Some(Deed::Begin(name)) if !was_open || !names.is_empty() => names.push(name),
@@ -37,10 +36,7 @@ impl Savepoints {
 
     /// There is no transaction.
     pub(super) fn forget(&self) {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clear();
+        self.0.lock().clear();
     }
 }
 

@@ -1,8 +1,10 @@
 //! Applying one engine's transactions to another engine that is serving reads.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+
+use parking_lot::Mutex;
 
 use bytes::Bytes;
 use ferrolite_pager::PageFile;
@@ -28,7 +30,7 @@ impl PageSource for Source {
         place: FramePlace,
         page: &mut [u8],
     ) -> std::io::Result<()> {
-        page.copy_from_slice(&self.0.0.lock().unwrap()[&(place.index, place.offset)]);
+        page.copy_from_slice(&self.0.0.lock()[&(place.index, place.offset)]);
         Ok(())
     }
     fn read_from_file(&self, page_no: u32, page: &mut [u8]) -> std::io::Result<()> {
@@ -113,7 +115,6 @@ impl Pair {
             self.log
                 .0
                 .lock()
-                .unwrap()
                 .insert((place.index, place.offset), image.clone());
             places.push((page.frame, place));
             pages.push((page.page_no, image, place));

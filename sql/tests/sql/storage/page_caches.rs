@@ -1,8 +1,10 @@
 //! Sessions share one limit for their page caches, and idle sessions release their pages.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+
+use parking_lot::Mutex;
 
 use bytes::Bytes;
 use ferrolite_pager::PageFile;
@@ -23,7 +25,7 @@ struct Log {
 impl PageSource for Log {
     fn read_from_log(&self, _: u32, place: FramePlace, page: &mut [u8]) -> std::io::Result<()> {
         self.reads.fetch_add(1, Ordering::Relaxed);
-        page.copy_from_slice(&self.pages.lock().unwrap()[&place.offset]);
+        page.copy_from_slice(&self.pages.lock()[&place.offset]);
         Ok(())
     }
     fn read_from_file(&self, _: u32, _: &mut [u8]) -> std::io::Result<()> {
@@ -81,7 +83,7 @@ impl Node {
             let mut places = Vec::new();
             for page in view.pages_of(&transaction).map(Result::unwrap) {
                 let offset = page.frame as u32;
-                self.log.pages.lock().unwrap().insert(offset, page.image);
+                self.log.pages.lock().insert(offset, page.image);
                 places.push((
                     page.frame,
                     FramePlace {

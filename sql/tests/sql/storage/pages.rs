@@ -3,8 +3,10 @@
 
 use std::collections::HashMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+
+use parking_lot::Mutex;
 
 use bytes::Bytes;
 use ferrolite_pager::PageFile;
@@ -23,7 +25,7 @@ struct Log(
 
 impl PageSource for Log {
     fn read_from_log(&self, _: u32, place: FramePlace, page: &mut [u8]) -> std::io::Result<()> {
-        page.copy_from_slice(&self.0.lock().unwrap()[&(place.index, place.offset)]);
+        page.copy_from_slice(&self.0.lock()[&(place.index, place.offset)]);
         Ok(())
     }
     fn read_from_file(&self, page_no: u32, page: &mut [u8]) -> std::io::Result<()> {
@@ -83,7 +85,6 @@ impl Pair {
             self.log
                 .0
                 .lock()
-                .unwrap()
                 .insert((place.index, place.offset), page.image.clone());
             places.push((page.frame, place));
             let pos = u64::from(page.page_no - 1) * u64::from(PAGE);

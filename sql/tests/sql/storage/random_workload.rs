@@ -3,7 +3,9 @@
 
 use std::collections::HashMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use bytes::Bytes;
 use ferrolite_pager::PageFile;
@@ -21,7 +23,7 @@ struct Log {
 
 impl PageSource for Log {
     fn read_from_log(&self, _: u32, place: FramePlace, page: &mut [u8]) -> std::io::Result<()> {
-        page.copy_from_slice(&self.pages.lock().unwrap()[&(place.index, place.offset)]);
+        page.copy_from_slice(&self.pages.lock()[&(place.index, place.offset)]);
         Ok(())
     }
     fn read_from_file(&self, page_no: u32, page: &mut [u8]) -> std::io::Result<()> {
@@ -157,7 +159,7 @@ proptest! {
             for (nth, page) in database.view().pages_of(transaction).enumerate() {
                 let page = page.unwrap();
                 let place = FramePlace { index, offset: nth as u32, len: PAGE, encoding: 0 };
-                log.pages.lock().unwrap().insert((index, place.offset), page.image.clone());
+                log.pages.lock().insert((index, place.offset), page.image.clone());
                 places.push((page.frame, place));
                 follower.write_at(u64::from(page.page_no - 1) * u64::from(PAGE), &page.image).unwrap();
             }
