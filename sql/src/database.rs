@@ -72,12 +72,12 @@ impl Database {
     /// # Errors
     /// As there.
     pub fn open_in(
-        surroundings: Option<Arc<dyn Environment>>,
+        environment: Option<Arc<dyn Environment>>,
         name: &str,
         file: Arc<PageFile>,
         view: Arc<WalView>,
     ) -> Result<Arc<Self>, Error> {
-        let database = Self::open_any(Arc::default(), surroundings, name, file, view)?;
+        let database = Self::open_any(Arc::default(), environment, name, file, view)?;
         database.engine()?;
         Ok(database)
     }
@@ -91,7 +91,7 @@ impl Database {
     /// When the file cannot be read or written.
     pub fn open_any(
         caches: Arc<Caches>,
-        surroundings: Option<Arc<dyn Environment>>,
+        environment: Option<Arc<dyn Environment>>,
         name: &str,
         file: Arc<PageFile>,
         view: Arc<WalView>,
@@ -99,9 +99,9 @@ impl Database {
         ensure_first_page(&file, view.page_size()).map_err(|error| {
             Error::statement(code::IOERR, format!("creating the database file: {error}"))
         })?;
-        let io = Arc::new(EngineIo::new(name.to_owned(), file, view, surroundings)?);
+        let io = Arc::new(EngineIo::new(name.to_owned(), file, view, environment)?);
         let running = match Running::start(&io) {
-            Err(error) if import_check::says_nothing_of_schema(&error) => return Err(error),
+            Err(error) if import_check::is_unrelated_to_schema(&error) => return Err(error),
             Err(error) => Err(import_check::unusable(&io.file, &error)),
             running => running,
         };
@@ -117,9 +117,9 @@ impl Database {
 
     /// Whether new names are to stand in the schema in small letters, because a node of this cluster [knows no
     /// others](crate#names). They are as written if nobody says anything.
-    pub fn write_small_names(&self, small: bool) {
+    pub fn set_lowercase_names(&self, lowercase: bool) {
         if let Ok(running) = self.running() {
-            running.understood.write_small_names(small);
+            running.understood.write_small_names(lowercase);
         }
     }
 
@@ -208,7 +208,7 @@ impl Database {
     ///
     /// # Errors
     /// [`Error::Closed`], or what the engine says.
-    pub fn start_over(&self, _lock: &WriteLock) -> Result<bool, Error> {
+    pub fn restart_wal(&self, _lock: &WriteLock) -> Result<bool, Error> {
         if self.io.view.is_empty() {
             return Ok(true);
         }
@@ -264,7 +264,7 @@ impl Database {
     /// Whether the engine's idea of the schema no longer fits the database, so that no session can run anything any more. A
     /// change of the schema that fails in the middle can leave it so; opened anew, the database is well.
     #[must_use]
-    pub fn is_confused(self: &Arc<Self>) -> bool {
+    pub fn has_stale_schema(self: &Arc<Self>) -> bool {
         let look = || {
             let session = self.connect()?;
             let Some(mut statement) = session.prepare("SELECT count(*) FROM sqlite_schema")? else {

@@ -1,6 +1,12 @@
 //! Earlier public names, kept so that programs that use them still compile.
 
-use crate::{Database, Session, Statement, Waiter, WriteLock, WriteQueue};
+use std::sync::Arc;
+
+use ferrolite_wal::view::TakenTransaction;
+
+use crate::convert::Progress;
+use crate::rows::{Change, Operation, Reader};
+use crate::{Database, Error, Session, Settings, Statement, Waiter, WriteLock, WriteQueue};
 
 pub use crate::{Environment as Surroundings, PageSnapshot as Copy, import_check as foreign};
 
@@ -53,5 +59,115 @@ impl Statement {
     #[must_use]
     pub fn needs_turn(&self) -> bool {
         self.needs_write_lock()
+    }
+}
+
+#[doc(hidden)]
+impl Database {
+    pub fn write_small_names(&self, lowercase: bool) {
+        self.set_lowercase_names(lowercase);
+    }
+
+    pub fn start_over(&self, lock: &WriteLock) -> Result<bool, Error> {
+        self.restart_wal(lock)
+    }
+
+    pub fn is_confused(self: &Arc<Self>) -> bool {
+        self.has_stale_schema()
+    }
+
+    pub fn bring_up_to_date(
+        self: &Arc<Self>,
+    ) -> Result<Option<(WriteLock, Vec<TakenTransaction>)>, Error> {
+        self.migrate()
+    }
+
+    pub fn give_up_pointer_map(
+        self: &Arc<Self>,
+    ) -> Result<Option<(WriteLock, TakenTransaction)>, Error> {
+        self.remove_pointer_map()
+    }
+}
+
+#[doc(hidden)]
+impl Session {
+    pub fn lose(&self) {
+        self.abort_transaction();
+    }
+
+    pub fn lose_snapshot(&self, is_notified: bool) {
+        self.expire_snapshot(is_notified);
+    }
+
+    pub fn rest(&mut self) {
+        self.release_cache();
+    }
+
+    pub fn take_over(&self, rowid: i64, changes: i64, total: i64) -> Result<(), Error> {
+        self.restore_counters(rowid, changes, total)
+    }
+
+    pub fn adopt(&mut self, settings: &Settings) {
+        self.apply_settings(settings);
+    }
+}
+
+#[doc(hidden)]
+impl Statement {
+    pub fn frees_room(&self) -> bool {
+        self.frees_space()
+    }
+
+    pub fn is_personal(&self) -> bool {
+        self.is_session_specific()
+    }
+
+    pub fn give_text(&mut self, nth: usize, text: String) -> Result<(), Error> {
+        self.bind_text(nth, text)
+    }
+
+    pub fn give_blob(&mut self, nth: usize, blob: Vec<u8>) -> Result<(), Error> {
+        self.bind_blob(nth, blob)
+    }
+}
+
+#[doc(hidden)]
+impl Settings {
+    pub fn matter(&self) -> bool {
+        self.affect_statements()
+    }
+}
+
+#[doc(hidden)]
+impl Progress {
+    pub fn give_up(&self) {
+        self.cancel();
+    }
+}
+
+#[doc(hidden)]
+impl Change<'_> {
+    pub fn deed(&self) -> Operation {
+        self.operation()
+    }
+}
+
+#[doc(hidden)]
+impl Reader {
+    pub const MAX_PLACES: usize = Self::MAX_RANGES;
+
+    pub fn with_max_places(self, max_ranges: usize) -> Self {
+        self.with_max_ranges(max_ranges)
+    }
+}
+
+#[doc(hidden)]
+impl Error {
+    pub fn snapshot_passed() -> Self {
+        Self::stale_snapshot()
+    }
+
+    pub fn is_of_statement(&self) -> bool {
+        self.is_statement_error()
     }
 }

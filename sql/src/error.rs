@@ -152,7 +152,7 @@ impl Error {
     /// Whether it is about the statement alone, its text, its values or a constraint, and says nothing about the
     /// transaction or the database.
     #[must_use]
-    pub fn is_of_statement(&self) -> bool {
+    pub fn is_statement_error(&self) -> bool {
         match self {
             Self::Refused(_) => true,
             // The lower byte is the primary result code.
@@ -186,7 +186,7 @@ impl Error {
 
     /// What the engine says to a transaction that wants to write upon a snapshot that others have written after.
     #[must_use]
-    pub fn snapshot_passed() -> Self {
+    pub fn stale_snapshot() -> Self {
         LimboError::BusySnapshot.into()
     }
 
@@ -214,7 +214,7 @@ impl Error {
 
 impl From<LimboError> for Error {
     fn from(error: LimboError) -> Self {
-        let message = words(&error);
+        let message = sqlite_message(&error);
         let code = match &error {
             LimboError::Interrupt => return Self::Interrupted,
             LimboError::Busy => return Self::Busy,
@@ -239,7 +239,7 @@ impl From<LimboError> for Error {
 }
 
 /// What SQLite says of it: programs compare whole messages.
-fn words(error: &LimboError) -> String {
+fn sqlite_message(error: &LimboError) -> String {
     if matches!(error, LimboError::BusySnapshot) {
         return "database is locked".to_owned();
     }
@@ -290,7 +290,7 @@ mod tests {
             let error = Error::from(error);
             (error.code(), error.to_string())
         };
-        for (error, code, words) in [
+        for (error, code, sqlite_message) in [
             (LimboError::BusySnapshot, 517, "database is locked"),
             (
                 LimboError::ParseError("no such table: t".to_owned()),
@@ -308,7 +308,7 @@ mod tests {
                 "datatype mismatch",
             ),
         ] {
-            assert_eq!(said(error), (code, words.to_owned()));
+            assert_eq!(said(error), (code, sqlite_message.to_owned()));
         }
         let too_old = Error::SnapshotTooOld;
         assert_eq!(too_old.code(), 517);

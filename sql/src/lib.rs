@@ -49,7 +49,7 @@
 //! let mut session = database.connect()?;
 //! for sql in ["CREATE TABLE t(a)", "INSERT INTO t VALUES (random())"] {
 //!     let mut statement = session.prepare(sql)?.ok_or("no statement")?;
-//!     session.take_write_lock(database.write_queue().try_take().ok_or("somebody else writes")?);
+//!     session.take_write_lock(database.write_queue().try_take().ok_or("the database is locked")?);
 //!     assert_eq!(session.step(&mut statement)?, Step::Done);
 //!     session.settle(|transaction| println!("{} pages to replicate", transaction.pages));
 //! }

@@ -36,7 +36,7 @@ pub(crate) struct Transaction {
     /// Its snapshot was given up, and its client has not shown that it knows.
     outdated: AtomicBool,
     /// It has been told.
-    is_told: AtomicBool,
+    is_notified: AtomicBool,
     /// Nothing but queries has succeeded since it was begun.
     unchanged: AtomicBool,
 }
@@ -49,7 +49,7 @@ pub(crate) enum ErrorEffect {
     /// The client has wished for its end.
     Over,
     /// The engine has ended it, and nothing was done in it.
-    BeginAnew,
+    Restart,
     /// See the [module](self).
     Lost,
 }
@@ -69,8 +69,8 @@ impl Transaction {
     }
 
     /// It was rolled back because its snapshot was given up.
-    pub(crate) fn outdate(&self, is_told: bool) {
-        self.is_told.store(is_told, Ordering::Relaxed);
+    pub(crate) fn outdate(&self, is_notified: bool) {
+        self.is_notified.store(is_notified, Ordering::Relaxed);
         self.outdated.store(true, Ordering::Relaxed);
     }
 
@@ -106,7 +106,7 @@ impl Transaction {
                 self.end();
                 "cannot commit - the transaction was rolled back when one of its statements failed, and nothing of it is kept; begin again"
             }
-            _ if is_outdated && !writes && self.is_told.swap(true, Ordering::Relaxed) => {
+            _ if is_outdated && !writes && self.is_notified.swap(true, Ordering::Relaxed) => {
                 return Ok(Admitted::Run);
             }
             _ => {
@@ -121,7 +121,7 @@ impl Transaction {
     }
 
     /// What has become of an open transaction after `error`; `is_open` is whether it still is to the engine.
-    pub(crate) fn fate(&self, kind: Kind, error: &Error, is_open: bool) -> ErrorEffect {
+    pub(crate) fn error_effect(&self, kind: Kind, error: &Error, is_open: bool) -> ErrorEffect {
         let spared = match error {
             Error::Refused(_)
             | Error::Busy
@@ -150,7 +150,7 @@ impl Transaction {
             (true, true) => ErrorEffect::Open,
             _ if matches!(kind, Kind::Commit | Kind::Rollback) => ErrorEffect::Over,
             (false, _) if error.code() & 0xff == code::CONSTRAINT => ErrorEffect::Over,
-            (false, _) if self.unchanged.load(Ordering::Relaxed) => ErrorEffect::BeginAnew,
+            (false, _) if self.unchanged.load(Ordering::Relaxed) => ErrorEffect::Restart,
             _ => ErrorEffect::Lost,
         }
     }

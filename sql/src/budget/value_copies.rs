@@ -14,7 +14,7 @@ const MAX_COPIES: usize = 128;
 
 /// A place that holds a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Place {
+enum Location {
     Register(usize),
     /// A cursor and one of its columns.
     Column(usize, usize),
@@ -23,8 +23,13 @@ enum Place {
 
 /// The largest number of registers that can hold the same value. At least 1.
 pub(super) fn count(program: &PreparedProgram) -> u64 {
-    let mut targets: HashMap<Place, Vec<Place>> = HashMap::new();
-    let mut copy = |from, to| targets.entry(from).or_default().push(Place::Register(to));
+    let mut targets: HashMap<Location, Vec<Location>> = HashMap::new();
+    let mut copy = |from, to| {
+        targets
+            .entry(from)
+            .or_default()
+            .push(Location::Register(to))
+    };
     for (insn, _) in &program.insns {
         match insn {
             Insn::Copy {
@@ -33,14 +38,14 @@ pub(super) fn count(program: &PreparedProgram) -> u64 {
                 extra_amount,
             } => {
                 (0..=*extra_amount)
-                    .for_each(|nth| copy(Place::Register(src_reg + nth), dst_reg + nth));
+                    .for_each(|nth| copy(Location::Register(src_reg + nth), dst_reg + nth));
             }
             Insn::Column {
                 cursor_id,
                 column,
                 dest,
                 ..
-            } => copy(Place::Column(*cursor_id, *column), *dest),
+            } => copy(Location::Column(*cursor_id, *column), *dest),
             Insn::ColumnRange {
                 cursor_id,
                 start_column,
@@ -48,10 +53,10 @@ pub(super) fn count(program: &PreparedProgram) -> u64 {
                 defaults,
             } => {
                 (0..defaults.len()).for_each(|nth| {
-                    copy(Place::Column(*cursor_id, start_column + nth), dest + nth)
+                    copy(Location::Column(*cursor_id, start_column + nth), dest + nth)
                 });
             }
-            Insn::Variable { index, dest } => copy(Place::Parameter(index.get()), *dest),
+            Insn::Variable { index, dest } => copy(Location::Parameter(index.get()), *dest),
             _ => {}
         }
     }
@@ -60,14 +65,14 @@ pub(super) fn count(program: &PreparedProgram) -> u64 {
 }
 
 /// How many registers can hold the value of `from`.
-fn reach(from: Place, targets: &HashMap<Place, Vec<Place>>) -> usize {
+fn reach(from: Location, targets: &HashMap<Location, Vec<Location>>) -> usize {
     let (mut seen, mut open) = (HashSet::from([from]), vec![from]);
-    while let Some(place) = open.pop()
+    while let Some(location) = open.pop()
         && seen.len() <= MAX_COPIES
     {
-        let next = targets.get(&place).into_iter().flatten();
+        let next = targets.get(&location).into_iter().flatten();
         open.extend(next.filter(|to| seen.insert(**to)).take(MAX_COPIES));
     }
-    let registers = seen.iter().filter(|it| matches!(it, Place::Register(_)));
+    let registers = seen.iter().filter(|it| matches!(it, Location::Register(_)));
     registers.count().clamp(1, MAX_COPIES)
 }

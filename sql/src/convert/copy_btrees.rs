@@ -18,14 +18,14 @@ use super::plan::{Object, Order, Plan, Rows};
 use super::{ConversionOptions, Progress, Stop, Target};
 use crate::apply::NEWEST_SCHEMA_FORMAT;
 use crate::error::Error;
-use crate::import_check::{Unsupported, by_dump};
+use crate::import_check::{Unsupported, dump_remedy};
 
 /// A row that is not copied as it is lies in memory as a whole.
 const MAX_ROW_BYTES: u64 = 256 << 20;
 /// Records of an index that are sorted in memory at a time.
 const SORT_BYTES: usize = 64 << 20;
 /// Rows with texts that are none, of which is said where they are.
-const MOST_NAMED: usize = 5;
+const MAX_REPORTED_VALUES: usize = 5;
 
 /// Writes trees without any rows, and returns their roots.
 pub(super) fn empty<W: Write + Seek>(
@@ -43,28 +43,28 @@ pub(super) fn empty<W: Write + Seek>(
 }
 
 /// Writes all trees with their rows.
-pub(super) struct Filling<'a> {
+pub(super) struct TreeCopier<'a> {
     pub(super) content: &'a Content<'a>,
     pub(super) plan: &'a Plan,
     /// Whether descending indexes may be ascending ones.
     is_old: bool,
-    watch: &'a Progress,
+    progress: &'a Progress,
     /// For sorters, of which there may be two at a time.
     pub(super) spill: (Arc<File>, Arc<File>),
-    pub(super) texts: Texts,
+    pub(super) texts: TextConverter,
     /// The indexes that are left to the engine.
-    pub(super) remade: Vec<String>,
+    pub(super) to_rebuild: Vec<String>,
 }
 
-impl<'a> Filling<'a> {
+impl<'a> TreeCopier<'a> {
     /// `spill` is a path at which a file may be for a moment.
     pub(super) fn new(
         content: &'a Content<'a>,
         plan: &'a Plan,
         target: &Target,
-        concessions: &ConversionOptions,
+        options: &ConversionOptions,
         spill: &Path,
-        watch: &'a Progress,
+        progress: &'a Progress,
     ) -> Result<Self, Stop> {
         let file = || -> std::io::Result<_> {
             let mut options = crate::sys::private_file_options();
@@ -77,16 +77,16 @@ impl<'a> Filling<'a> {
             content,
             plan,
             is_old: target.schema_format < NEWEST_SCHEMA_FORMAT,
-            watch,
+            progress,
             spill: (file()?, file()?),
-            texts: Texts {
+            texts: TextConverter {
                 encoding: content.encoding(),
-                lossy: concessions.lossy,
+                lossy: options.lossy,
                 lost: 0,
                 named: Vec::new(),
                 index: None,
             },
-            remade: Vec::new(),
+            to_rebuild: Vec::new(),
         })
     }
 
@@ -107,7 +107,7 @@ impl<'a> Filling<'a> {
                 }
             });
         }
-        self.texts.verdict()?;
+        self.texts.check()?;
         Ok(roots)
     }
 
@@ -118,8 +118,8 @@ impl<'a> Filling<'a> {
     ) -> Result<(), Stop> {
         let order = self.plan.order(object).cloned().unwrap_or_default();
         // The engine cannot do so with that of a constraint.
-        if self.texts.change() && order.is_worked_out && object.sql.is_some() {
-            self.remade.push(object.name.clone());
+        if self.texts.change() && order.is_computed && object.sql.is_some() {
+            self.to_rebuild.push(object.name.clone());
             return Ok(());
         }
         match &object.rows {
@@ -144,7 +144,7 @@ impl<'a> Filling<'a> {
     fn copy<W: Write + Seek>(&self, root: u32, to: &mut TreeBuilder<'_, W>) -> Result<(), Stop> {
         let mut tree = self.content.tree(root);
         while tree.advance()? {
-            self.watch.step(self.content)?;
+            self.progress.step(self.content)?;
             to.begin(tree.row_id(), tree.record_bytes())?;
             tree.read_record(|part| to.part(part))?;
             to.end()?;
@@ -163,7 +163,7 @@ impl<'a> Filling<'a> {
         let mut tree = content.tree(root);
         let (mut old, mut new) = (Vec::new(), Vec::new());
         while self.next(object, &mut tree, &mut old)? {
-            let values = values(&old).map_err(damaged)?;
+            let values = values(&old).map_err(corrupt)?;
             self.texts.encode(object, tree.row_id(), &values, &mut new);
             to.push(tree.row_id(), &new)?;
         }
@@ -183,7 +183,7 @@ impl<'a> Filling<'a> {
         let mut number = 0;
         while self.next(object, &mut tree, &mut old)? {
             number += 1;
-            let values = values(&old).map_err(damaged)?;
+            let values = values(&old).map_err(corrupt)?;
             // A row from before a column was added has no value for it, nor for those behind.
             let kept: Vec<Value<'_>> = layout
                 .stored
@@ -210,7 +210,7 @@ impl<'a> Filling<'a> {
         let mut tree = content.tree(root);
         let (mut old, mut new) = (Vec::new(), Vec::new());
         while self.next(object, &mut tree, &mut old)? {
-            let values = values(&old).map_err(damaged)?;
+            let values = values(&old).map_err(corrupt)?;
             self.texts.encode(object, None, &values, &mut new);
             sorter.push(&new)?;
         }
@@ -226,9 +226,9 @@ impl<'a> Filling<'a> {
         to: &mut TreeBuilder<'_, W>,
     ) -> Result<(), Stop> {
         let columns: Option<Vec<usize>> = order
-            .places
+            .positions
             .iter()
-            .map(|place| *layout.old.get((*place)?)?)
+            .map(|position| *layout.old.get((*position)?)?)
             .collect();
         let Some(columns) = columns else {
             return Err(Stop::Unsupported(Unsupported {
@@ -236,7 +236,7 @@ impl<'a> Filling<'a> {
                 reason:
                     "a UNIQUE constraint of this table WITHOUT ROWID is over a generated column"
                         .to_owned(),
-                remedy: by_dump("that constraint (CREATE UNIQUE INDEX does the same)"),
+                remedy: dump_remedy("that constraint (CREATE UNIQUE INDEX does the same)"),
             }));
         };
         let content = self.content;
@@ -246,7 +246,7 @@ impl<'a> Filling<'a> {
         let mut number = 0;
         while self.next(object, &mut tree, &mut old)? {
             number += 1;
-            let values = values(&old).map_err(damaged)?;
+            let values = values(&old).map_err(corrupt)?;
             let mut entry: Vec<Value<'_>> = Vec::with_capacity(columns.len() + 1);
             for column in &columns {
                 entry.push(values.get(*column).copied().unwrap_or(Value::Null));
@@ -264,8 +264,8 @@ impl<'a> Filling<'a> {
         order: &Order,
         spill: &Arc<File>,
     ) -> Result<Sorter, Stop> {
-        if order.is_foreign {
-            return Err(Stop::Unsupported(crate::import_check::index_obstacle(
+        if order.has_custom_collation {
+            return Err(Stop::Unsupported(crate::import_check::unsupported_index(
                 &object.name,
                 "its texts have an order that only an application knows",
             )));
@@ -281,17 +281,17 @@ impl<'a> Filling<'a> {
         to: &mut TreeBuilder<'_, W>,
     ) -> Result<(), Stop> {
         let mut last: Option<Vec<u8>> = None;
-        let mut has_twice = false;
+        let mut has_duplicate = false;
         sorter.finish(|record| {
             // Texts that were different may have become the same.
             if order.is_unique && self.texts.lossy {
                 let is_same = |last: &Vec<u8>| compare_keys(&order.columns, last, record);
-                has_twice |= last.as_ref().and_then(is_same) == Some(Ordering::Equal);
+                has_duplicate |= last.as_ref().and_then(is_same) == Some(Ordering::Equal);
                 last = Some(record.to_vec());
             }
             to.push(None, record)
         })?;
-        if !has_twice {
+        if !has_duplicate {
             return Ok(());
         }
         Err(Stop::Unsupported(Unsupported {
@@ -299,7 +299,7 @@ impl<'a> Filling<'a> {
             reason:
                 "texts that have to be different become the same without the bytes that are no text"
                     .to_owned(),
-            remedy: by_dump("these texts"),
+            remedy: dump_remedy("these texts"),
         }))
     }
 
@@ -310,7 +310,7 @@ impl<'a> Filling<'a> {
         tree: &mut Tree<'_>,
         record: &mut Vec<u8>,
     ) -> Result<bool, Stop> {
-        self.watch.step(self.content)?;
+        self.progress.step(self.content)?;
         if !tree.advance()? {
             return Ok(false);
         }
@@ -330,7 +330,7 @@ impl<'a> Filling<'a> {
     }
 }
 
-pub(super) fn damaged(why: &'static str) -> Stop {
+pub(super) fn corrupt(why: &'static str) -> Stop {
     Stop::Error(Error::io(why))
 }
 
@@ -339,7 +339,7 @@ fn row(row_id: Option<i64>) -> String {
 }
 
 /// Makes texts what they are in a cluster.
-pub(super) struct Texts {
+pub(super) struct TextConverter {
     encoding: Encoding,
     lossy: bool,
     /// How many were none.
@@ -350,7 +350,7 @@ pub(super) struct Texts {
     index: Option<String>,
 }
 
-impl Texts {
+impl TextConverter {
     /// Whether texts become others, so that records cannot be copied.
     fn change(&self) -> bool {
         self.lossy || self.encoding != Encoding::Utf8
@@ -370,9 +370,9 @@ impl Texts {
             return;
         }
         let mut texts = Vec::new();
-        for (place, value) in old.iter().enumerate() {
+        for (position, value) in old.iter().enumerate() {
             if let Value::Text(bytes) = value {
-                texts.push(self.read(object, row_id, place, bytes));
+                texts.push(self.read(object, row_id, position, bytes));
             }
         }
         let mut texts = texts.iter();
@@ -387,7 +387,7 @@ impl Texts {
         &mut self,
         object: &Object,
         row_id: Option<i64>,
-        place: usize,
+        position: usize,
         bytes: &'t [u8],
     ) -> Cow<'t, str> {
         if let Some(text) = self.encoding.read(bytes) {
@@ -398,16 +398,16 @@ impl Texts {
             self.index.get_or_insert_with(|| object.name.clone());
         } else {
             self.lost += 1;
-            if self.named.len() < MOST_NAMED {
+            if self.named.len() < MAX_REPORTED_VALUES {
                 let (table, row) = (&object.name, row(row_id));
                 self.named
-                    .push(format!("table {table}{row}, column {}", place + 1));
+                    .push(format!("table {table}{row}, column {}", position + 1));
             }
         }
         self.encoding.read_lossy(bytes)
     }
 
-    fn verdict(&self) -> Result<(), Stop> {
+    fn check(&self) -> Result<(), Stop> {
         if let (0, Some(index)) = (self.lost, &self.index) {
             return Err(Stop::Unsupported(Unsupported {
                 object: format!("index {index}"),

@@ -14,14 +14,14 @@ use ferrolite_sql_text::literal;
 use limbo_core::{Connection, NamespaceId};
 
 use super::Stop;
-use crate::import_check::{obstacle, plain};
+use crate::import_check::{plain, unsupported};
 
 /// Refuses the first of these views and triggers that the engine cannot compile.
 pub(super) fn check(users: &[SchemaEntry], connection: &Arc<Connection>) -> Result<(), Stop> {
     for user in users {
         for sql in statements(user, connection) {
             if let Err(error) = connection.prepare(sql) {
-                return Err(Stop::Unsupported(obstacle(user, plain(error))));
+                return Err(Stop::Unsupported(unsupported(user, plain(error))));
             }
         }
     }

@@ -18,7 +18,7 @@ use super::Stop;
 use super::plan::collation;
 use crate::database::{connect, open_engine};
 use crate::dialect;
-use crate::import_check::{obstacle, plain};
+use crate::import_check::{plain, unsupported};
 
 /// How the rows of a new table come out of those of an old one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,17 +78,17 @@ pub(super) fn table(
     let others = (0..columns.len()).filter(|column| !is_key(*column));
     let first = key.iter().map(|(column, _)| *column);
     let order: Vec<usize> = first.chain(others).filter(is_kept).collect();
-    let place = |column| order.iter().position(|kept| *kept == column);
+    let position = |column| order.iter().position(|kept| *kept == column);
     let layout = Layout {
         root,
-        old: (0..columns.len()).map(place).collect(),
+        old: (0..columns.len()).map(position).collect(),
         stored: (0..columns.len())
             .filter(|column| generated.get(*column) == Some(&None))
             .collect(),
         keeps_row_ids: !is_without_rowid,
         key,
     };
-    let refuse = |error| Stop::Unsupported(obstacle(entry, plain(error)));
+    let refuse = |error| Stop::Unsupported(unsupported(entry, plain(error)));
     let sql = dialect::kept_table(sql, None).map_err(refuse)?;
     let indexes = indexes(&sql).map_err(refuse)?;
     Ok(Some(Changed {
@@ -127,8 +127,8 @@ fn key(
         let mut constraints = column.constraints.iter();
         constraints.any(|it| matches!(it.constraint, ColumnConstraint::PrimaryKey { .. }))
     };
-    if let Some((place, column)) = columns.iter().enumerate().find(|(_, it)| is_key(it)) {
-        return vec![(place, own(column).unwrap_or_default())];
+    if let Some((position, column)) = columns.iter().enumerate().find(|(_, it)| is_key(it)) {
+        return vec![(position, own(column).unwrap_or_default())];
     }
     let named = constraints.iter().find_map(|it| match &it.constraint {
         TableConstraint::PrimaryKey { columns, .. } => Some(columns),
@@ -150,8 +150,12 @@ fn key(
         let is_it =
             |column: &ColumnDefinition| column.col_name.as_str().eq_ignore_ascii_case(&name);
         let found = columns.iter().enumerate().find(|(_, column)| is_it(column));
-        let found = found
-            .map(|(place, column)| (place, written.or_else(|| own(column)).unwrap_or_default()));
+        let found = found.map(|(position, column)| {
+            (
+                position,
+                written.or_else(|| own(column)).unwrap_or_default(),
+            )
+        });
         key.extend(found.filter(|found| !key.contains(found)));
     }
     key

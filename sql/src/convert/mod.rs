@@ -65,7 +65,7 @@ pub struct Target {
 #[derive(Debug, Default)]
 pub struct Progress {
     pages: AtomicU64,
-    given_up: AtomicBool,
+    cancelled: AtomicBool,
 }
 
 impl Progress {
@@ -76,13 +76,13 @@ impl Progress {
     }
 
     /// Has the conversion end with [`Error::Interrupted`].
-    pub fn give_up(&self) {
-        self.given_up.store(true, Ordering::Relaxed);
+    pub fn cancel(&self) {
+        self.cancelled.store(true, Ordering::Relaxed);
     }
 
     fn step(&self, content: &Content<'_>) -> Result<(), Stop> {
         self.pages.store(content.pages_read(), Ordering::Relaxed);
-        match self.given_up.load(Ordering::Relaxed) {
+        match self.cancelled.load(Ordering::Relaxed) {
             false => Ok(()),
             true => Err(Stop::Error(Error::Interrupted)),
         }
@@ -124,12 +124,12 @@ pub fn convert(
     from: &Path,
     to: &Path,
     target: &Target,
-    concessions: &ConversionOptions,
-    watch: &Progress,
+    options: &ConversionOptions,
+    progress: &Progress,
 ) -> Result<Option<Unsupported>, Error> {
-    match attempt(from, to, target, concessions, watch) {
+    match attempt(from, to, target, options, progress) {
         Ok(()) => Ok(None),
-        Err(Stop::Unsupported(obstacle)) => Ok(Some(obstacle)),
+        Err(Stop::Unsupported(unsupported)) => Ok(Some(unsupported)),
         Err(Stop::Error(error)) => Err(error),
     }
 }
@@ -155,11 +155,11 @@ fn attempt(
     from: &Path,
     to: &Path,
     target: &Target,
-    concessions: &ConversionOptions,
-    watch: &Progress,
+    options: &ConversionOptions,
+    progress: &Progress,
 ) -> Result<(), Stop> {
     let content = Content::open(from)?;
-    let mut plan = Plan::new(from, &content, concessions)?;
+    let mut plan = Plan::new(from, &content, options)?;
     let (page_size, header) = (target.page_size, content.header());
     let settings = Settings {
         schema_cookie: target.schema_cookie,
@@ -170,22 +170,22 @@ fn attempt(
     let mut builder = Builder::new(BufWriter::new(create(to)?), page_size)?;
     let roots = copy_btrees::empty(&plan, &mut builder)?;
     builder.finish(plan.schema(&roots), &settings)?;
-    if let Some(obstacle) = examine(to, page_size, NEWEST_SCHEMA_FORMAT)? {
-        return Err(Stop::Unsupported(obstacle));
+    if let Some(unsupported) = examine(to, page_size, NEWEST_SCHEMA_FORMAT)? {
+        return Err(Stop::Unsupported(unsupported));
     }
-    plan.learn_orders(to, page_size)?;
+    plan.load_index_orders(to, page_size)?;
     let mut builder = Builder::new(
         BufWriter::with_capacity(WRITE_BYTES, create(to)?),
         page_size,
     )?;
     let spill = to.with_extension("sort");
-    let mut filling =
-        copy_btrees::Filling::new(&content, &plan, target, concessions, &spill, watch)?;
-    let roots = filling.all(&mut builder)?;
+    let mut copier =
+        copy_btrees::TreeCopier::new(&content, &plan, target, options, &spill, progress)?;
+    let roots = copier.all(&mut builder)?;
     let out = builder.finish(plan.schema(&roots), &settings)?;
     out.into_inner()
         .map_err(std::io::IntoInnerError::into_error)?;
-    reindex::remake(to, page_size, &filling.remade)
+    reindex::rebuild(to, page_size, &copier.to_rebuild)
 }
 
 /// How much is written at a time.

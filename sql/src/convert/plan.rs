@@ -15,7 +15,7 @@ use super::layout::{self, Layout};
 use super::{ConversionOptions, Stop, dependents, virtual_tables};
 use crate::database::{Database, connect};
 use crate::error::Error;
-use crate::import_check::{NO_LOG_BYTES, Unsupported, leave_out, misread};
+use crate::import_check::{NO_LOG_BYTES, Unsupported, exclusion_remedy, find_unsafe_definition};
 
 /// An object of the new schema.
 #[derive(Debug)]
@@ -66,12 +66,12 @@ pub(super) enum Rows {
 pub(super) struct Order {
     pub(super) columns: Vec<Column>,
     /// Which columns of the table these are; `None` for an expression.
-    pub(super) places: Vec<Option<usize>>,
+    pub(super) positions: Vec<Option<usize>>,
     pub(super) is_unique: bool,
     /// What it has is worked out of a row, or which rows it has.
-    pub(super) is_worked_out: bool,
+    pub(super) is_computed: bool,
     /// Only the engine knows how its texts are compared.
-    pub(super) is_foreign: bool,
+    pub(super) has_custom_collation: bool,
 }
 
 /// See the [module](self).
@@ -89,13 +89,15 @@ impl Plan {
     pub(super) fn new(
         from: &Path,
         content: &Content<'_>,
-        concessions: &ConversionOptions,
+        options: &ConversionOptions,
     ) -> Result<Self, Stop> {
         let entries = validate::schema(from)?;
-        let left_out = LeftOut::new(&entries, concessions)?;
-        left_out.check(&entries)?;
-        if let Some(obstacle) = misread(entries.iter().filter(|entry| !left_out.has(entry))) {
-            return Err(Stop::Unsupported(obstacle));
+        let excluded = Excluded::new(&entries, options)?;
+        excluded.check(&entries)?;
+        if let Some(unsupported) =
+            find_unsafe_definition(entries.iter().filter(|entry| !excluded.has(entry)))
+        {
+            return Err(Stop::Unsupported(unsupported));
         }
         let mut plan = Self {
             objects: Vec::new(),
@@ -103,14 +105,14 @@ impl Plan {
             users: Vec::new(),
         };
         let mut changed = HashMap::new();
-        for entry in entries.iter().filter(|entry| !left_out.has(entry)) {
+        for entry in entries.iter().filter(|entry| !excluded.has(entry)) {
             let root = u32::try_from(entry.root).unwrap_or(0);
             match entry.kind.as_str() {
                 "table" if root == 0 => {
                     plan.objects.push(virtual_tables::table(entry, &entries)?);
                     let users = entries.iter().filter(|user| uses(user, &entry.name));
                     plan.users
-                        .extend(users.filter(|user| !left_out.has(user)).cloned());
+                        .extend(users.filter(|user| !excluded.has(user)).cloned());
                 }
                 "table" => plan.add_table(content, entry, root, &mut changed)?,
                 "index" => match changed.get(&folded(&entry.table)) {
@@ -192,7 +194,7 @@ impl Plan {
     }
 
     /// Has the engine say how it understands the indexes of the new schema, which is in the file at `path`.
-    pub(super) fn learn_orders(&mut self, path: &Path, page_size: u32) -> Result<(), Stop> {
+    pub(super) fn load_index_orders(&mut self, path: &Path, page_size: u32) -> Result<(), Stop> {
         let file = Arc::new(PageFile::open(path)?);
         let view = Arc::new(WalView::new(page_size, NO_LOG_BYTES, Box::new(NoPages)));
         let database = Database::open(&path.display().to_string(), file, view)?;
@@ -201,25 +203,27 @@ impl Plan {
         let schema = connection.current_schema();
         for index in schema.indexes(NamespaceId::ROOT) {
             let table = schema.get_btree_table(NamespaceId::ROOT, &index.table_name);
-            let is_generated = |place: usize| {
-                let column = table.as_ref().and_then(|table| table.columns().get(place));
+            let is_generated = |position: usize| {
+                let column = table
+                    .as_ref()
+                    .and_then(|table| table.columns().get(position));
                 column.is_none_or(limbo_core::schema::Column::is_generated)
             };
             let mut order = Order {
                 is_unique: index.unique,
-                is_worked_out: index.where_clause.is_some(),
+                is_computed: index.where_clause.is_some(),
                 ..Order::default()
             };
             for column in &index.columns {
                 let collation = collation(&column.collation.to_string());
-                order.is_foreign |= collation.is_none();
+                order.has_custom_collation |= collation.is_none();
                 order.columns.push(Column {
                     collation: collation.unwrap_or_default(),
                     descending: column.order == SortOrder::Desc,
                 });
-                let place = column.expr.is_none().then_some(column.pos_in_table);
-                order.is_worked_out |= place.is_none_or(is_generated);
-                order.places.push(place);
+                let position = column.expr.is_none().then_some(column.pos_in_table);
+                order.is_computed |= position.is_none_or(is_generated);
+                order.positions.push(position);
             }
             self.orders.insert(folded(&index.name), order);
         }
@@ -247,17 +251,17 @@ fn folded(name: &str) -> String {
 }
 
 /// What does not come along: what is not wanted, and what virtual tables keep for themselves.
-struct LeftOut {
+struct Excluded {
     names: HashSet<String>,
     /// The tables and views among them that were not wanted.
     tables: Vec<String>,
 }
 
-impl LeftOut {
-    fn new(entries: &[SchemaEntry], concessions: &ConversionOptions) -> Result<Self, Stop> {
+impl Excluded {
+    fn new(entries: &[SchemaEntry], options: &ConversionOptions) -> Result<Self, Stop> {
         let mut names = HashSet::new();
         let mut tables = Vec::new();
-        for name in &concessions.without {
+        for name in &options.without {
             let is_it = |entry: &&SchemaEntry| entry.name.eq_ignore_ascii_case(name);
             let Some(entry) = entries.iter().find(is_it) else {
                 return Err(Stop::Unsupported(Unsupported {
@@ -276,7 +280,7 @@ impl LeftOut {
             .filter(|entry| virtual_tables::is_virtual(entry));
         names.extend(
             modules
-                .flat_map(virtual_tables::own_tables)
+                .flat_map(virtual_tables::shadow_tables)
                 .map(|name| folded(&name)),
         );
         Ok(Self { names, tables })
@@ -301,7 +305,7 @@ impl LeftOut {
         Err(Stop::Unsupported(Unsupported {
             object: format!("{} {}", first.kind, first.name),
             reason: format!("it uses {table}, which is left out"),
-            remedy: format!("{}, drop what uses it", leave_out(names)),
+            remedy: format!("{}, drop what uses it", exclusion_remedy(names)),
         }))
     }
 }

@@ -13,19 +13,23 @@ use ferrolite_wal::view::{NoPages, WalView};
 use super::Stop;
 use crate::database::Database;
 use crate::error::Error;
-use crate::import_check::{index_obstacle, says_nothing_of_schema};
+use crate::import_check::{is_unrelated_to_schema, unsupported_index};
 use crate::session::Step;
 
 /// Most bytes of such indexes together. They are in memory until all are made.
-const MOST_BYTES: u64 = 256 << 20;
+const MAX_REINDEX_BYTES: u64 = 256 << 20;
 
 /// Makes these indexes of the database at `path` anew.
-pub(super) fn remake(path: &Path, page_size: u32, indexes: &[String]) -> Result<(), Stop> {
+pub(super) fn rebuild(path: &Path, page_size: u32, indexes: &[String]) -> Result<(), Stop> {
     if indexes.is_empty() {
         return Ok(());
     }
     let file = Arc::new(PageFile::open(path)?);
-    let view = Arc::new(WalView::new(page_size, MOST_BYTES, Box::new(NoPages)));
+    let view = Arc::new(WalView::new(
+        page_size,
+        MAX_REINDEX_BYTES,
+        Box::new(NoPages),
+    ));
     let database = Database::open(&path.display().to_string(), Arc::clone(&file), view)?;
     let mut transactions = Vec::new();
     for index in indexes {
@@ -33,10 +37,15 @@ pub(super) fn remake(path: &Path, page_size: u32, indexes: &[String]) -> Result<
             transactions.push(transaction)
         });
         match made {
-            Err(error) if says_nothing_of_schema(&error) && !error.is_full() => {
+            Err(error) if is_unrelated_to_schema(&error) && !error.is_full() => {
                 return Err(Stop::Error(error));
             }
-            Err(error) => return Err(Stop::Unsupported(index_obstacle(index, &error.to_string()))),
+            Err(error) => {
+                return Err(Stop::Unsupported(unsupported_index(
+                    index,
+                    &error.to_string(),
+                )));
+            }
             Ok(()) => {}
         }
     }

@@ -11,7 +11,7 @@ use ferrolite_pager::content::{Column, TreeBuilder, Value, compare, encode, valu
 use ferrolite_sql_text::literal;
 
 use super::Stop;
-use super::copy_btrees::{Filling, damaged};
+use super::copy_btrees::{TreeCopier, corrupt};
 use super::layout::Layout;
 use super::plan::{Object, Order};
 use crate::import_check::Unsupported;
@@ -21,21 +21,21 @@ const ROW: Value<'static> = Value::Integer(0);
 const ENTRY: Value<'static> = Value::Integer(1);
 
 /// Where in an entry of the old index the columns of the key are. One that is indexed with another collation is there once more.
-fn places(layout: &Layout, index: &Order) -> Vec<usize> {
+fn positions(layout: &Layout, index: &Order) -> Vec<usize> {
     let mut beyond = index.columns.len()..;
     let columns = layout.key.iter();
     columns
         .filter_map(|(column, collation)| {
-            let mut indexed = index.places.iter().zip(&index.columns);
-            let is_it = |(place, indexed): (&Option<usize>, &Column)| {
-                *place == Some(*column) && indexed.collation == *collation
+            let mut indexed = index.positions.iter().zip(&index.columns);
+            let is_it = |(position, indexed): (&Option<usize>, &Column)| {
+                *position == Some(*column) && indexed.collation == *collation
             };
             indexed.position(is_it).or_else(|| beyond.next())
         })
         .collect()
 }
 
-impl Filling<'_> {
+impl TreeCopier<'_> {
     /// Writes an index with the entries of the old one, whose root this is.
     pub(super) fn join<W: Write + Seek>(
         &mut self,
@@ -47,8 +47,8 @@ impl Filling<'_> {
     ) -> Result<(), Stop> {
         let content = self.content;
         let key = layout.key.len();
-        let places = places(layout, order);
-        let last = places.iter().map(|place| place + 1).max();
+        let positions = positions(layout, order);
+        let last = positions.iter().map(|position| position + 1).max();
         let len = last.unwrap_or(0).max(order.columns.len());
         let mut by_key = self.sorter(object, &Order::default(), &self.spill.1)?;
         let (mut old, mut new) = (Vec::new(), Vec::new());
@@ -57,7 +57,7 @@ impl Filling<'_> {
         let mut number = 0;
         while self.next(object, &mut tree, &mut old)? {
             number += 1;
-            let values = values(&old).map_err(damaged)?;
+            let values = values(&old).map_err(corrupt)?;
             let mut row: Vec<Value<'_>> = values.iter().take(key).copied().collect();
             row.extend([ROW, Value::Integer(number)]);
             self.texts.encode(object, None, &row, &mut new);
@@ -65,11 +65,13 @@ impl Filling<'_> {
         }
         let mut tree = content.tree(root);
         while self.next(object, &mut tree, &mut old)? {
-            let values = values(&old).map_err(damaged)?;
+            let values = values(&old).map_err(corrupt)?;
             if values.len() != len {
-                return Err(strange(object));
+                return Err(inconsistent_index(object));
             }
-            let named = places.iter().filter_map(|place| values.get(*place));
+            let named = positions
+                .iter()
+                .filter_map(|position| values.get(*position));
             let mut entry: Vec<Value<'_>> = named.copied().collect();
             entry.push(ENTRY);
             entry.extend(values.iter().take(order.columns.len()));
@@ -111,13 +113,13 @@ impl Filling<'_> {
             }
         })?;
         if strays {
-            return Err(strange(object));
+            return Err(inconsistent_index(object));
         }
         self.write_sorted(object, order, sorter, to)
     }
 }
 
-fn strange(index: &Object) -> Stop {
+fn inconsistent_index(index: &Object) -> Stop {
     Stop::Unsupported(Unsupported {
         object: format!("index {}", index.name),
         reason: format!("it names rows that table {} does not have", index.table),

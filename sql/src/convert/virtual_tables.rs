@@ -19,10 +19,10 @@ use turso_parser::ast::{Cmd, CreateTableBody, CreateVirtualTable, Stmt};
 use super::Stop;
 use super::layout::Layout;
 use super::plan::{Object, Rows, uses};
-use crate::import_check::{Unsupported, leave_out};
+use crate::import_check::{Unsupported, exclusion_remedy};
 
 /// What the modules call their own tables, behind the name of the virtual one.
-const OWN_TABLES: [(&str, &[&str]); 4] = [
+const SHADOW_TABLES: [(&str, &[&str]); 4] = [
     ("fts5", &["content", "data", "idx", "docsize", "config"]),
     ("fts4", FTS4),
     ("fts3", FTS4),
@@ -43,14 +43,14 @@ fn module(entry: &SchemaEntry) -> Option<CreateVirtualTable> {
 }
 
 /// The tables in which a virtual one keeps what it has.
-pub(super) fn own_tables(entry: &SchemaEntry) -> Vec<String> {
+pub(super) fn shadow_tables(entry: &SchemaEntry) -> Vec<String> {
     let Some(module) = module(entry) else {
         return Vec::new();
     };
     let name = module.module_name.as_str().to_ascii_lowercase();
     // There is an R*Tree for integers, too.
     let name = name.strip_suffix("_i32").unwrap_or(&name);
-    let known = OWN_TABLES.iter().find(|(module, _)| *module == name);
+    let known = SHADOW_TABLES.iter().find(|(module, _)| *module == name);
     let names = known.map_or(&[][..], |(_, names)| names);
     names
         .iter()
@@ -68,7 +68,7 @@ pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Obje
         Stop::Unsupported(Unsupported {
             object: format!("virtual table {name}"),
             reason: "clusters have no virtual tables, and the rows of this one cannot be read without its module".to_owned(),
-            remedy: format!("{}, run: DROP TABLE {}", leave_out(names), literal::identifier(name)),
+            remedy: format!("{}, run: DROP TABLE {}", exclusion_remedy(names), literal::identifier(name)),
         })
     };
     let module = module(entry).ok_or_else(refuse)?;
@@ -84,26 +84,30 @@ pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Obje
     let kept = column_names(content).ok_or_else(refuse)?;
     let given: Vec<String> = module.args.iter().filter_map(|it| column(it)).collect();
     // The first is the row id. Then there is c0, c1 … of FTS5, and c0title, c1body … of the others.
-    let columns = kept.iter().enumerate().skip(1).filter_map(|(place, kept)| {
-        let rest = kept.strip_prefix('c')?;
-        let digits = rest
-            .find(|c: char| !c.is_ascii_digit())
-            .unwrap_or(rest.len());
-        let (number, name) = rest.split_at_checked(digits)?;
-        let name = match kind.as_str() {
-            "fts5" => given.get(number.parse::<usize>().ok()?)?.as_str(),
-            _ => name,
-        };
-        Some((name.to_owned(), place))
-    });
-    let (names, places): (Vec<String>, Vec<usize>) = columns.unzip();
+    let columns = kept
+        .iter()
+        .enumerate()
+        .skip(1)
+        .filter_map(|(position, kept)| {
+            let rest = kept.strip_prefix('c')?;
+            let digits = rest
+                .find(|c: char| !c.is_ascii_digit())
+                .unwrap_or(rest.len());
+            let (number, name) = rest.split_at_checked(digits)?;
+            let name = match kind.as_str() {
+                "fts5" => given.get(number.parse::<usize>().ok()?)?.as_str(),
+                _ => name,
+            };
+            Some((name.to_owned(), position))
+        });
+    let (names, positions): (Vec<String>, Vec<usize>) = columns.unzip();
     if names.is_empty() || module.args.iter().any(|it| is_option(it, "compress")) {
         return Err(refuse());
     }
     let names: Vec<String> = names.iter().map(|name| literal::identifier(name)).collect();
     let layout = Layout {
         root: u32::try_from(content.root).unwrap_or(0),
-        old: places.into_iter().map(Some).collect(),
+        old: positions.into_iter().map(Some).collect(),
         stored: (0..names.len()).collect(),
         keeps_row_ids: true,
         key: Vec::new(),

@@ -13,9 +13,11 @@ use turso_parser::ast::{
 };
 
 use super::qualifiers::{self, is_named};
-use super::schema_rows::{Row, all_rows, has_counters, nested, put, read_again, rows, text_value};
+use super::schema_rows::{
+    Row, all_rows, has_counters, nested, put, reload_schema, rows, text_value,
+};
 use super::{
-    Result, automatic_name, dependents, multi_step, stored_text, temporary, undone_on_error,
+    Result, automatic_name, dependents, multi_step, stored_text, temporary, with_savepoint,
 };
 use crate::dialect::{self, RenamedColumn, SessionContext};
 use crate::error::Error;
@@ -100,7 +102,9 @@ impl Alteration {
         self.check_temporary_triggers(&rows)?;
         let spares_views = self.is_legacy_rename(client)
             || match &self.change {
-                AlterTableBody::RenameColumn { new, .. } => new.as_str() == multi_step::MEANWHILE,
+                AlterTableBody::RenameColumn { new, .. } => {
+                    new.as_str() == multi_step::INTERIM_NAME
+                }
                 other => matches!(other, AlterTableBody::AddColumn(_)),
             };
         let views = match spares_views {
@@ -115,7 +119,7 @@ impl Alteration {
             schema: &schema,
             visible: &visible,
         };
-        undone_on_error(connection, || {
+        with_savepoint(connection, || {
             dialect::before_change(client)?;
             let done = act()?;
             self.put(client, &before)?;
@@ -326,11 +330,11 @@ impl Alteration {
             return wanted;
         }
         if now.sql != row.sql
-            && let (Some(written), Some(engines)) = (&wanted.sql, &now.sql)
+            && let (Some(written), Some(engine_text)) = (&wanted.sql, &now.sql)
         {
             wanted.sql = Some(stored_text::altered(
                 written,
-                engines,
+                engine_text,
                 &self.sql,
                 &self.change,
             ));
@@ -341,7 +345,7 @@ impl Alteration {
 
 /// Has the engine read the main schema again: it remembers the changed definitions in words of its own.
 fn reload(connection: &Arc<Connection>) -> Result {
-    read_again(connection)?;
+    reload_schema(connection)?;
     let views = rows(connection, 0)?.into_iter();
     let views = views.filter(|row| row.kind == "view");
     let texts = views.filter_map(|row| Some((row.name, row.sql?)));

@@ -34,7 +34,7 @@ use schema_rows::{Row, has_counters, last_row, put, rows, table_name, temporary_
 
 pub(crate) use multi_step::is_set_aside;
 pub(crate) use schema_rows::{has_temporary_schema, nested, remove};
-pub(crate) use stored_text::means_the_same_but;
+pub(crate) use stored_text::is_equivalent_renamed;
 pub(crate) use temporary::{table as temporary_table, tables as temporary_tables};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -127,7 +127,7 @@ impl Definition {
         if let Self::Vacuum = self {
             return vacuum(connection, act);
         }
-        let is_alone = connection.get_auto_commit();
+        let is_autocommit = connection.get_auto_commit();
         begun(connection, "BEGIN", || {
             let done = match self {
                 Self::Steps(steps) => steps.run(client),
@@ -135,7 +135,7 @@ impl Definition {
                 _ => self.run_within(client, act),
             }?;
             // In a transaction of the client's, more changes may follow: there it is done before something is written, or committed.
-            if is_alone {
+            if is_autocommit {
                 dialect::after_change(client)?;
             }
             Ok(done)
@@ -201,19 +201,19 @@ impl Definition {
             let mut wanted = row.clone();
             if row.rowid == made.rowid {
                 wanted.name.clone_from(&spelled);
-                if let Some(engines) = &row.sql {
+                if let Some(engine_text) = &row.sql {
                     wanted.sql = match text {
                         // The dialect has seen to it.
                         Some(_) if row.kind == "table" => wanted.sql,
                         Some(text) if row.is_temporary && row.kind == "index" => {
-                            stored_text::with_texts_of(text, engines).or(wanted.sql)
+                            stored_text::with_texts_of(text, engine_text).or(wanted.sql)
                         }
                         Some(text) => Some(stored_text::of_new(
                             text,
-                            engines,
+                            engine_text,
                             &connection.current_schema(),
                         )),
-                        None => schema_text::of_query(name, engines).or(wanted.sql),
+                        None => schema_text::of_query(name, engine_text).or(wanted.sql),
                     };
                 }
             }
@@ -286,7 +286,7 @@ pub(crate) fn begun<T>(
 }
 
 /// Does something in the open transaction. If it fails, it alone is undone.
-fn undone_on_error<T>(
+fn with_savepoint<T>(
     connection: &Arc<Connection>,
     act: impl FnOnce() -> std::result::Result<T, Error>,
 ) -> std::result::Result<T, Error> {

@@ -20,7 +20,7 @@ use turso_parser::ast::{
 };
 
 use super::schema_rows::{Row, rows, temporary_rows};
-use super::{MAIN, undone_on_error};
+use super::{MAIN, with_savepoint};
 use crate::dialect::{self, SessionContext};
 use crate::error::Error;
 use crate::parser::schema_text;
@@ -28,7 +28,7 @@ use crate::pragma::catalog;
 use crate::session::Step;
 
 /// What a column is called in between.
-pub(super) const MEANWHILE: &str = "ferrolite_renamed";
+pub(super) const INTERIM_NAME: &str = "ferrolite_renamed";
 
 #[derive(Debug, Default)]
 pub(crate) struct Steps {
@@ -110,8 +110,8 @@ impl Steps {
         };
         Self {
             sql: vec![
-                rename(&literal::identifier(old.as_str()), MEANWHILE),
-                rename(MEANWHILE, &new),
+                rename(&literal::identifier(old.as_str()), INTERIM_NAME),
+                rename(INTERIM_NAME, &new),
             ],
             ..Self::default()
         }
@@ -122,7 +122,7 @@ impl Steps {
             return Err(LimboError::ParseError(refusal.clone()).into());
         }
         let connection = &client.connection;
-        let done = undone_on_error(connection, || match &self.forgets {
+        let done = with_savepoint(connection, || match &self.forgets {
             Some((table, column)) => forget(connection, table, column, || self.run_all(client)),
             None => self.run_all(client),
         });
@@ -162,7 +162,7 @@ pub(crate) fn is_set_aside(
                 && (schema_text::begins_with_quote(new.as_str()) || is_opaque(trigger, schema))
         }
         AlterTableBody::DropColumn(column) => {
-            asks_view(trigger, schema) || is_opaque(trigger, schema) && !names(column)
+            queries_view(trigger, schema) || is_opaque(trigger, schema) && !names(column)
         }
         AlterTableBody::RenameTo(new) => {
             client.is_on(catalog::LEGACY_ALTER_TABLE)
@@ -180,7 +180,7 @@ fn triggers(schema: &Schema, is_such: impl Fn(&Trigger) -> bool) -> Vec<Trigger>
     such.map(|trigger| Trigger::clone(trigger)).collect()
 }
 
-fn asks_view(trigger: &Trigger, schema: &Schema) -> bool {
+fn queries_view(trigger: &Trigger, schema: &Schema) -> bool {
     let mut words = Scanner::new(&trigger.sql);
     words.any(|word| schema.get_view(MAIN, &word.value()).is_some())
 }

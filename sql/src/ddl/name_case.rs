@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use limbo_core::Connection;
 
-use super::schema_rows::{Row, nested, put, read_again, rows, text_value};
+use super::schema_rows::{Row, nested, put, reload_schema, rows, text_value};
 use super::{Result, automatic_name, begun};
 use crate::error::Error;
 use crate::parser::schema_text;
 
 /// Whether names in the schema are not those in its texts.
-pub(crate) fn are_small(connection: &Arc<Connection>) -> Result<bool> {
+pub(crate) fn are_lowercase(connection: &Arc<Connection>) -> Result<bool> {
     let rows = rows(connection, 0)?;
     Ok(rows.iter().any(|row| written(row).is_some()))
 }
 
 /// Gives all that has a name the one that was written.
-pub(crate) fn put_right(connection: &Arc<Connection>) -> std::result::Result<(), Error> {
+pub(crate) fn restore_case(connection: &Arc<Connection>) -> std::result::Result<(), Error> {
     begun(connection, "BEGIN IMMEDIATE", || {
         let rows = rows(connection, 0)?;
         let tables = rows.iter();
@@ -39,7 +39,7 @@ pub(crate) fn put_right(connection: &Arc<Connection>) -> std::result::Result<(),
                 nested(connection, rename, &[text_value(name), text_value(small)])?;
             }
         }
-        Ok(read_again(connection)?)
+        Ok(reload_schema(connection)?)
     })
 }
 

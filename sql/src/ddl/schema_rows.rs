@@ -205,7 +205,7 @@ pub(crate) fn remove(
 }
 
 /// Has the engine read the schema anew, in the open transaction, which has written.
-pub(super) fn read_again(connection: &Arc<Connection>) -> Result {
+pub(super) fn reload_schema(connection: &Arc<Connection>) -> Result {
     let version = connection.read_schema_version()?;
     connection.write_schema_version(version.wrapping_add(1))
 }

@@ -12,7 +12,7 @@ use crate::dialect::{self, RenamedColumn};
 use crate::parser::schema_text;
 
 /// The text of a new row: as written, unless the engine could not read that again.
-pub(super) fn of_new(written: &str, engines: &str, schema: &Schema) -> String {
+pub(super) fn of_new(written: &str, engine_text: &str, schema: &Schema) -> String {
     let readable = || {
         let stmt = parsed(written)?;
         match stmt {
@@ -20,7 +20,7 @@ pub(super) fn of_new(written: &str, engines: &str, schema: &Schema) -> String {
             _ => Some(written.to_owned()),
         }
     };
-    readable().unwrap_or_else(|| engines.to_owned())
+    readable().unwrap_or_else(|| engine_text.to_owned())
 }
 
 /// The text in which words in double quotes stand in single ones if they name nothing.
@@ -36,12 +36,12 @@ pub(super) fn with_texts(written: &str, schema: &Schema) -> Option<String> {
 }
 
 /// The text with the strings that `engines` has in place of words in double quotes. None if the two differ in more than single words.
-pub(super) fn with_texts_of(written: &str, engines: &str) -> Option<String> {
+pub(super) fn with_texts_of(written: &str, engine_text: &str) -> Option<String> {
     let is_other = |old: &schema_text::Token<'_>, new: &schema_text::Token<'_>| {
         old.text != new.text && new.text.starts_with('\'')
     };
     let word = |_: &schema_text::Token<'_>, new: &schema_text::Token<'_>| new.text.to_owned();
-    let (before, after) = (in_engines_words(written)?, in_engines_words(engines)?);
+    let (before, after) = (normalized(written)?, normalized(engine_text)?);
     schema_text::carried(written, &before, &after, is_other, word)
 }
 
@@ -71,16 +71,21 @@ pub(super) fn of_trigger(
 }
 
 /// The text after a change that the engine has made to it in its own words; `sql` is the ALTER TABLE.
-pub(super) fn altered(written: &str, engines: &str, sql: &str, change: &AlterTableBody) -> String {
-    let text = edited(written, engines, sql, change);
-    let text = text.filter(|text| means_the_same(text, engines));
-    text.unwrap_or_else(|| engines.to_owned())
+pub(super) fn altered(
+    written: &str,
+    engine_text: &str,
+    sql: &str,
+    change: &AlterTableBody,
+) -> String {
+    let text = edited(written, engine_text, sql, change);
+    let text = text.filter(|text| is_equivalent(text, engine_text));
+    text.unwrap_or_else(|| engine_text.to_owned())
 }
 
-fn edited(written: &str, engines: &str, sql: &str, change: &AlterTableBody) -> Option<String> {
+fn edited(written: &str, engine_text: &str, sql: &str, change: &AlterTableBody) -> Option<String> {
     let quoted = |name: &Name| literal::identifier(name.as_str());
     let renamed = |name: &Name, word: &dyn Fn(&schema_text::Token<'_>) -> String| {
-        let (before, after) = (in_engines_words(written)?, in_engines_words(engines)?);
+        let (before, after) = (normalized(written)?, normalized(engine_text)?);
         // The engine writes some names in small letters, and not all with the same quotes.
         let is_other = |old: &schema_text::Token<'_>, new: &schema_text::Token<'_>| {
             let (old, new) = (old.value(), new.value());
@@ -173,17 +178,17 @@ fn without_sources(body: &mut CreateTableBody) {
     }
 }
 
-fn in_engines_words(text: &str) -> Option<String> {
+fn normalized(text: &str) -> Option<String> {
     Some(parsed(text)?.to_string())
 }
 
 /// Whether two texts define the same.
-fn means_the_same(one: &str, other: &str) -> bool {
-    means_the_same_but(one, other, |_, _| false)
+fn is_equivalent(one: &str, other: &str) -> bool {
+    is_equivalent_renamed(one, other, |_, _| false)
 }
 
 /// Whether two texts define the same, but for names that have become others.
-pub(crate) fn means_the_same_but(
+pub(crate) fn is_equivalent_renamed(
     one: &str,
     other: &str,
     is_renamed: impl Fn(&str, &str) -> bool,

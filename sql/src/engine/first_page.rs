@@ -11,7 +11,7 @@ use ferrolite_pager::{PageFile, blank_page};
 
 /// What a file says that has no more than one page.
 #[derive(Debug, PartialEq, Eq)]
-enum Beginning {
+enum FirstPage {
     /// Somebody has written to the database.
     Written,
     Blank,
@@ -19,32 +19,32 @@ enum Beginning {
     Torn,
 }
 
-fn beginning(file: &PageFile, whole: &[u8]) -> std::io::Result<Beginning> {
+fn first_page_state(file: &PageFile, whole: &[u8]) -> std::io::Result<FirstPage> {
     let len = file.len()?;
     if len != whole.len() as u64 {
         let is_longer = len > whole.len() as u64;
         return Ok(if is_longer {
-            Beginning::Written
+            FirstPage::Written
         } else {
-            Beginning::Torn
+            FirstPage::Torn
         });
     }
     let mut page = vec![0; whole.len()];
     file.read_at(0, &mut page)?;
     let is_left = |(is, was): (&u8, &u8)| is == was || *is == 0;
     Ok(if page == whole {
-        Beginning::Blank
+        FirstPage::Blank
     } else if page.iter().zip(whole).all(is_left) {
-        Beginning::Torn
+        FirstPage::Torn
     } else {
-        Beginning::Written
+        FirstPage::Written
     })
 }
 
 /// Makes `file` an empty database if it does not hold a page yet.
 pub(crate) fn ensure_first_page(file: &PageFile, page_size: u32) -> std::io::Result<()> {
     let whole = blank_page(page_size);
-    if beginning(file, &whole)? == Beginning::Torn {
+    if first_page_state(file, &whole)? == FirstPage::Torn {
         file.truncate(0)?;
         file.write_at(0, &whole)?;
     }
@@ -58,7 +58,7 @@ pub(crate) fn ensure_first_page(file: &PageFile, page_size: u32) -> std::io::Res
 /// When the file cannot be read.
 pub fn is_unwritten(file: &PageFile, page_size: u32) -> std::io::Result<bool> {
     let has_one_page = file.len()? == u64::from(page_size);
-    Ok(has_one_page && beginning(file, &blank_page(page_size))? != Beginning::Written)
+    Ok(has_one_page && first_page_state(file, &blank_page(page_size))? != FirstPage::Written)
 }
 
 #[cfg(test)]

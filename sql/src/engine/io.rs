@@ -116,7 +116,7 @@ pub(crate) struct EngineIo {
     pub(crate) gate: Arc<Gate>,
     platform: PlatformIO,
     /// In place of the platform's time and random numbers.
-    surroundings: Option<Arc<dyn Environment>>,
+    environment: Option<Arc<dyn Environment>>,
 }
 
 impl EngineIo {
@@ -124,7 +124,7 @@ impl EngineIo {
         path: String,
         file: Arc<PageFile>,
         view: Arc<WalView>,
-        surroundings: Option<Arc<dyn Environment>>,
+        environment: Option<Arc<dyn Environment>>,
     ) -> Result<Self> {
         Ok(Self {
             wal_path: format!("{path}-wal"),
@@ -133,7 +133,7 @@ impl EngineIo {
             view,
             gate: Arc::default(),
             platform: PlatformIO::new()?,
-            surroundings,
+            environment,
         })
     }
 
@@ -157,14 +157,14 @@ impl EngineIo {
 
 impl Clock for EngineIo {
     fn current_time_monotonic(&self) -> MonotonicInstant {
-        match &self.surroundings {
+        match &self.environment {
             None => self.platform.current_time_monotonic(),
             Some(given) => MonotonicInstant::from_nanos(given.monotonic().as_nanos()),
         }
     }
 
     fn current_time_wall_clock(&self) -> WallClockInstant {
-        let Some(given) = &self.surroundings else {
+        let Some(given) = &self.environment else {
             return self.platform.current_time_wall_clock();
         };
         let time = given.wall_clock();
@@ -207,14 +207,14 @@ impl IO for EngineIo {
     }
 
     fn generate_random_number(&self) -> i64 {
-        match &self.surroundings {
+        match &self.environment {
             None => self.platform.generate_random_number(),
             Some(given) => given.random().cast_signed(),
         }
     }
 
     fn fill_bytes(&self, dest: &mut [u8]) {
-        let Some(given) = &self.surroundings else {
+        let Some(given) = &self.environment else {
             return self.platform.fill_bytes(dest);
         };
         for chunk in dest.chunks_mut(8) {

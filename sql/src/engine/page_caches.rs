@@ -24,12 +24,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use limbo_core::Connection;
 
 /// What every session may have, in pages.
-const FEW: usize = 16;
+const MIN_PAGES: usize = 16;
 /// What a session that writes may have in any case: what it would get by itself, in KiB.
 const WRITER_KIB: usize = 2000;
 /// After so many statements, one page of so many is made free.
-const CLEARED_AFTER: usize = 256;
-const CLEARED_ONE_OF: usize = 16;
+const EVICTION_INTERVAL: usize = 256;
+const EVICTED_FRACTION: usize = 16;
 /// The bound of a database that is opened without one, in bytes.
 const DEFAULT_BYTES: u64 = 64 << 20;
 
@@ -38,7 +38,7 @@ const DEFAULT_BYTES: u64 = 64 << 20;
 pub struct Caches {
     limit_bytes: u64,
     granted_bytes: AtomicU64,
-    at_work: AtomicU64,
+    active: AtomicU64,
 }
 
 impl Default for Caches {
@@ -54,7 +54,7 @@ impl Caches {
         Self {
             limit_bytes,
             granted_bytes: AtomicU64::new(0),
-            at_work: AtomicU64::new(0),
+            active: AtomicU64::new(0),
         }
     }
 
@@ -71,7 +71,7 @@ pub(crate) struct Share {
     caches: Arc<Caches>,
     page_bytes: u64,
     pages: AtomicUsize,
-    is_at_work: AtomicBool,
+    is_active: AtomicBool,
     statements: AtomicUsize,
 }
 
@@ -81,52 +81,57 @@ impl Share {
             caches,
             page_bytes: u64::from(page_size.max(1)),
             pages: AtomicUsize::new(0),
-            is_at_work: AtomicBool::new(false),
+            is_active: AtomicBool::new(false),
             statements: AtomicUsize::new(0),
         }
     }
 
     /// To be called before the session does anything.
     pub(crate) fn wake(&self, connection: &Connection) {
-        if !self.is_at_work.load(Ordering::Relaxed) {
+        if !self.is_active.load(Ordering::Relaxed) {
             self.fit(connection, false);
         }
     }
 
     /// Makes the session's cache as large as it may be now.
     pub(crate) fn fit(&self, connection: &Connection, writes: bool) {
-        if !self.is_at_work.swap(true, Ordering::Relaxed) {
-            self.caches.at_work.fetch_add(1, Ordering::Relaxed);
+        if !self.is_active.swap(true, Ordering::Relaxed) {
+            self.caches.active.fetch_add(1, Ordering::Relaxed);
         }
-        let wish = self.wish(connection.get_cache_size());
-        let least = if writes {
+        let requested = self.requested(connection.get_cache_size());
+        let minimum = if writes {
             self.pages_of(WRITER_KIB << 10)
         } else {
-            FEW
+            MIN_PAGES
         };
-        let at_work = self.caches.at_work.load(Ordering::Relaxed).max(1);
-        let share = self.pages_in(self.caches.limit_bytes / at_work);
+        let active = self.caches.active.load(Ordering::Relaxed).max(1);
+        let share = self.pages_in(self.caches.limit_bytes / active);
         let had = self.pages.load(Ordering::Relaxed);
         let others = self.caches.granted_bytes() - self.bytes(had).min(self.caches.granted_bytes());
         let left = self.pages_in(self.caches.limit_bytes.saturating_sub(others));
-        let most = share.min(left);
+        let available = share.min(left);
         // In powers of two, so that it does not change with everyone who comes and goes.
-        let even = most.checked_ilog2().map_or(0, |log| 1 << log);
-        let pages = if wish <= most { wish } else { even }.max(least.min(wish));
+        let even = available.checked_ilog2().map_or(0, |log| 1 << log);
+        let pages = if requested <= available {
+            requested
+        } else {
+            even
+        }
+        .max(minimum.min(requested));
         self.grant(pages);
         let statements = self.statements.fetch_add(1, Ordering::Relaxed);
-        if !writes && statements.is_multiple_of(CLEARED_AFTER) {
-            self.resize(connection, pages - pages / CLEARED_ONE_OF);
+        if !writes && statements.is_multiple_of(EVICTION_INTERVAL) {
+            self.resize(connection, pages - pages / EVICTED_FRACTION);
         }
         self.resize(connection, pages);
     }
 
     /// Empties the session's cache. The session is in no transaction.
-    pub(crate) fn rest(&self, connection: &Connection) {
-        if !self.is_at_work.swap(false, Ordering::Relaxed) {
+    pub(crate) fn release(&self, connection: &Connection) {
+        if !self.is_active.swap(false, Ordering::Relaxed) {
             return;
         }
-        self.caches.at_work.fetch_sub(1, Ordering::Relaxed);
+        self.caches.active.fetch_sub(1, Ordering::Relaxed);
         // The engine never lets go of the first page.
         self.resize(connection, 1);
         self.grant(0);
@@ -151,14 +156,14 @@ impl Share {
     }
 
     /// How many pages `PRAGMA cache_size` asks for: a negative number is one of KiB.
-    fn wish(&self, cache_size: i32) -> usize {
+    fn requested(&self, cache_size: i32) -> usize {
         let size = usize::try_from(cache_size.unsigned_abs()).unwrap_or(usize::MAX);
         let pages = if cache_size < 0 {
             self.pages_of(size.saturating_mul(1 << 10))
         } else {
             size
         };
-        pages.max(FEW)
+        pages.max(MIN_PAGES)
     }
 
     fn pages_of(&self, bytes: usize) -> usize {
@@ -176,8 +181,8 @@ impl Share {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        if self.is_at_work.swap(false, Ordering::Relaxed) {
-            self.caches.at_work.fetch_sub(1, Ordering::Relaxed);
+        if self.is_active.swap(false, Ordering::Relaxed) {
+            self.caches.active.fetch_sub(1, Ordering::Relaxed);
         }
         self.grant(0);
     }

@@ -86,7 +86,7 @@ impl fmt::Debug for WriteLock {
 
 impl Drop for WriteLock {
     fn drop(&mut self) {
-        self.queue.pass_on();
+        self.queue.release();
     }
 }
 
@@ -186,7 +186,7 @@ impl WriteQueue {
         queue.waiting.len() + queue.ahead.len()
     }
 
-    fn pass_on(&self) {
+    fn release(&self) {
         let next = {
             let mut queue = self.lock();
             let next = queue.next();

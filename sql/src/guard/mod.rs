@@ -103,7 +103,7 @@ pub(crate) fn inspect(sql: &str) -> Result<Inspected, Error> {
     let nesting = Nesting::of(sql);
     let sql = sql.get(nesting.place.clone()).unwrap_or_default();
     let refuse = |message: String| Err(Error::statement(code::ERROR, message));
-    if nesting.levels.max(nesting.brackets) > MAX_DEPTH {
+    if nesting.levels.max(nesting.parentheses) > MAX_DEPTH {
         return refuse(format!(
             "Expression tree is too large (maximum depth {MAX_DEPTH})"
         ));
@@ -133,7 +133,7 @@ pub(crate) fn inspect(sql: &str) -> Result<Inspected, Error> {
 }
 
 /// Whether the statement that `sql` begins with makes room, as far as its first word says.
-pub(crate) fn frees_room(sql: &str) -> bool {
+pub(crate) fn frees_space(sql: &str) -> bool {
     let first = Words::of(sql).next().unwrap_or_default();
     ["delete", "drop", "vacuum"]
         .iter()

@@ -31,7 +31,7 @@ const VECTOR_FUNCTIONS: &[&str] = &[
 #[derive(Debug, Default)]
 pub(super) struct Nesting {
     pub(super) levels: usize,
-    pub(super) brackets: usize,
+    pub(super) parentheses: usize,
     pub(super) queries: usize,
     pub(super) compound: usize,
     /// A query is missing at the end of the first statement.
@@ -100,7 +100,7 @@ impl Depth {
 
 /// What a word says of the depth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Sense {
+enum Keyword {
     And,
     Or,
     /// It nests like an operator does.
@@ -124,7 +124,7 @@ enum Sense {
     None,
 }
 
-impl Sense {
+impl Keyword {
     fn of(word: &str) -> Self {
         let mut small = [0; 9];
         let Some(small) = small.get_mut(..word.len()) else {
@@ -201,7 +201,7 @@ impl Nesting {
                         in_from: is_query,
                         ..Depth::default()
                     });
-                    self.brackets = self.brackets.max(open.len() - 1);
+                    self.parentheses = self.parentheses.max(open.len() - 1);
                 }
                 ")" if is_nested => {
                     while open.len() > 2 && open.last().is_some_and(|here| here.is_case) {
@@ -215,43 +215,43 @@ impl Nesting {
                 ")" | "." | "#" => {}
                 word if word.starts_with(['$', ':', '@']) => {}
                 _ if token.kind == LexemeKind::Punctuation => here.operators += 1,
-                word => match Sense::of(word) {
-                    Sense::And => here.next_operand(),
-                    Sense::Or => here.next_all(),
-                    Sense::Nesting => here.operators += 1,
-                    Sense::Case => {
+                word => match Keyword::of(word) {
+                    Keyword::And => here.next_operand(),
+                    Keyword::Or => here.next_all(),
+                    Keyword::Nesting => here.operators += 1,
+                    Keyword::Case => {
                         here.operators += 1;
                         open.push(Depth {
                             is_case: true,
                             ..Depth::default()
                         });
                     }
-                    Sense::Branch if here.is_case => here.next_element(),
-                    Sense::Branch => here.operators += 1,
-                    Sense::End if here.is_case => close(&mut open),
-                    Sense::End => {}
-                    Sense::Compound => {
+                    Keyword::Branch if here.is_case => here.next_element(),
+                    Keyword::Branch => here.operators += 1,
+                    Keyword::End if here.is_case => close(&mut open),
+                    Keyword::End => {}
+                    Keyword::Compound => {
                         here.operators += 1;
                         compound += 1;
                         is_announced = true;
                     }
-                    Sense::Query => {
+                    Keyword::Query => {
                         if was_first && !here.is_query {
                             here.is_query = true;
                             queries += 1;
                         }
                         here.in_from = false;
                     }
-                    Sense::Tables => {
+                    Keyword::Tables => {
                         here.operators += 1;
                         here.in_from = true;
                     }
-                    Sense::NoTables => here.in_from = false,
-                    Sense::Clause => {
+                    Keyword::NoTables => here.in_from = false,
+                    Keyword::Clause => {
                         here.next_element();
                         here.in_from = false;
                     }
-                    Sense::None => {
+                    Keyword::None => {
                         is_announced = was_announced && word.eq_ignore_ascii_case("all");
                     }
                 },

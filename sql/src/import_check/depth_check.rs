@@ -5,12 +5,12 @@
 
 use ferrolite_pager::validate::SchemaEntry;
 
-use super::{AUTOMATIC, Unsupported, obstacle};
+use super::{AUTOMATIC, Unsupported, unsupported};
 use crate::error::Error;
 use crate::{dialect, guard};
 
 /// The first object with such a statement.
-pub(crate) fn misread<'e>(
+pub(crate) fn find_unsafe_definition<'e>(
     entries: impl IntoIterator<Item = &'e SchemaEntry>,
 ) -> Option<Unsupported> {
     let entries: Vec<_> = entries.into_iter().collect();
@@ -20,7 +20,7 @@ pub(crate) fn misread<'e>(
             Some(sql) => reason(sql),
             None => (!is_automatic).then(|| "its statement is too long".to_owned()),
         };
-        Some(obstacle(entry, reason?))
+        Some(unsupported(entry, reason?))
     });
     alone.or_else(|| expands_too_far(&entries))
 }
@@ -36,7 +36,7 @@ fn expands_too_far(entries: &[&SchemaEntry]) -> Option<Unsupported> {
         });
     let (name, error) = dialect::check_stored_views(&objects.collect::<Vec<_>>())?;
     let entry = entries.iter().find(|entry| entry.name == name)?;
-    Some(obstacle(entry, Error::from(error).to_string()))
+    Some(unsupported(entry, Error::from(error).to_string()))
 }
 
 /// Why a statement must not be read.

@@ -29,7 +29,7 @@ use crate::error::Error;
 #[doc(hidden)]
 pub use self::Unsupported as Obstacle;
 
-pub(crate) use depth_check::misread;
+pub(crate) use depth_check::find_unsafe_definition;
 
 /// How names of indexes begin that a constraint has made.
 const AUTOMATIC: &str = "sqlite_autoindex_";
@@ -74,13 +74,13 @@ pub fn examine(
     let unreadable = |error: &dyn fmt::Display| Error::io(&error.to_string());
     let file = Arc::new(PageFile::open(path).map_err(|error| unreadable(&error))?);
     let entries = validate::schema(&file).map_err(|error| unreadable(&error))?;
-    if let Some(obstacle) = misread(&entries) {
-        return Ok(Some(obstacle));
+    if let Some(unsupported) = find_unsafe_definition(&entries) {
+        return Ok(Some(unsupported));
     }
     let view = Arc::new(WalView::new(page_size, NO_LOG_BYTES, Box::new(NoPages)));
     let database = match Database::open(&path.display().to_string(), file, view) {
         Ok(database) => database,
-        Err(error) if says_nothing_of_schema(&error) => return Err(error),
+        Err(error) if is_unrelated_to_schema(&error) => return Err(error),
         Err(error) => return Ok(Some(explain(&entries, &error))),
     };
     let connection = connect(database.engine()?)?;
@@ -92,36 +92,38 @@ pub fn examine(
 }
 
 /// Whether opening a database has failed for a reason that does not lie in what it holds.
-pub(crate) fn says_nothing_of_schema(error: &Error) -> bool {
+pub(crate) fn is_unrelated_to_schema(error: &Error) -> bool {
     error.is_io() || error.is_full() || error.is_busy() || error.is_closed()
 }
 
 /// Why the engine cannot open the database in `file`, when it has said `error`, and what to do.
 pub(crate) fn unusable(file: &PageFile, error: &Error) -> Error {
-    let obstacle = match validate::schema(file) {
+    let unsupported = match validate::schema(file) {
         Ok(entries) => explain(&entries, error).to_string(),
         Err(_) => error.to_string(),
     };
     Error::statement(
         error.code(),
         format!(
-            "this database cannot be used, and is left as it is: {obstacle}. So export it, change the copy, run REINDEX there as well (older \
+            "this database cannot be used, and is left as it is: {unsupported}. So export it, change the copy, run REINDEX there as well (older \
              releases may have neglected indexes), and import it with --replace"
         ),
     )
 }
 
 fn explain(entries: &[SchemaEntry], error: &Error) -> Unsupported {
-    let found = misread(entries).or_else(|| culprit(entries));
+    let found = find_unsafe_definition(entries).or_else(|| first_rejected(entries));
     found.unwrap_or_else(|| Unsupported {
         object: "its schema".to_owned(),
         reason: error.to_string(),
-        remedy: by_dump("what this is about"),
+        remedy: dump_remedy("what this is about"),
     })
 }
 
 /// The first object whose statement the engine does not take.
-fn culprit<'e>(entries: impl IntoIterator<Item = &'e SchemaEntry> + Clone) -> Option<Unsupported> {
+fn first_rejected<'e>(
+    entries: impl IntoIterator<Item = &'e SchemaEntry> + Clone,
+) -> Option<Unsupported> {
     let scratch = open_engine(Arc::new(MemoryIO::new()), ":memory:").ok()?;
     let connection = connect(&scratch).ok()?;
     // Objects may stand before those that they need.
@@ -135,7 +137,7 @@ fn culprit<'e>(entries: impl IntoIterator<Item = &'e SchemaEntry> + Clone) -> Op
             }
             let Some(sql) = &entry.sql else { continue };
             if let Err(error) = connection.execute(sql) {
-                return Some(obstacle(entry, plain(error)));
+                return Some(unsupported(entry, plain(error)));
             }
         }
     }
@@ -155,14 +157,14 @@ fn virtual_table(entry: &SchemaEntry) -> Option<Unsupported> {
         reason: "clusters have no virtual tables, so neither FTS5 and FTS4 nor R*Tree".to_owned(),
         remedy: format!(
             "{}, run: DROP TABLE {}",
-            leave_out([entry.name.as_str()]),
+            exclusion_remedy([entry.name.as_str()]),
             literal::identifier(&entry.name)
         ),
     })
 }
 
 /// How to import a file without these, or with what is done to a copy of it.
-pub(crate) fn leave_out<'n>(names: impl IntoIterator<Item = &'n str>) -> String {
+pub(crate) fn exclusion_remedy<'n>(names: impl IntoIterator<Item = &'n str>) -> String {
     let options = names.into_iter().map(|name| {
         let is_plain = name.chars().all(|c| c.is_alphanumeric() || c == '_');
         match is_plain && !name.is_empty() {
@@ -177,14 +179,14 @@ pub(crate) fn leave_out<'n>(names: impl IntoIterator<Item = &'n str>) -> String 
     )
 }
 
-pub(crate) fn obstacle(entry: &SchemaEntry, reason: String) -> Unsupported {
+pub(crate) fn unsupported(entry: &SchemaEntry, reason: String) -> Unsupported {
     let name = literal::identifier(&entry.name);
     let remedy = match entry.kind.as_str() {
-        "table" => by_dump(way_out(entry.sql.as_deref().unwrap_or_default())),
+        "table" => dump_remedy(suggested_edit(entry.sql.as_deref().unwrap_or_default())),
         "index" => without_index(&entry.name),
         kind => format!(
             "{}, run: DROP {} {name}; if you need it, make it anew after the import",
-            leave_out([entry.name.as_str()]),
+            exclusion_remedy([entry.name.as_str()]),
             kind.to_uppercase()
         ),
     };
@@ -199,13 +201,13 @@ fn without_index(name: &str) -> String {
     format!(
         "{}, run: DROP INDEX {}; if you need it, make it anew after the import, with texts in single quotes, and \
          without functions and collations of an application",
-        leave_out([name]),
+        exclusion_remedy([name]),
         literal::identifier(name)
     )
 }
 
 /// An index that cannot be had, and why.
-pub(crate) fn index_obstacle(name: &str, reason: &str) -> Unsupported {
+pub(crate) fn unsupported_index(name: &str, reason: &str) -> Unsupported {
     Unsupported {
         object: format!("index {name}"),
         reason: reason.to_owned(),
@@ -214,7 +216,7 @@ pub(crate) fn index_obstacle(name: &str, reason: &str) -> Unsupported {
 }
 
 /// What may be changed in a table's statement, so that the engine takes it.
-fn way_out(sql: &str) -> &'static str {
+fn suggested_edit(sql: &str) -> &'static str {
     let sql = sql.to_ascii_uppercase();
     let has = |word| {
         sql.split(|c: char| !c.is_ascii_alphanumeric())
@@ -231,7 +233,7 @@ fn way_out(sql: &str) -> &'static str {
     }
 }
 
-pub(crate) fn by_dump(what: &str) -> String {
+pub(crate) fn dump_remedy(what: &str) -> String {
     format!(
         "run: sqlite3 FILE .dump > dump.sql, change {what} in dump.sql, and run: sqlite3 NEWFILE < dump.sql"
     )
@@ -268,8 +270,8 @@ fn unknown(entries: &[SchemaEntry], connection: &Connection) -> Option<Unsupport
     };
     let missing = entries.iter().find(|entry| !is_known(entry))?;
     Some(
-        culprit([missing])
-            .unwrap_or_else(|| obstacle(missing, "this is not understood".to_owned())),
+        first_rejected([missing])
+            .unwrap_or_else(|| unsupported(missing, "this is not understood".to_owned())),
     )
 }
 
@@ -326,8 +328,11 @@ fn unwritable(entries: &[SchemaEntry], connection: &Arc<Connection>) -> Option<U
             .filter(|entry| entry.kind != "trigger")
             .collect();
         // What is said of a row is plainer than what is said of the whole statement.
-        if let Some(culprit) = culprit(its_own) {
-            return Some(Unsupported { reason, ..culprit });
+        if let Some(first_rejected) = first_rejected(its_own) {
+            return Some(Unsupported {
+                reason,
+                ..first_rejected
+            });
         }
         // The last word is what is missing.
         let missing = reason.rsplit(' ').next().unwrap_or_default();
@@ -336,7 +341,7 @@ fn unwritable(entries: &[SchemaEntry], connection: &Arc<Connection>) -> Option<U
             entry.kind == "trigger" && belongs(entry) && sql.contains(missing)
         };
         let trigger = entries.iter().find(names);
-        return Some(obstacle(trigger.unwrap_or(table), reason));
+        return Some(unsupported(trigger.unwrap_or(table), reason));
     }
     None
 }
@@ -364,7 +369,7 @@ impl Database {
     ///
     /// # Errors
     /// When it cannot be read, or what the engine says. The database is not to be used then.
-    pub fn give_up_pointer_map(
+    pub fn remove_pointer_map(
         self: &Arc<Self>,
     ) -> Result<Option<(crate::WriteLock, ferrolite_wal::view::TakenTransaction)>, Error> {
         let mut first_page = self.first_page_of_file()?;

@@ -29,7 +29,7 @@ const WAL_CHECKPOINT: &str = "wal_checkpoint";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     /// On or off, and statements do something else for it.
-    Matters,
+    Behavioral,
     /// On or off, and about files, memory or speed alone.
     Hint,
     /// A number, which is told when it is set. It is no less than this.
@@ -44,21 +44,21 @@ const SETTINGS: &[(&str, i64, Kind)] = &[
     ("automatic_index", 1, Kind::Hint),
     (BUSY_TIMEOUT, 0, Kind::Number(0)),
     ("cache_spill", 1, Kind::Hint),
-    (CASE_SENSITIVE_LIKE, 0, Kind::Matters),
+    (CASE_SENSITIVE_LIKE, 0, Kind::Behavioral),
     ("cell_size_check", 0, Kind::Hint),
     ("checkpoint_fullfsync", 0, Kind::Hint),
-    (DEFER_FOREIGN_KEYS, 0, Kind::Matters),
+    (DEFER_FOREIGN_KEYS, 0, Kind::Behavioral),
     ("empty_result_callbacks", 0, Kind::Hint),
-    (OPTIMIZER, 1, Kind::Matters),
-    (FOREIGN_KEYS, 1, Kind::Matters),
+    (OPTIMIZER, 1, Kind::Behavioral),
+    (FOREIGN_KEYS, 1, Kind::Behavioral),
     ("fullfsync", 0, Kind::Hint),
     ("hard_heap_limit", 0, Kind::Number(0)),
-    (IGNORE_CHECK_CONSTRAINTS, 0, Kind::Matters),
+    (IGNORE_CHECK_CONSTRAINTS, 0, Kind::Behavioral),
     ("journal_size_limit", -1, Kind::Number(-1)),
-    (LEGACY_ALTER_TABLE, 0, Kind::Matters),
-    (QUERY_ONLY, 0, Kind::Matters),
+    (LEGACY_ALTER_TABLE, 0, Kind::Behavioral),
+    (QUERY_ONLY, 0, Kind::Behavioral),
     ("read_uncommitted", 0, Kind::Hint),
-    (RECURSIVE_TRIGGERS, 0, Kind::Matters),
+    (RECURSIVE_TRIGGERS, 0, Kind::Behavioral),
     ("reverse_unordered_selects", 0, Kind::Hint),
     ("soft_heap_limit", 0, Kind::Number(0)),
     (
@@ -73,28 +73,28 @@ const SETTINGS: &[(&str, i64, Kind)] = &[
 
 /// What is the same for everybody, always.
 #[derive(Debug, Clone, Copy)]
-struct Always {
+struct Fixed {
     name: &'static str,
     /// What it answers.
-    is: Is,
+    is: FixedValue,
     /// What it may be set to, because that is so. If there is nothing here, whatever is asked for is so.
     accepts: &'static [&'static str],
     /// Whether it answers when it is set, too.
-    tells: bool,
+    reports: bool,
     /// Why it cannot be another.
     why: &'static str,
 }
 
 /// The answer of one that is always the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Is {
+pub(super) enum FixedValue {
     Number(i64),
     Text(&'static str),
     /// No row.
     Nothing,
 }
 
-impl Is {
+impl FixedValue {
     pub(super) fn to_value(self) -> Value {
         match self {
             Self::Number(number) => Value::from_i64(number),
@@ -115,81 +115,81 @@ impl Is {
 
 const OFF: &[&str] = &["0", "off", "no", "false", "none"];
 
-const ALWAYS: &[Always] = &[
-    Always {
+const FIXED: &[Fixed] = &[
+    Fixed {
         name: "auto_vacuum",
-        is: Is::Number(0),
+        is: FixedValue::Number(0),
         accepts: OFF,
-        tells: false,
+        reports: false,
         why: "the file layout of a replicated database is fixed",
     },
-    Always {
+    Fixed {
         name: "encoding",
-        is: Is::Text("UTF-8"),
+        is: FixedValue::Text("UTF-8"),
         accepts: &["utf-8", "utf8"],
-        tells: false,
+        reports: false,
         why: "all texts of a cluster are in UTF-8",
     },
-    Always {
+    Fixed {
         name: "journal_mode",
-        is: Is::Text("wal"),
+        is: FixedValue::Text("wal"),
         accepts: &["wal"],
-        tells: true,
+        reports: true,
         why: "the databases of a cluster are always in WAL mode",
     },
-    Always {
+    Fixed {
         name: "locking_mode",
-        is: Is::Text("normal"),
+        is: FixedValue::Text("normal"),
         accepts: &["normal"],
-        tells: true,
+        reports: true,
         why: "the node arbitrates between writers",
     },
-    Always {
+    Fixed {
         name: MMAP_SIZE,
-        is: Is::Number(0),
+        is: FixedValue::Number(0),
         accepts: &[],
-        tells: true,
+        reports: true,
         why: "",
     },
-    Always {
+    Fixed {
         name: "page_size",
-        is: Is::Number(4096),
+        is: FixedValue::Number(4096),
         accepts: &["4096"],
-        tells: false,
+        reports: false,
         why: "all databases of a cluster have one page size",
     },
-    Always {
+    Fixed {
         name: "secure_delete",
-        is: Is::Number(0),
+        is: FixedValue::Number(0),
         accepts: OFF,
-        tells: true,
+        reports: true,
         why: "what was deleted stays in the log of the nodes for a while",
     },
-    Always {
+    Fixed {
         name: "synchronous",
-        is: Is::Number(2),
+        is: FixedValue::Number(2),
         accepts: &[],
-        tells: false,
+        reports: false,
         why: "commits are always durable on a quorum",
     },
-    Always {
+    Fixed {
         name: TEMP_STORE_DIRECTORY,
-        is: Is::Nothing,
+        is: FixedValue::Nothing,
         accepts: &[""],
-        tells: false,
+        reports: false,
         why: "a client cannot choose files on a node",
     },
-    Always {
+    Fixed {
         name: "writable_schema",
-        is: Is::Number(0),
+        is: FixedValue::Number(0),
         accepts: &["0", "off", "no", "false", "reset"],
-        tells: false,
+        reports: false,
         why: "writing to the schema table is unsafe",
     },
 ];
 
 /// What the engine answers by itself.
-const ENGINES: &[&str] = &[
+const ENGINE_PRAGMAS: &[&str] = &[
     "application_id",
     "cache_size",
     "count_changes",
@@ -210,7 +210,7 @@ const ENGINES: &[&str] = &[
 ];
 
 /// Those of them that have statements answer otherwise when they are set.
-const PERSONAL: &[&str] = &[
+const SESSION_PRAGMAS: &[&str] = &[
     "count_changes",
     "full_column_names",
     "i_am_a_dummy",
@@ -232,9 +232,9 @@ pub(crate) struct Plan<'a> {
     /// What is to be set when the statement runs.
     pub(crate) change: Option<Change>,
     /// It only tells something, which takes little.
-    pub(crate) tells: bool,
+    pub(crate) reports: bool,
     /// It makes the session another than those that know nothing of it.
-    pub(crate) is_personal: bool,
+    pub(crate) is_session_specific: bool,
 }
 
 impl<'a> Plan<'a> {
@@ -245,26 +245,26 @@ impl<'a> Plan<'a> {
         settings: &Settings,
         data_version: impl FnOnce() -> i64,
     ) -> Result<Self, Error> {
-        let tell = |text: String| Self {
+        let report = |text: String| Self {
             text: Cow::Owned(text),
             change: None,
-            tells: true,
-            is_personal: false,
+            reports: true,
+            is_session_specific: false,
         };
-        let nothing = || tell(NOTHING.to_owned());
+        let nothing = || report(NOTHING.to_owned());
         let name = pragma.name.to_ascii_lowercase();
         let value = pragma.plain_value();
         let value = value.as_deref();
-        if let Some(always) = ALWAYS.iter().find(|always| always.name == name) {
-            let Always { is, tells, .. } = always;
+        if let Some(fixed) = FIXED.iter().find(|fixed| fixed.name == name) {
+            let Fixed { is, reports, .. } = fixed;
             let is_asked = value.is_none_or(|value| {
-                let mut accepted = always.accepts.iter();
-                always.accepts.is_empty() || accepted.any(|one| one.eq_ignore_ascii_case(value))
+                let mut accepted = fixed.accepts.iter();
+                fixed.accepts.is_empty() || accepted.any(|one| one.eq_ignore_ascii_case(value))
             });
             return match value {
-                Some(_) if !is_asked => Err(always.refuse()),
-                Some(_) if !tells => Ok(nothing()),
-                _ => Ok(tell(is.select(&name))),
+                Some(_) if !is_asked => Err(fixed.refuse()),
+                Some(_) if !reports => Ok(nothing()),
+                _ => Ok(report(is.select(&name))),
             };
         }
         if let Some((known, _, kind)) = SETTINGS.iter().find(|(known, ..)| *known == name) {
@@ -274,11 +274,11 @@ impl<'a> Plan<'a> {
                     return Ok(nothing());
                 }
                 let is = settings.get(known);
-                return Ok(tell(format!("SELECT {is} AS {shown}")));
+                return Ok(report(format!("SELECT {is} AS {shown}")));
             };
             let value = match kind {
                 Kind::Number(least) => number(value).max(*least),
-                Kind::Hint | Kind::Matters => is_on(value).into(),
+                Kind::Hint | Kind::Behavioral => is_on(value).into(),
                 Kind::Choice(names) => (0..)
                     .zip(*names)
                     .find(|(nth, name)| {
@@ -287,51 +287,51 @@ impl<'a> Plan<'a> {
                     .map_or(0, |(nth, _)| nth),
             };
             let answer = match kind {
-                Kind::Number(_) => tell(format!("SELECT {value} AS {shown}")),
-                Kind::Hint | Kind::Matters | Kind::Choice(_) => nothing(),
+                Kind::Number(_) => report(format!("SELECT {value} AS {shown}")),
+                Kind::Hint | Kind::Behavioral | Kind::Choice(_) => nothing(),
             };
             let change = Change { name: known, value };
             return Ok(Self {
                 change: Some(change),
-                is_personal: *kind == Kind::Matters && !change.is_default(),
+                is_session_specific: *kind == Kind::Behavioral && !change.is_default(),
                 ..answer
             });
         }
         if name == DATA_VERSION {
-            return Ok(tell(format!("SELECT {} AS {name}", data_version())));
+            return Ok(report(format!("SELECT {} AS {name}", data_version())));
         }
         if name == WAL_CHECKPOINT {
             // Nothing is left that a client would have to wait for.
-            return Ok(tell(
+            return Ok(report(
                 "SELECT 0 AS busy, 0 AS log, 0 AS checkpointed".to_owned(),
             ));
         }
         if let Some(text) = schema_functions::select(&name, value, pragma.schema) {
-            return Ok(tell(text));
+            return Ok(report(text));
         }
-        if ENGINES.contains(&name.as_str()) {
+        if ENGINE_PRAGMAS.contains(&name.as_str()) {
             let text = match value {
                 Some(value) if IN_HEADER.contains(&name.as_str()) => {
                     let schema = pragma
                         .schema
                         .map(|schema| format!("{}.", literal::identifier(schema)));
                     let schema = schema.unwrap_or_default();
-                    Cow::Owned(format!("PRAGMA {schema}{name} = {}", small_number(value)))
+                    Cow::Owned(format!("PRAGMA {schema}{name} = {}", number_i32(value)))
                 }
                 _ => Cow::Borrowed(sql),
             };
             return Ok(Self {
                 text,
                 change: None,
-                tells: false,
-                is_personal: value.is_some() && PERSONAL.contains(&name.as_str()),
+                reports: false,
+                is_session_specific: value.is_some() && SESSION_PRAGMAS.contains(&name.as_str()),
             });
         }
         Ok(nothing())
     }
 }
 
-impl Always {
+impl Fixed {
     fn refuse(&self) -> Error {
         let Self { name, why, .. } = self;
         Error::not_authorized(&format!("setting PRAGMA {name}"), why)
@@ -341,20 +341,20 @@ impl Always {
 /// All that are known here, but for those that are table functions.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     let settings = SETTINGS.iter().map(|(name, ..)| *name);
-    let always = ALWAYS.iter().map(|always| always.name);
-    let others = ENGINES
+    let fixed = FIXED.iter().map(|fixed| fixed.name);
+    let others = ENGINE_PRAGMAS
         .iter()
         .copied()
         .chain([DATA_VERSION, WAL_CHECKPOINT]);
-    settings.chain(always).chain(others)
+    settings.chain(fixed).chain(others)
 }
 
 /// Those that are table functions as well: the name, that of the column, and what they always are. As in SQLite, some are not.
-pub(super) fn shown() -> impl Iterator<Item = (&'static str, &'static str, Option<Is>)> {
+pub(super) fn shown() -> impl Iterator<Item = (&'static str, &'static str, Option<FixedValue>)> {
     let settings = SETTINGS.iter().map(|(name, ..)| (*name, None));
-    let always = ALWAYS.iter().map(|always| (always.name, Some(always.is)));
+    let fixed = FIXED.iter().map(|fixed| (fixed.name, Some(fixed.is)));
     let all = settings
-        .chain(always)
+        .chain(fixed)
         .map(|(name, is)| (name, column(name), is));
     all.filter(|(name, ..)| {
         let without = [
@@ -384,9 +384,9 @@ pub(super) fn default(name: &str) -> i64 {
 }
 
 /// Whether statements do something else for a setting.
-pub(super) fn matters(name: &str) -> bool {
+pub(super) fn affects_statements(name: &str) -> bool {
     let mut settings = SETTINGS.iter();
-    settings.any(|(known, _, kind)| *known == name && *kind == Kind::Matters)
+    settings.any(|(known, _, kind)| *known == name && *kind == Kind::Behavioral)
 }
 
 /// What SQLite takes for on.
@@ -410,7 +410,7 @@ fn number(value: &str) -> i64 {
 }
 
 /// A number of 32 bits as SQLite reads one: what is too large is 0.
-fn small_number(value: &str) -> i32 {
+fn number_i32(value: &str) -> i32 {
     let digits = value
         .strip_prefix("0x")
         .or_else(|| value.strip_prefix("0X"));

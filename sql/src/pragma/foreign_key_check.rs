@@ -13,7 +13,7 @@ use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
 use limbo_core::{Connection, LimboError, NamespaceId, Statement, StepResult, Value};
 
 use super::names::{Kind, Names, References};
-use super::schema_functions::{Asked, Rows};
+use super::schema_functions::{Arguments, Rows};
 use crate::ddl::temporary_tables;
 use crate::dialect::{database_of, has_rowid, leads_to_key};
 use crate::transaction::Nested;
@@ -23,10 +23,10 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 type Result<T> = std::result::Result<T, LimboError>;
 
 /// The rows of all tables, or of the one that is asked for.
-pub(super) fn find(connection: &Arc<Connection>, asked: &Asked) -> Result<Orphans> {
-    let queries = match of_temporary(connection, asked)? {
+pub(super) fn find(connection: &Arc<Connection>, requested: &Arguments) -> Result<Orphans> {
+    let queries = match of_temporary(connection, requested)? {
         Some(queries) => queries,
-        None => of_main(connection, asked)?,
+        None => of_main(connection, requested)?,
     };
     Ok(Orphans {
         connection: Arc::clone(connection),
@@ -43,10 +43,10 @@ fn numbered(child: &BTreeTable) -> impl Iterator<Item = (&Arc<ForeignKey>, u32)>
 }
 
 /// The queries for the temporary schema, if it or one of its tables is asked for.
-fn of_temporary(connection: &Arc<Connection>, asked: &Asked) -> Result<Option<Vec<Query>>> {
-    let is_named = match &asked.schema {
+fn of_temporary(connection: &Arc<Connection>, requested: &Arguments) -> Result<Option<Vec<Query>>> {
+    let is_named = match &requested.schema {
         Some(schema) if schema.eq_ignore_ascii_case("temp") => true,
-        None if asked.about.is_some() => false,
+        None if requested.about.is_some() => false,
         _ => return Ok(None),
     };
     let tables = {
@@ -54,7 +54,7 @@ fn of_temporary(connection: &Arc<Connection>, asked: &Asked) -> Result<Option<Ve
         temporary_tables(connection)?
     };
     let is_asked = |table: &&BTreeTable| {
-        let name = asked.about.as_ref();
+        let name = requested.about.as_ref();
         name.is_none_or(|name| name.eq_ignore_ascii_case(&table.name))
     };
     let children: Vec<&BTreeTable> = tables.iter().filter(is_asked).collect();
@@ -66,7 +66,7 @@ fn of_temporary(connection: &Arc<Connection>, asked: &Asked) -> Result<Option<Ve
         for (key, number) in numbered(child) {
             queries.push(Query {
                 sql: temporary_orphans(&tables, child, key)?,
-                tells_rowid: has_rowid(child),
+                reports_rowid: has_rowid(child),
                 child: child.name.clone(),
                 parent: key.parent_table.clone(),
                 number: number.into(),
@@ -76,12 +76,12 @@ fn of_temporary(connection: &Arc<Connection>, asked: &Asked) -> Result<Option<Ve
     Ok(Some(queries))
 }
 
-fn of_main(connection: &Arc<Connection>, asked: &Asked) -> Result<Vec<Query>> {
+fn of_main(connection: &Arc<Connection>, requested: &Arguments) -> Result<Vec<Query>> {
     let schema = connection.current_schema();
     let is_main = |schema: &String| schema.eq_ignore_ascii_case("main");
     let mut children = Vec::new();
-    if asked.schema.as_ref().is_none_or(is_main) {
-        match &asked.about {
+    if requested.schema.as_ref().is_none_or(is_main) {
+        match &requested.about {
             Some(name) => match schema.get_table(MAIN, name) {
                 Some(table) => children.extend(table.btree()),
                 None => return Err(LimboError::ParseError(format!("no such table: {name}"))),
@@ -101,7 +101,7 @@ fn of_main(connection: &Arc<Connection>, asked: &Asked) -> Result<Vec<Query>> {
             let written = references.get(number as usize);
             queries.push(Query {
                 sql: orphans_of(&schema, &child, key)?,
-                tells_rowid: has_rowid(&child),
+                reports_rowid: has_rowid(&child),
                 child: names.get(&child.name).unwrap_or(&child.name).to_owned(),
                 parent: written.map_or(&key.parent_table, |key| &key.table).clone(),
                 number: number.into(),
@@ -217,7 +217,7 @@ fn query(
 
 struct Query {
     sql: String,
-    tells_rowid: bool,
+    reports_rowid: bool,
     child: String,
     parent: String,
     number: i64,
@@ -245,7 +245,7 @@ impl Rows for Orphans {
             };
             match statement.step()? {
                 StepResult::Row => {
-                    let row = statement.row().filter(|_| query.tells_rowid);
+                    let row = statement.row().filter(|_| query.reports_rowid);
                     let rowid = row.map(|row| row.get_value(0).clone());
                     return Ok(Some(vec![
                         Value::from_text(query.child.clone()),

@@ -28,7 +28,7 @@ pub(super) trait Rows: Send + Sync {
 
 /// Which table or index is asked for, and in which database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Asked {
+pub(super) struct Arguments {
     pub(super) about: Option<String>,
     pub(super) schema: Option<String>,
 }
@@ -213,7 +213,7 @@ impl InternalVirtualTable for Table {
         Ok(Arc::new(RwLock::new(Cursor {
             function: self.0,
             connection,
-            asked: Asked::default(),
+            requested: Arguments::default(),
             rows: Box::new(Listed(Vec::new().into_iter())),
             row: Vec::new(),
             number: 0,
@@ -266,7 +266,7 @@ impl InternalVirtualTable for Table {
 struct Cursor {
     function: &'static Function,
     connection: Arc<Connection>,
-    asked: Asked,
+    requested: Arguments,
     rows: Box<dyn Rows>,
     row: Vec<Value>,
     number: i64,
@@ -289,8 +289,8 @@ impl InternalVirtualTableCursor for Cursor {
         let text = |text: &Option<String>| text.clone().map_or(Value::Null, Value::from_text);
         Ok(match column.checked_sub(self.function.columns.len()) {
             None => self.row.get(column).cloned().unwrap_or(Value::Null),
-            Some(0) => text(&self.asked.about),
-            Some(_) => text(&self.asked.schema),
+            Some(0) => text(&self.requested.about),
+            Some(_) => text(&self.requested.schema),
         })
     }
 
@@ -301,16 +301,20 @@ impl InternalVirtualTableCursor for Cursor {
             Some(value) => Some(value.to_string()),
         };
         let (about, schema) = (next(ABOUT), next(SCHEMA));
-        self.asked = Asked { about, schema };
+        self.requested = Arguments { about, schema };
         self.number = 0;
         self.rows = match self.function.name {
             "collation_list" => Box::new(Listed::collations()),
             "compile_options" => Box::new(Listed::names(OPTIONS)),
             "pragma_list" => Box::new(Listed::pragmas()),
             "foreign_key_check" => {
-                Box::new(foreign_key_check::find(&self.connection, &self.asked)?)
+                Box::new(foreign_key_check::find(&self.connection, &self.requested)?)
             }
-            _ => Box::new(Listed::of(self.function, &self.connection, &self.asked)?),
+            _ => Box::new(Listed::of(
+                self.function,
+                &self.connection,
+                &self.requested,
+            )?),
         };
         self.next()
     }
@@ -346,19 +350,28 @@ impl Listed {
     }
 
     /// What the engine says, in SQLite's words.
-    fn of(function: &Function, connection: &Arc<Connection>, asked: &Asked) -> Result<Self> {
-        let about = match &asked.about {
+    fn of(
+        function: &Function,
+        connection: &Arc<Connection>,
+        requested: &Arguments,
+    ) -> Result<Self> {
+        let about = match &requested.about {
             None if function.needs_argument => return Ok(Self(Vec::new().into_iter())),
             about => about.as_deref().unwrap_or_default(),
         };
         if matches!(function.name, "table_info" | "table_xinfo") {
-            crate::dialect::check_view_size(connection, asked.schema.as_deref(), about)?;
+            crate::dialect::check_view_size(connection, requested.schema.as_deref(), about)?;
         }
-        let mut rows = ask(connection, function.name, about, asked.schema.as_deref())?;
-        let database = names::database(asked.schema.as_deref(), about);
+        let mut rows = run_pragma(
+            connection,
+            function.name,
+            about,
+            requested.schema.as_deref(),
+        )?;
+        let database = names::database(requested.schema.as_deref(), about);
         match function.name {
             "table_info" | "table_xinfo" => {
-                let written = defaults::written(connection, about, asked.schema.as_deref())?;
+                let written = defaults::written(connection, about, requested.schema.as_deref())?;
                 for row in &mut rows {
                     show_column(row, &written);
                 }
@@ -381,7 +394,7 @@ impl Listed {
 }
 
 /// What the engine answers to a PRAGMA.
-pub(super) fn ask(
+pub(super) fn run_pragma(
     connection: &Arc<Connection>,
     name: &str,
     about: &str,

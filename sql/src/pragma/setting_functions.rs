@@ -7,7 +7,7 @@ use limbo_core::{Connection, InternalVirtualTable, InternalVirtualTableCursor, L
 use parking_lot::RwLock;
 use turso_ext::{ConstraintInfo, ConstraintUsage, IndexInfo, OrderByInfo, ResultCode};
 
-use super::catalog::{self, Is};
+use super::catalog::{self, FixedValue};
 use crate::dialect;
 
 type Result<T> = std::result::Result<T, LimboError>;
@@ -15,20 +15,20 @@ type Result<T> = std::result::Result<T, LimboError>;
 /// Puts the functions into a schema, in the place of the engine's own, which knows nothing of these settings.
 pub(super) fn register(schema: &mut Schema) -> Result<()> {
     for (name, column, is) in catalog::shown() {
-        schema.register_internal_vtab(Shown { name, column, is })?;
+        schema.register_internal_vtab(SettingTable { name, column, is })?;
     }
     Ok(())
 }
 
 #[derive(Debug)]
-struct Shown {
+struct SettingTable {
     name: &'static str,
     column: &'static str,
     /// What is so for everybody. Without it, it is what the client has set.
-    is: Option<Is>,
+    is: Option<FixedValue>,
 }
 
-impl InternalVirtualTable for Shown {
+impl InternalVirtualTable for SettingTable {
     fn name(&self) -> String {
         format!("pragma_{}", self.name)
     }

@@ -42,8 +42,10 @@ impl Settings {
 
     /// Whether statements do something else for what was set.
     #[must_use]
-    pub fn matter(&self) -> bool {
-        self.changed.iter().any(|(name, _)| catalog::matters(name))
+    pub fn affect_statements(&self) -> bool {
+        self.changed
+            .iter()
+            .any(|(name, _)| catalog::affects_statements(name))
     }
 
     pub(crate) fn get(&self, name: &str) -> i64 {

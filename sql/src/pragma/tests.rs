@@ -45,7 +45,7 @@ fn plan(sql: &str) -> Result<Planned, crate::Error> {
     let pragma = pragma(sql).unwrap();
     let plan = Plan::new(sql, &pragma, &Settings::default(), || 7)?;
     let change = plan.change.map(|change| (change.name, change.value));
-    Ok((plan.text.into_owned(), change, plan.is_personal))
+    Ok((plan.text.into_owned(), change, plan.is_session_specific))
 }
 
 /// Protects: programs that ask for what is so already, as most do when they start.
@@ -105,7 +105,7 @@ fn what_is_so_already() {
 /// Protects: that a setting is read as SQLite reads it, and that only one that matters keeps a session from sharing.
 #[test]
 fn settings() {
-    for (sql, set, is_personal) in [
+    for (sql, set, is_session_specific) in [
         ("PRAGMA busy_timeout = 5000", ("busy_timeout", 5000), false),
         ("PRAGMA busy_timeout = -1", ("busy_timeout", 0), false),
         ("PRAGMA foreign_keys = ON", ("foreign_keys", 1), false),
@@ -123,6 +123,10 @@ fn settings() {
         ),
     ] {
         let (_, change, personal) = plan(sql).unwrap();
-        assert_eq!((change, personal), (Some(set), is_personal), "{sql}");
+        assert_eq!(
+            (change, personal),
+            (Some(set), is_session_specific),
+            "{sql}"
+        );
     }
 }

@@ -12,7 +12,7 @@ use limbo_core::schema::Type;
 use limbo_core::{Dialect as _, SqliteDialect, Value};
 use parking_lot::Mutex;
 
-use super::computed_values::Model;
+use super::computed_values::ScratchTable;
 use crate::dialect;
 use crate::error::{Error, code};
 use crate::value::ValueRef;
@@ -29,7 +29,7 @@ pub struct Table {
     sql: String,
     /// What columns have that were added after the row.
     defaults: OnceLock<Vec<Value>>,
-    model: Mutex<Option<Model>>,
+    model: Mutex<Option<ScratchTable>>,
 }
 
 /// A column of a table.
@@ -126,11 +126,14 @@ impl Table {
     }
 
     /// Does something with the table's model, in which the engine works out values.
-    fn with_model<T>(&self, act: impl FnOnce(&mut Model) -> Result<T, Error>) -> Result<T, Error> {
+    fn with_model<T>(
+        &self,
+        act: impl FnOnce(&mut ScratchTable) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let mut model = self.model.lock();
         let model = match &mut *model {
             Some(model) => model,
-            none => none.insert(Model::new(&self.sql)?),
+            none => none.insert(ScratchTable::new(&self.sql)?),
         };
         act(model)
     }
@@ -138,7 +141,7 @@ impl Table {
     /// What a row has in a column that was added after it.
     pub(super) fn default(&self, column: usize) -> Result<ValueRef<'_>, Error> {
         if self.defaults.get().is_none() {
-            let defaults = self.with_model(Model::defaults)?;
+            let defaults = self.with_model(ScratchTable::defaults)?;
             // Whoever came first has the same.
             let _ = self.defaults.set(defaults);
         }

@@ -16,7 +16,7 @@ use crate::dialect::guard_functions;
 use crate::error::Error;
 use crate::value::ValueRef;
 
-pub(super) struct Model {
+pub(super) struct ScratchTable {
     connection: Arc<Connection>,
     insert: Statement,
     select: Statement,
@@ -26,13 +26,13 @@ pub(super) struct Model {
     generated: Vec<usize>,
 }
 
-impl fmt::Debug for Model {
+impl fmt::Debug for ScratchTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Model").finish_non_exhaustive()
     }
 }
 
-impl Model {
+impl ScratchTable {
     /// Makes the model of the table with this text.
     pub(super) fn new(sql: &str) -> Result<Self, Error> {
         let none = || LimboError::Corrupt(format!("this makes no table: {sql}"));

@@ -7,7 +7,7 @@ use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_sql_text::literal;
 
 use super::columns::Table;
-use crate::ddl::means_the_same_but;
+use crate::ddl::is_equivalent_renamed;
 use crate::parser::schema_text::Columns;
 
 /// What has happened to the columns of a table.
@@ -117,6 +117,6 @@ impl Steps {
             text = Columns::of(&text)?.with(&definition)?;
             statements.push(format!("ALTER TABLE {name} ADD COLUMN {definition}"));
         }
-        means_the_same_but(&text, to, is_renamed).then_some(statements)
+        is_equivalent_renamed(&text, to, is_renamed).then_some(statements)
     }
 }

@@ -37,15 +37,15 @@
 //! run("INSERT INTO t VALUES (7, 'fiona')")?;
 //! let after = state()?;
 //!
-//! let mut told = Vec::new();
+//! let mut events = Vec::new();
 //! let transaction = Transaction { before: &before, after: &after, changed: &[1, 2] };
 //! Reader::new().read::<Error>(&transaction, &mut |event| {
 //!     if let Event::Row(change) = event {
-//!         told.push(format!("{:?} {}: {:?}", change.deed(), change.table.name, change.after));
+//!         events.push(format!("{:?} {}: {:?}", change.operation(), change.table.name, change.after));
 //!     }
 //!     Ok(())
 //! })?;
-//! assert_eq!(told, [r#"Insert t: Some(Row { row_id: Some(7), values: [Integer(7), Text("fiona")] })"#]);
+//! assert_eq!(events, [r#"Insert t: Some(Row { row_id: Some(7), values: [Integer(7), Text("fiona")] })"#]);
 //! # Ok(())
 //! # }
 //! ```
@@ -184,7 +184,7 @@ pub struct Change<'e> {
 impl Change<'_> {
     /// What has happened to the row.
     #[must_use]
-    pub fn deed(&self) -> Operation {
+    pub fn operation(&self) -> Operation {
         match (self.before, self.after) {
             (None, _) => Operation::Insert,
             (Some(_), Some(_)) => Operation::Update,
@@ -210,7 +210,7 @@ pub struct Row<'e> {
 pub struct Reader {
     known: Known,
     tables: Tables,
-    max_places: usize,
+    max_ranges: usize,
 }
 
 impl Default for Reader {
@@ -218,7 +218,7 @@ impl Default for Reader {
         Self {
             known: Known::default(),
             tables: Tables::default(),
-            max_places: Self::MAX_PLACES,
+            max_ranges: Self::MAX_RANGES,
         }
     }
 }
@@ -226,7 +226,7 @@ impl Default for Reader {
 impl Reader {
     /// How many places with changed rows are told unless [something else](Self::with_max_places) is said. Rows that lie side by side take one.
     /// Each needs 16 bytes of memory.
-    pub const MAX_PLACES: usize = 8 << 20;
+    pub const MAX_RANGES: usize = 8 << 20;
 
     /// Begins anywhere. A new one is needed after an error, and when a transaction was left out.
     #[must_use]
@@ -236,8 +236,8 @@ impl Reader {
 
     /// The same for transactions with up to so many places with changed rows. Of larger ones it says [`Event::Replaced`].
     #[must_use]
-    pub fn with_max_places(self, max_places: usize) -> Self {
-        Self { max_places, ..self }
+    pub fn with_max_ranges(self, max_ranges: usize) -> Self {
+        Self { max_ranges, ..self }
     }
 
     /// Calls `each` with every event of a transaction.
@@ -251,30 +251,30 @@ impl Reader {
     ) -> Result<(), E> {
         let changes = Changes::new(*transaction, &mut self.known).map_err(failed)?;
         let mut plan = Plan::new(&changes, &mut self.tables)?;
-        if !plan.find_rows(&changes, self.max_places)? {
+        if !plan.find_rows(&changes, self.max_ranges)? {
             return each(Event::Replaced);
         }
         for definition in &plan.first {
             each(Event::Definition(definition))?;
         }
-        let mut telling = Telling {
+        let mut emitter = Emitter {
             changes: &changes,
             records: Default::default(),
             each,
         };
         for table in &plan.tables {
             for place in table.rows.gone() {
-                telling.tell(table, Some(place), None)?;
+                emitter.emit(table, Some(place), None)?;
             }
         }
         for table in &plan.tables {
             for (from, to) in table.rows.changed() {
-                telling.tell(table, Some(from), Some(to))?;
+                emitter.emit(table, Some(from), Some(to))?;
             }
         }
         for table in &plan.tables {
             for place in table.rows.come() {
-                telling.tell(table, None, Some(place))?;
+                emitter.emit(table, None, Some(place))?;
             }
         }
         for definition in &plan.last {
@@ -292,15 +292,15 @@ fn failed(error: PagerError) -> Error {
     }
 }
 
-struct Telling<'t, E> {
+struct Emitter<'t, E> {
     changes: &'t Changes<'t>,
     /// Of the row before and after.
     records: [Vec<u8>; 2],
     each: &'t mut dyn FnMut(Event<'_>) -> Result<(), E>,
 }
 
-impl<E: From<Error>> Telling<'_, E> {
-    fn tell(
+impl<E: From<Error>> Emitter<'_, E> {
+    fn emit(
         &mut self,
         table: &Compared,
         before: Option<Place>,

@@ -25,7 +25,7 @@ impl Tables {
             return Ok(table.clone());
         }
         let mut entries = schema.entries().iter();
-        let entry = entries.find(|entry| is_told(entry) && entry.root == i64::from(root));
+        let entry = entries.find(|entry| is_reported(entry) && entry.root == i64::from(root));
         let table = entry.map(|entry| Table::new(entry).map(Arc::new));
         let table = table.transpose()?;
         self.0.insert(root, table.clone());
@@ -34,7 +34,7 @@ impl Tables {
 }
 
 /// Whether it is a table with rows that are told.
-pub(super) fn is_told(entry: &SchemaEntry) -> bool {
+pub(super) fn is_reported(entry: &SchemaEntry) -> bool {
     entry.kind == "table" && entry.root > 0 && !is_internal(entry)
 }
 
@@ -122,9 +122,9 @@ impl Plan {
     pub(super) fn find_rows(
         &mut self,
         changes: &Changes<'_>,
-        max_places: usize,
+        max_ranges: usize,
     ) -> Result<bool, Error> {
-        let mut left = max_places;
+        let mut left = max_ranges;
         for table in &mut self.tables {
             let before = table.before.as_ref().map(|(root, _)| *root);
             let found = changes.rows(before, Some(table.after.0), left);

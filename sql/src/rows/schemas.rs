@@ -12,9 +12,9 @@ use ferrolite_sql_text::literal;
 
 use super::columns::Table;
 use super::infer_alter::Steps;
-use super::plan::{Compared, Plan, Rooted, is_told};
+use super::plan::{Compared, Plan, Rooted, is_reported};
 use super::{Definition, Kind, Operation, failed};
-use crate::ddl::means_the_same_but;
+use crate::ddl::is_equivalent_renamed;
 use crate::error::Error;
 use crate::import_check::is_internal;
 
@@ -63,8 +63,8 @@ impl<'c, 't> Schemas<'c, 't> {
     /// Finds out which tables are the same, and which are gone or new.
     fn pairs(&self) -> (Vec<Pair<'c>>, Vec<&'c SchemaEntry>, Vec<&'c SchemaEntry>) {
         let mut pairs = Vec::new();
-        let mut old: Vec<_> = self.old.iter().filter(|entry| is_told(entry)).collect();
-        let mut new: Vec<_> = self.new.iter().filter(|entry| is_told(entry)).collect();
+        let mut old: Vec<_> = self.old.iter().filter(|entry| is_reported(entry)).collect();
+        let mut new: Vec<_> = self.new.iter().filter(|entry| is_reported(entry)).collect();
         let mut join = |old: &mut Vec<&'c SchemaEntry>,
                         new: &mut Vec<&'c SchemaEntry>,
                         like: fn(&SchemaEntry) -> (String, i64)| {
@@ -171,7 +171,7 @@ impl<'c, 't> Schemas<'c, 't> {
         let parts = self.parts(&remade, is_renamed);
         plan.first.splice(0..0, parts.0);
         plan.last = parts.1;
-        for (Pair { new, .. }, statements) in in_turn(alters) {
+        for (Pair { new, .. }, statements) in order_renames(alters) {
             let change = |statement| Definition {
                 deed: Operation::Update,
                 ..defined(Kind::Table, new, statement)
@@ -221,7 +221,7 @@ impl<'c, 't> Schemas<'c, 't> {
             let same = known.get(&key).filter(|new| {
                 let texts = (old.sql.as_deref(), new.sql.as_deref());
                 old.sql == new.sql
-                    || matches!(texts, (Some(old), Some(new)) if means_the_same_but(old, new, is_renamed))
+                    || matches!(texts, (Some(old), Some(new)) if is_equivalent_renamed(old, new, is_renamed))
             });
             if goes_along {
                 continue;
@@ -271,7 +271,7 @@ fn defined(kind: Kind, entry: &SchemaEntry, statement: String) -> Definition {
 }
 
 /// Puts changes of tables into an order in which each new name is free.
-fn in_turn<'c>(mut alters: Vec<(Pair<'c>, Vec<String>)>) -> Vec<(Pair<'c>, Vec<String>)> {
+fn order_renames<'c>(mut alters: Vec<(Pair<'c>, Vec<String>)>) -> Vec<(Pair<'c>, Vec<String>)> {
     let mut done = Vec::with_capacity(alters.len());
     while !alters.is_empty() {
         let is_free = |(pair, _): &(Pair<'_>, Vec<String>)| {

@@ -52,7 +52,7 @@ impl Session {
             let ran = self.connection.execute(sql);
             ran.map_err(|error| self.explain_write(error))
         };
-        let is_alone = self.connection.get_auto_commit();
+        let is_autocommit = self.connection.get_auto_commit();
         run("SAVEPOINT ferrolite_drop")?;
         let mut drop = || {
             let database = if is_temporary {
@@ -80,7 +80,7 @@ impl Session {
             && let Err(error) = run("RELEASE ferrolite_drop")
         {
             // Children whose keys are deferred are left, and it is the end of a transaction.
-            if is_alone {
+            if is_autocommit {
                 run("ROLLBACK")?;
             }
             return Err(error);

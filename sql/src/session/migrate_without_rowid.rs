@@ -23,7 +23,7 @@ use crate::schema::sqlite_sequence;
 use crate::value::ValueRef;
 
 /// What the table is called until the old one is gone.
-const MEANWHILE: &str = "ferrolite_rebuilt";
+const INTERIM_NAME: &str = "ferrolite_rebuilt";
 
 impl Database {
     /// Has a database that has just been opened become one with which the engine can do everything: it gives up its
@@ -32,10 +32,8 @@ impl Database {
     ///
     /// # Errors
     /// When it cannot be read, or what the engine says. The database is not to be used then.
-    pub fn bring_up_to_date(
-        self: &Arc<Self>,
-    ) -> Result<Option<(WriteLock, Vec<TakenTransaction>)>, Error> {
-        let (lock, mut transactions) = match self.give_up_pointer_map()? {
+    pub fn migrate(self: &Arc<Self>) -> Result<Option<(WriteLock, Vec<TakenTransaction>)>, Error> {
+        let (lock, mut transactions) = match self.remove_pointer_map()? {
             Some((lock, transaction)) => (Some(lock), vec![transaction]),
             None => (None, Vec::new()),
         };
@@ -43,9 +41,9 @@ impl Database {
             return Ok(None);
         }
         let mut session = self.connect()?;
-        let tables = kept_by_key(session.connection());
+        let tables = native_without_rowid(session.connection());
         let has_counters = sqlite_sequence::has_counters(session.connection());
-        let has_names = !self.has_small_names() && name_case::are_small(session.connection())?;
+        let has_names = !self.has_small_names() && name_case::are_lowercase(session.connection())?;
         if tables.is_empty() && !has_counters && !has_names {
             return Ok(lock.map(|lock| (lock, transactions)));
         }
@@ -54,7 +52,7 @@ impl Database {
                 .ok_or(Error::Busy)?,
         );
         if has_names {
-            match name_case::put_right(session.connection()) {
+            match name_case::restore_case(session.connection()) {
                 Ok(()) => transactions.extend(self.view().take()),
                 Err(error) => log::warn!(
                     database = self.name(), error:%;
@@ -97,7 +95,7 @@ impl Database {
 }
 
 /// The tables whose rows are kept by their key.
-fn kept_by_key(connection: &Connection) -> Vec<Arc<BTreeTable>> {
+fn native_without_rowid(connection: &Connection) -> Vec<Arc<BTreeTable>> {
     let schema = connection.current_schema();
     let names = schema.table_names(NamespaceId::ROOT);
     let tables = names.filter_map(|name| schema.get_btree_table(NamespaceId::ROOT, name));
@@ -147,11 +145,11 @@ fn rebuild_one(session: &Session, table: &BTreeTable) -> Result<(), Error> {
         .collect();
     let columns = columns.join(", ");
     for sql in [
-        &dialect::kept_table(&text, Some(MEANWHILE))?,
-        &format!("INSERT INTO {MEANWHILE} ({columns}) SELECT {columns} FROM {old}"),
+        &dialect::kept_table(&text, Some(INTERIM_NAME))?,
+        &format!("INSERT INTO {INTERIM_NAME} ({columns}) SELECT {columns} FROM {old}"),
         &format!("DROP TABLE {old}"),
         &format!(
-            "ALTER TABLE {MEANWHILE} RENAME TO {}",
+            "ALTER TABLE {INTERIM_NAME} RENAME TO {}",
             literal::identifier(&name)
         ),
     ] {

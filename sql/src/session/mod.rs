@@ -176,12 +176,12 @@ impl Session {
                 columns: None,
             })),
             Ok(None) => Ok(None),
-            Err(error) => Err(self.say(sql, self.database.explain(error))),
+            Err(error) => Err(self.refine_error(sql, self.database.explain(error))),
         }
     }
 
     /// The error of a statement as SQLite gives it.
-    fn say(&self, sql: &str, error: Error) -> Error {
+    fn refine_error(&self, sql: &str, error: Error) -> Error {
         let error = unique::refine(&self.connection, error);
         error_messages::refine(&self.connection, sql, error)
     }
@@ -290,7 +290,7 @@ impl Session {
             self.savepoints.forget();
         }
         if let Some(triggers) = &statement.findings.triggers {
-            return self.make(triggers, statement.kind);
+            return self.run_view_trigger_ddl(triggers, statement.kind);
         }
         let keeps_rowid = statement.findings.keeps_rowid;
         let last_rowid = keeps_rowid.then(|| self.last_insert_rowid());
@@ -342,7 +342,7 @@ impl Session {
         if was_open {
             self.keep_transaction(&error, statement.kind);
         }
-        self.say(statement.inner.get_sql(), error)
+        self.refine_error(statement.inner.get_sql(), error)
     }
 
     /// When the engine rolls back after an error, it keeps the count of deferred foreign key violations and the changes to the
@@ -362,14 +362,14 @@ impl Session {
             return Ok(());
         }
         let rowid = self.last_insert_rowid();
-        self.take_over(rowid, self.changes(), self.total_changes())?;
+        self.restore_counters(rowid, self.changes(), self.total_changes())?;
         last_rowid.show();
         Ok(())
     }
 
-    fn make(&self, triggers: &ViewTriggers, kind: Kind) -> Result<Step, Error> {
+    fn run_view_trigger_ddl(&self, triggers: &ViewTriggers, kind: Kind) -> Result<Step, Error> {
         let was_open = self.in_transaction();
-        let make = || {
+        let run_view_trigger_ddl = || {
             if !was_open {
                 self.connection.execute("BEGIN IMMEDIATE")?;
             }
@@ -379,7 +379,7 @@ impl Session {
             }
             Ok(())
         };
-        match make() {
+        match run_view_trigger_ddl() {
             Ok(()) => {
                 self.transaction.ran(kind, false);
                 Ok(Step::Done)
@@ -403,19 +403,19 @@ impl Session {
             return self.commit(statement);
         }
         if statement.kind == Kind::Control && self.savepoints.ends_with(statement.inner.get_sql()) {
-            self.check_owed()?;
+            self.check_pending_keys()?;
         }
         let Some(definition) = statement.findings.definition.clone() else {
-            let step = match self.prune(statement)? {
+            let step = match self.run_self_referencing(statement)? {
                 Some(step) => step,
-                None => match self.advance_whole(statement) {
-                    Err(error) => self.mend(statement, error)?,
+                None => match self.advance_atomically(statement) {
+                    Err(error) => self.retry_failed(statement, error)?,
                     Ok(step) => step,
                 },
             };
             if step == Step::Done {
                 // The statement may be committed already.
-                budget::unstoppable(|| self.see_to_counters(statement))?;
+                budget::unstoppable(|| self.update_sequences(statement))?;
             }
             // Where keys act, all children without parents are noted.
             if statement.findings.acts
@@ -435,7 +435,7 @@ impl Session {
         })
     }
 
-    fn see_to_counters(&self, statement: &mut Statement) -> Result<(), Error> {
+    fn update_sequences(&self, statement: &mut Statement) -> Result<(), Error> {
         let changes = &self.database.counters;
         let undoes = matches!(statement.kind, Kind::Rollback | Kind::Control);
         if undoes || statement.findings.changes_counters {
@@ -509,7 +509,7 @@ impl Session {
     ///
     /// # Errors
     /// What the engine says.
-    pub fn take_over(&self, rowid: i64, changes: i64, total: i64) -> Result<(), Error> {
+    pub fn restore_counters(&self, rowid: i64, changes: i64, total: i64) -> Result<(), Error> {
         // The engine has no other way to set the last rowid than to insert a row.
         for sql in [
             "CREATE TEMP TABLE IF NOT EXISTS ferrolite_taken_over(rowid INTEGER PRIMARY KEY)",

@@ -11,26 +11,26 @@ impl Savepoints {
     /// Whether a statement releases the savepoint that has begun the transaction.
     pub(super) fn ends_with(&self, sql: &str) -> bool {
         let names = self.0.lock();
-        matches!(Deed::of(sql), Some(Deed::Release(name)) if place(&names, &name) == Some(0))
+        matches!(Command::of(sql), Some(Command::Release(name)) if place(&names, &name) == Some(0))
     }
 
     /// A statement about savepoints has run. `was_open` is whether there was a transaction before.
     pub(super) fn ran(&self, sql: &str, was_open: bool) {
         let mut names = self.0.lock();
-        match Deed::of(sql) {
+        match Command::of(sql) {
             // Those behind a BEGIN end nothing.
-            Some(Deed::Begin(name)) if !was_open || !names.is_empty() => names.push(name),
-            Some(Deed::Release(name)) => {
+            Some(Command::Begin(name)) if !was_open || !names.is_empty() => names.push(name),
+            Some(Command::Release(name)) => {
                 if let Some(place) = place(&names, &name) {
                     names.truncate(place);
                 }
             }
-            Some(Deed::GoBack(name)) => {
+            Some(Command::RollbackTo(name)) => {
                 if let Some(place) = place(&names, &name) {
                     names.truncate(place + 1);
                 }
             }
-            Some(Deed::Begin(_)) | None => {}
+            Some(Command::Begin(_)) | None => {}
         }
     }
 
@@ -45,13 +45,13 @@ fn place(names: &[String], name: &str) -> Option<usize> {
     names.iter().rposition(|one| one.eq_ignore_ascii_case(name))
 }
 
-enum Deed {
+enum Command {
     Begin(String),
     Release(String),
-    GoBack(String),
+    RollbackTo(String),
 }
 
-impl Deed {
+impl Command {
     fn of(sql: &str) -> Option<Self> {
         let mut words = Scanner::new(sql).take_while(|token| !token.is(";"));
         let first = words.next()?;
@@ -62,7 +62,7 @@ impl Deed {
         } else if first.is("release") {
             Some(Self::Release(name))
         } else {
-            first.is("rollback").then_some(Self::GoBack(name))
+            first.is("rollback").then_some(Self::RollbackTo(name))
         }
     }
 }

@@ -8,11 +8,14 @@ use crate::error::{Error, code};
 use crate::pragma::catalog;
 
 /// Up to so many rows are looked through sooner than a statement is compiled anew.
-const FEW_ROWS: usize = 1000;
+const SCAN_THRESHOLD_ROWS: usize = 1000;
 
 impl Session {
     /// Runs such a statement. None, and nothing is done, if the engine has to see to it by itself.
-    pub(super) fn prune(&self, statement: &mut Statement) -> Result<Option<Step>, Error> {
+    pub(super) fn run_self_referencing(
+        &self,
+        statement: &mut Statement,
+    ) -> Result<Option<Step>, Error> {
         let Some(tree) = statement.findings.tree.clone() else {
             return Ok(None);
         };
@@ -28,7 +31,7 @@ impl Session {
             let ran = self.connection.execute(sql);
             ran.map_err(|error| self.explain_write(error))
         };
-        let is_alone = self.connection.get_auto_commit();
+        let is_autocommit = self.connection.get_auto_commit();
         run("SAVEPOINT ferrolite_tree")?;
         let aside = self.client.owed.set_aside();
         let done = tree.without_keys(&self.client, || {
@@ -51,8 +54,8 @@ impl Session {
             // The engine has ended the transaction.
             return left.map(|_| Some(Step::Done));
         }
-        let stands = matches!(left, Ok(Orphans::None));
-        if !stands {
+        let keeps_changes = matches!(left, Ok(Orphans::None));
+        if !keeps_changes {
             run("ROLLBACK TO ferrolite_tree")?;
             if let Ok(Orphans::Left(now)) = left
                 && tree
@@ -63,7 +66,7 @@ impl Session {
             }
         }
         if let Err(error) = run("RELEASE ferrolite_tree") {
-            if is_alone {
+            if is_autocommit {
                 run("ROLLBACK")?;
             }
             return Err(error);
@@ -88,7 +91,7 @@ impl Session {
 
     fn has_many_rows(&self, table: &str) -> Result<bool, Error> {
         let table = literal::identifier(table);
-        let sql = format!("SELECT 1 FROM main.{table} LIMIT 1 OFFSET {FEW_ROWS}");
+        let sql = format!("SELECT 1 FROM main.{table} LIMIT 1 OFFSET {SCAN_THRESHOLD_ROWS}");
         let rows = self.connection.prepare(sql);
         let rows = rows.and_then(|mut rows| rows.run_collect_rows());
         let rows = rows.map_err(|error| self.explain_write(error))?;

@@ -45,13 +45,13 @@ pub(super) struct Pragma {
     /// The statement as it was written.
     sql: String,
     change: Option<Change>,
-    is_personal: bool,
+    is_session_specific: bool,
 }
 
 impl Pragma {
     /// Whether the session is another than before, once it has run.
-    pub(super) fn is_personal(&self) -> bool {
-        self.is_personal
+    pub(super) fn is_session_specific(&self) -> bool {
+        self.is_session_specific
     }
 }
 
@@ -65,7 +65,7 @@ impl Session {
     }
 
     /// Has the session go on with what its client has set in another one.
-    pub fn adopt(&mut self, settings: &Settings) {
+    pub fn apply_settings(&mut self, settings: &Settings) {
         for change in settings.changes() {
             self.change(change);
         }
@@ -98,7 +98,7 @@ impl Session {
             let settings = self.client.settings();
             Plan::new(sql, &pragma, &settings, || self.data_version())?
         };
-        let kind = if plan.tells {
+        let kind = if plan.reports {
             Kind::Query
         } else {
             Kind::Pragma
@@ -109,7 +109,7 @@ impl Session {
             pragma: Some(Pragma {
                 sql: sql.get(..pragma.tail).unwrap_or(sql).to_owned(),
                 change: plan.change,
-                is_personal: plan.is_personal,
+                is_session_specific: plan.is_session_specific,
             }),
             ..statement
         }))

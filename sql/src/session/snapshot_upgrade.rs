@@ -48,7 +48,7 @@ impl Session {
         pager.end_read_tx();
         let renewed = pager.begin_read_tx().is_ok();
         if !renewed {
-            self.lose();
+            self.abort_transaction();
         }
         renewed
     }

@@ -70,7 +70,7 @@ impl Statement {
             repeats: transaction::loops(program) || transaction::calls(program),
             // DROP TABLE deletes the rows first. The schema of temporary tables is not visible here.
             may_recurse: (transaction::calls(program)
-                || self.kind == Kind::Other && guard::frees_room(&program.sql))
+                || self.kind == Kind::Other && guard::frees_space(&program.sql))
                 && (program.write_databases.get(TEMP_DB_ID)
                     || cascades::has_cycle(&self.inner.get_program().connection.current_schema())),
             // A client that does not accept all rows of RETURNING stops the statement after its changes.
@@ -175,7 +175,7 @@ impl Statement {
     /// Whether the statement may depend on what its session did before, or change what later ones do: it asks for the last
     /// rowid or for numbers of changes, is about temporary tables or a setting, or does not say whether it has inserted.
     #[must_use]
-    pub fn is_personal(&self) -> bool {
+    pub fn is_session_specific(&self) -> bool {
         let Marks {
             observes, conflict, ..
         } = self.marks;
@@ -185,13 +185,17 @@ impl Statement {
     /// Whether the statement involves temporary objects or a setting, which would be lost with its session.
     #[must_use]
     pub fn has_session_state(&self) -> bool {
-        self.marks.temporary || self.pragma.as_ref().is_some_and(Pragma::is_personal)
+        self.marks.temporary
+            || self
+                .pragma
+                .as_ref()
+                .is_some_and(Pragma::is_session_specific)
     }
 
     /// Whether the statement is one that makes room: DELETE, DROP or VACUUM.
     #[must_use]
-    pub fn frees_room(&self) -> bool {
-        guard::frees_room(self.inner.get_sql())
+    pub fn frees_space(&self) -> bool {
+        guard::frees_space(self.inner.get_sql())
     }
 
     /// Whether the statement may change the schema.
@@ -268,7 +272,7 @@ impl Statement {
         self.inner.clear_bindings();
         self.largest_parameter_bytes = 0;
         for (nth, value) in values.enumerate() {
-            self.give(nth, value.to_engine())?;
+            self.bind_value(nth, value.to_engine())?;
         }
         Ok(())
     }
@@ -277,19 +281,19 @@ impl Statement {
     ///
     /// # Errors
     /// What the engine says.
-    pub fn give_text(&mut self, nth: usize, text: String) -> Result<(), Error> {
-        self.give(nth, limbo_core::Value::build_text(text))
+    pub fn bind_text(&mut self, nth: usize, text: String) -> Result<(), Error> {
+        self.bind_value(nth, limbo_core::Value::build_text(text))
     }
 
     /// Gives a parameter, counted from 0, a large blob without copying it.
     ///
     /// # Errors
     /// What the engine says.
-    pub fn give_blob(&mut self, nth: usize, blob: Vec<u8>) -> Result<(), Error> {
-        self.give(nth, limbo_core::Value::Blob(blob))
+    pub fn bind_blob(&mut self, nth: usize, blob: Vec<u8>) -> Result<(), Error> {
+        self.bind_value(nth, limbo_core::Value::Blob(blob))
     }
 
-    fn give(&mut self, nth: usize, value: limbo_core::Value) -> Result<(), Error> {
+    fn bind_value(&mut self, nth: usize, value: limbo_core::Value) -> Result<(), Error> {
         let bytes = match ValueRef::from(&value) {
             ValueRef::Text(text) => text.len(),
             ValueRef::Blob(blob) => blob.len(),

@@ -23,7 +23,7 @@ use crate::pragma::{Change, catalog, foreign_key_check};
 impl Session {
     /// Commits the open transaction, if no children are left without parents.
     pub(super) fn commit(&self, statement: &mut Statement) -> Result<Step, Error> {
-        self.check_owed()?;
+        self.check_pending_keys()?;
         match self.advance(statement) {
             Err(error) if error.code() == code::CONSTRAINT_FOREIGNKEY => {
                 self.commit_anyway(statement, error)
@@ -33,7 +33,7 @@ impl Session {
     }
 
     /// Fails if the open transaction would leave children without parents, which the engine may not have counted.
-    pub(super) fn check_owed(&self) -> Result<(), Error> {
+    pub(super) fn check_pending_keys(&self) -> Result<(), Error> {
         if !self.connection.foreign_keys_enabled() {
             return Ok(());
         }
@@ -94,7 +94,11 @@ impl Session {
     }
 
     /// What becomes of a statement that has failed with `error`, and is undone.
-    pub(super) fn mend(&self, statement: &mut Statement, error: Error) -> Result<Step, Error> {
+    pub(super) fn retry_failed(
+        &self,
+        statement: &mut Statement,
+        error: Error,
+    ) -> Result<Step, Error> {
         if statement.kind == Kind::Change && error.code() & 0xff == code::MISMATCH {
             return self.delete(statement, error);
         }
@@ -114,29 +118,29 @@ impl Session {
             return Err(error);
         };
         statement.inner.reset_best_effort();
-        let is_alone = self.connection.get_auto_commit();
+        let is_autocommit = self.connection.get_auto_commit();
         let is_asked = |child: &BTreeTable, key: &ForeignKey| {
             let mut tables = tables.iter();
             let is_touched = tables.any(|table| {
                 table.eq_ignore_ascii_case(&child.name)
                     || table.eq_ignore_ascii_case(&key.parent_table)
             });
-            is_touched && (is_alone || !key.deferred)
+            is_touched && (is_autocommit || !key.deferred)
         };
-        if is_alone {
+        if is_autocommit {
             let begun = self.connection.execute("BEGIN IMMEDIATE");
             begun.map_err(|error| self.explain_write(error))?;
         }
-        let mended = self.run_counted(statement, error, is_asked);
+        let checked = self.run_counted(statement, error, is_asked);
         let changes = self.connection.changes();
-        let ended = match is_alone {
-            true => self.end_counted(mended.is_ok()),
+        let ended = match is_autocommit {
+            true => self.end_counted(checked.is_ok()),
             false => Ok(()),
         };
-        if is_alone && ended.is_err() {
+        if is_autocommit && ended.is_err() {
             self.end_in_engine();
         }
-        mended.and(ended)?;
+        checked.and(ended)?;
         self.connection.set_changes(changes);
         Ok(Step::Done)
     }
@@ -158,7 +162,7 @@ impl Session {
             counted.map_err(|error| self.explain_write(error))
         };
         run("SAVEPOINT ferrolite_mend")?;
-        let mend = || {
+        let retry_failed = || {
             self.run_deferred(statement, &is_asked)?;
             let left = orphans()?;
             if left > 0 {
@@ -172,19 +176,19 @@ impl Session {
             }
             Ok(())
         };
-        let mended: Result<(), Error> = mend();
+        let checked: Result<(), Error> = retry_failed();
         let changes = self.connection.changes();
         if self.connection.get_auto_commit() {
             // The engine has ended the transaction.
-            return mended;
+            return checked;
         }
-        if mended.is_err() {
+        if checked.is_err() {
             statement.inner.reset_best_effort();
             run("ROLLBACK TO ferrolite_mend")?;
         }
         run("RELEASE ferrolite_mend")?;
         self.connection.set_changes(changes);
-        mended
+        checked
     }
 
     fn run_deferred(
@@ -216,12 +220,12 @@ impl Session {
     }
 
     /// Ends a transaction in which foreign keys were counted, so that the engine need not.
-    fn end_counted(&self, stands: bool) -> Result<(), Error> {
+    fn end_counted(&self, keeps_changes: bool) -> Result<(), Error> {
         if self.connection.get_auto_commit() {
             return Ok(());
         }
         self.connection.set_foreign_keys_enabled(false);
-        let ended = self.connection.execute(match stands {
+        let ended = self.connection.execute(match keeps_changes {
             true => "COMMIT",
             false => "ROLLBACK",
         });

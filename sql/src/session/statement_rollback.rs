@@ -17,28 +17,29 @@ use crate::{dialect, transaction};
 
 impl Session {
     /// Runs a statement to its next row or its end.
-    pub(super) fn advance_whole(&self, statement: &mut Statement) -> Result<Step, Error> {
-        let is_alone = self.connection.get_auto_commit();
-        let goes_on = statement.inner.row().is_some();
-        if goes_on || !statement.changes_rows() {
+    pub(super) fn advance_atomically(&self, statement: &mut Statement) -> Result<Step, Error> {
+        let is_autocommit = self.connection.get_auto_commit();
+        let is_resumed = statement.inner.row().is_some();
+        if is_resumed || !statement.changes_rows() {
             return self.advance(statement);
         }
         let gives_rows = statement.inner.num_columns() > 0;
         let program = statement.inner.get_program().prepared();
         let may_mismatch = transaction::converts(program);
         let is_fail = program.resolve_type == ResolveType::Fail;
-        let hurt = match is_fail && self.connection.foreign_keys_enabled() {
+        let violable = match is_fail && self.connection.foreign_keys_enabled() {
             true => dialect::may_hurt(&self.client, statement.inner.get_sql()),
             false => None,
         };
         let may_keep = is_fail
             && (may_mismatch
-                || hurt.is_some()
+                || violable.is_some()
                 // The engine sees to those itself.
                 || !transaction::counts_children(program) && !gives_rows);
         // In a transaction, COMMIT looks for them.
-        let owes = is_alone && statement.findings.acts && self.connection.foreign_keys_enabled();
-        if !may_keep && !owes {
+        let has_pending_keys =
+            is_autocommit && statement.findings.acts && self.connection.foreign_keys_enabled();
+        if !may_keep && !has_pending_keys {
             return self.advance(statement);
         }
         let run = |sql: &str| {
@@ -50,11 +51,11 @@ impl Session {
         while let Ok(Step::Row) = done {
             done = self.advance(statement);
         }
-        if done.is_ok() && owes {
-            done = self.check_owed().map(|()| Step::Done);
+        if done.is_ok() && has_pending_keys {
+            done = self.check_pending_keys().map(|()| Step::Done);
         }
         let changes = self.connection.changes();
-        let stands = match &done {
+        let keeps_changes = match &done {
             Ok(_) => !gives_rows,
             Err(error) => {
                 statement.inner.reset_best_effort();
@@ -64,13 +65,13 @@ impl Session {
                 may_keep && error.code() & 0xff != code::MISMATCH && self.stop().is_none()
             }
         };
-        if !stands {
+        if !keeps_changes {
             run("ROLLBACK TO ferrolite_whole")?;
-        } else if let (Err(_), Some(tables)) = (&done, &hurt) {
-            done = self.keep_sound(statement, done, tables)?;
+        } else if let (Err(_), Some(tables)) = (&done, &violable) {
+            done = self.undo_if_orphaned(statement, done, tables)?;
         }
         if let Err(error) = run("RELEASE ferrolite_whole") {
-            if is_alone {
+            if is_autocommit {
                 run("ROLLBACK")?;
             }
             return Err(error);
@@ -84,7 +85,7 @@ impl Session {
     }
 
     /// Undoes what a statement has kept when it failed, if there are children without parents in it.
-    fn keep_sound(
+    fn undo_if_orphaned(
         &self,
         statement: &mut Statement,
         failed: Result<Step, Error>,

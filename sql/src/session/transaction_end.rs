@@ -13,17 +13,17 @@ impl Session {
     /// After an error in a transaction: has it open, or [loses](Self::lose) it.
     pub(super) fn keep_transaction(&self, error: &Error, kind: Kind) {
         let is_open = !self.connection.get_auto_commit();
-        let fate = match self.transaction.fate(kind, error, is_open) {
+        let error_effect = match self.transaction.error_effect(kind, error, is_open) {
             ErrorEffect::Open if kind == Kind::Other && self.has_lost_schema() => ErrorEffect::Lost,
-            fate => fate,
+            error_effect => error_effect,
         };
-        let is_lost = match fate {
+        let is_lost = match error_effect {
             ErrorEffect::Open => false,
             ErrorEffect::Over => {
                 self.end_in_engine();
                 false
             }
-            ErrorEffect::BeginAnew => self.connection.execute("BEGIN").is_err(),
+            ErrorEffect::Restart => self.connection.execute("BEGIN").is_err(),
             ErrorEffect::Lost => true,
         };
         if is_lost {
@@ -44,7 +44,7 @@ impl Session {
 
     /// Rolls an open transaction back that cannot go on. To the client it stays open: nothing is taken for it but ROLLBACK, and
     /// COMMIT, which fails. The write lock is given up with the next [`settle`](Self::settle).
-    pub fn lose(&self) {
+    pub fn abort_transaction(&self) {
         if !self.connection.get_auto_commit() {
             self.end_in_engine();
             self.transaction.lose();
@@ -53,10 +53,10 @@ impl Session {
 
     /// Rolls an open transaction back that has only read, because its snapshot is given up. It is over; the next statement says
     /// so, unless the client [is told](Error::SnapshotTooOld) already. Before it writes, the client has to begin again.
-    pub fn lose_snapshot(&self, is_told: bool) {
+    pub fn expire_snapshot(&self, is_notified: bool) {
         if !self.connection.get_auto_commit() {
             self.end_in_engine();
-            self.transaction.outdate(is_told);
+            self.transaction.outdate(is_notified);
         }
     }
 
@@ -98,9 +98,9 @@ impl Session {
 
     /// Gives back what the session remembers of the database, which it reads again when it needs it. To be called when nobody has
     /// asked it for anything for a while; it does nothing in a transaction.
-    pub fn rest(&mut self) {
+    pub fn release_cache(&mut self) {
         if !self.in_transaction() && self.lock.is_none() {
-            self.cache.rest(&self.connection);
+            self.cache.release(&self.connection);
         }
     }
 

@@ -119,7 +119,7 @@ fn data_version() {
     assert_ne!(second, first);
     assert_eq!(ask(&mut session), second);
     let mut next = database.connect().unwrap();
-    next.adopt(&session.settings());
+    next.apply_settings(&session.settings());
     assert_ne!(ask(&mut next), second);
 }
 

@@ -21,7 +21,7 @@ pub fn open() -> (tempfile::TempDir, Arc<Database>, Session) {
 /// unusable.
 pub fn reopened(directory: &tempfile::TempDir, database: &Arc<Database>) -> Arc<Database> {
     let lock = database.write_queue().try_take().unwrap();
-    assert!(database.start_over(&lock).unwrap());
+    assert!(database.restart_wal(&lock).unwrap());
     database.close();
     opened(directory)
 }
@@ -89,7 +89,7 @@ pub fn play(script: &str) {
         );
     }
     assert!(
-        !database.is_confused(),
+        !database.has_stale_schema(),
         "others cannot go on after {script}"
     );
 }

@@ -7,7 +7,7 @@ use ferrolite_pager::{PageFile, validate};
 use ferrolite_wal::view::{NoPages, WalView};
 use limbo_core::Connection;
 
-use super::kept_by_key;
+use super::native_without_rowid;
 use crate::database::{Database, connect};
 
 fn open(path: &Path) -> Arc<Database> {
@@ -66,7 +66,7 @@ fn tables_that_were_kept_by_their_key_become_ordinary_ones() {
         ],
     );
     let database = open(&path);
-    let (lock, transactions) = database.bring_up_to_date().unwrap().unwrap();
+    let (lock, transactions) = database.migrate().unwrap().unwrap();
     assert_eq!(transactions.len(), 1);
     assert!(database.write_queue().try_take().is_none());
     drop(lock);
@@ -74,9 +74,9 @@ fn tables_that_were_kept_by_their_key_become_ordinary_ones() {
     validate::file(path.as_path()).unwrap();
 
     let database = open(&path);
-    assert!(database.bring_up_to_date().unwrap().is_none());
+    assert!(database.migrate().unwrap().is_none());
     let connection = connect(database.engine().unwrap()).unwrap();
-    assert!(kept_by_key(&connection).is_empty());
+    assert!(native_without_rowid(&connection).is_empty());
     connection.set_foreign_keys_enabled(true);
     for (sql, answer) in [
         (
@@ -117,8 +117,8 @@ fn what_cannot_be_made_anew_stays() {
         ],
     );
     let database = open(&path);
-    let (_lock, transactions) = database.bring_up_to_date().unwrap().unwrap();
-    assert!(transactions.is_empty() && !database.is_confused());
+    let (_lock, transactions) = database.migrate().unwrap().unwrap();
+    assert!(transactions.is_empty() && !database.has_stale_schema());
     let connection = connect(database.engine().unwrap()).unwrap();
     assert_eq!(rows(&connection, "SELECT a FROM t"), "1");
 }

@@ -164,7 +164,7 @@ fn a_lost_transaction_gives_up_the_turn() {
     run(&mut session, "BEGIN").unwrap();
     run(&mut session, "INSERT INTO t VALUES (1)").unwrap();
     assert!(database.write_queue().try_take().is_none());
-    session.lose();
+    session.abort_transaction();
     session.settle(drop);
     let lock = database.write_queue().try_take().unwrap();
     assert!(session.in_transaction());
@@ -187,7 +187,7 @@ fn a_client_without_its_snapshot_begins_again() {
             run(&mut session, "CREATE TABLE t(a)").unwrap();
             run(&mut session, "BEGIN").unwrap();
             run(&mut session, "SELECT a FROM t").unwrap();
-            session.lose_snapshot(is_told);
+            session.expire_snapshot(is_told);
             if !is_told {
                 let error = run(&mut session, "SELECT a FROM t").unwrap_err();
                 assert_eq!(error, Error::SnapshotTooOld);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use database::{PAGE, Value, at, number, record, row, tree_page};
 use ferrolite_pager::{PageFile, validate, write_transaction};
-use ferrolite_sql::foreign::{Obstacle, examine};
+use ferrolite_sql::import_check::{Unsupported, examine};
 use ferrolite_sql::{Database, Step, ValueRef};
 use ferrolite_wal::view::{FramePlace, PageSource, TakenTransaction, WalView};
 
@@ -51,7 +51,7 @@ fn file(format: u32, schema: &[(&str, &str, &str, &str)]) -> Vec<u8> {
     bytes
 }
 
-fn look(format: u32, schema: &[(&str, &str, &str, &str)]) -> Option<Obstacle> {
+fn look(format: u32, schema: &[(&str, &str, &str, &str)]) -> Option<Unsupported> {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.sqlite");
     let bytes = file(format, schema);
@@ -231,7 +231,7 @@ fn a_pointer_map_is_given_up() {
 
     let (database, file) = open(&path);
     let (tables, _) = single(&database, "SELECT count(*) FROM sqlite_schema");
-    let (lock, given_up) = database.give_up_pointer_map().unwrap().unwrap();
+    let (lock, given_up) = database.remove_pointer_map().unwrap().unwrap();
     assert!(database.write_queue().try_take().is_none());
     drop(lock);
     let (_, mut written) = single(&database, "CREATE TABLE further(a)");
@@ -253,7 +253,7 @@ fn a_pointer_map_is_given_up() {
     assert!(!report.header.is_auto_vacuum());
 
     let (database, _) = open(&path);
-    assert!(database.give_up_pointer_map().unwrap().is_none());
+    assert!(database.remove_pointer_map().unwrap().is_none());
     let (now, _) = single(&database, "SELECT count(*) FROM sqlite_schema");
     assert_eq!(now, tables + 1);
 }
@@ -278,7 +278,7 @@ fn what_cannot_be_used_can_be_saved() {
     let said = database.connect().unwrap_err().to_string();
     assert!(said.contains("virtual table docs"), "{said}");
     assert!(database.applier().is_err());
-    assert!(database.give_up_pointer_map().unwrap().is_none());
+    assert!(database.remove_pointer_map().unwrap().is_none());
     let lock = database.write_queue().try_take().unwrap();
     let copy = database.copy().unwrap();
     let mut copied = vec![0; bytes.len()];
@@ -287,7 +287,7 @@ fn what_cannot_be_used_can_be_saved() {
     }
     assert!(copied == bytes && copy.pages() == 2);
     assert!(copy.read(3, &mut vec![0; PAGE]).is_err());
-    assert!(database.start_over(&lock).unwrap());
+    assert!(database.restart_wal(&lock).unwrap());
     database.close();
     assert!(copy.read(1, &mut vec![0; PAGE]).unwrap_err().is_closed());
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ferrolite_pager::{PageFile, validate};
-use ferrolite_sql::convert::{Concessions, Target, Watch, convert, is_needed};
+use ferrolite_sql::convert::{ConversionOptions, Progress, Target, convert, is_needed};
 use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
 use ferrolite_wal::view::{NoPages, WalView};
 
@@ -26,7 +26,7 @@ struct Converted {
 }
 
 /// Converts a file. Returns the result, or the reason why the file is unsupported.
-fn attempt(file: &[u8], format: u32, concessions: &Concessions) -> Result<Converted, String> {
+fn attempt(file: &[u8], format: u32, options: &ConversionOptions) -> Result<Converted, String> {
     let directory = tempfile::tempdir().unwrap();
     let [from, to] = ["from", "to"].map(|name| directory.path().join(name));
     std::fs::write(&from, file).unwrap();
@@ -34,15 +34,15 @@ fn attempt(file: &[u8], format: u32, concessions: &Concessions) -> Result<Conver
         schema_format: format,
         ..TARGET
     };
-    let watch = Watch::default();
-    if let Some(obstacle) = convert(&from, &to, &target, concessions, &watch).unwrap() {
+    let progress = Progress::default();
+    if let Some(obstacle) = convert(&from, &to, &target, options, &progress).unwrap() {
         return Err(obstacle.to_string());
     }
     assert!(
         std::fs::read(&from).unwrap() == file,
         "the old file was changed"
     );
-    assert!(watch.pages() > 0);
+    assert!(progress.pages() > 0);
     let report = validate::file(&to).unwrap();
     assert_eq!(report.header.page_size, 4096);
     assert_eq!(report.header.schema_cookie, 77);
@@ -56,15 +56,15 @@ fn attempt(file: &[u8], format: u32, concessions: &Concessions) -> Result<Conver
 }
 
 fn converted(file: &[u8], format: u32) -> Converted {
-    attempt(file, format, &Concessions::default()).unwrap()
+    attempt(file, format, &ConversionOptions::default()).unwrap()
 }
 
 fn refused(file: &[u8], without: &[&str]) -> String {
-    let concessions = Concessions {
+    let options = ConversionOptions {
         without: without.iter().map(|name| (*name).to_owned()).collect(),
         lossy: false,
     };
-    match attempt(file, 4, &concessions) {
+    match attempt(file, 4, &options) {
         Ok(_) => panic!("it was converted"),
         Err(obstacle) => obstacle,
     }
@@ -166,13 +166,13 @@ fn virtual_tables_become_ordinary_ones() {
     assert!(said.starts_with("view found: "), "{said}");
     let said = refused(SEARCH, &["bare", "feed", "found"]);
     assert!(said.starts_with("trigger gone: "), "{said}");
-    let concessions = Concessions {
+    let options = ConversionOptions {
         without: ["Bare", "feed", "found", "gone"]
             .map(str::to_owned)
             .to_vec(),
         lossy: false,
     };
-    let mut database = attempt(SEARCH, 4, &concessions).unwrap();
+    let mut database = attempt(SEARCH, 4, &options).unwrap();
     database.is_sound();
     let names = database.rows("SELECT name FROM sqlite_schema ORDER BY name");
     assert_eq!(names, ["five", "four", "t"]);
@@ -185,7 +185,7 @@ fn virtual_tables_become_ordinary_ones() {
 /// Invalid text is replaced only on request. Two values may then become equal.
 #[test]
 fn what_is_no_text_is_replaced_when_that_is_wanted() {
-    let lossy = Concessions {
+    let lossy = ConversionOptions {
         lossy: true,
         without: Vec::new(),
     };
@@ -225,9 +225,15 @@ fn a_conversion_can_be_given_up() {
     let directory = tempfile::tempdir().unwrap();
     let [from, to] = ["from", "to"].map(|name| directory.path().join(name));
     std::fs::write(&from, UTF_16).unwrap();
-    let watch = Watch::default();
-    watch.give_up();
-    let ended = convert(&from, &to, &TARGET, &Concessions::default(), &watch);
+    let progress = Progress::default();
+    progress.cancel();
+    let ended = convert(
+        &from,
+        &to,
+        &TARGET,
+        &ConversionOptions::default(),
+        &progress,
+    );
     assert_eq!(ended, Err(Error::Interrupted));
 }
 

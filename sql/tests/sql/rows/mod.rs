@@ -9,30 +9,30 @@ use std::io::Cursor;
 
 use ferrolite_pager::content::{Builder, Kind, Settings, Value, encode};
 use ferrolite_sql::rows::Reader;
-use replica::{Followed, Pages, told};
+use replica::{Pages, Replicated, events};
 
 /// Values are reported as a query returns them, not as they are stored.
 #[test]
 fn values_are_those_of_sql() {
-    let mut followed = Followed::new(4096);
-    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, r REAL, n, g AS (n * 2), s TEXT AS (upper(r)) STORED)");
-    followed.told();
-    followed.run("INSERT INTO t(id, r, n) VALUES (-9223372036854775808, 3, 9223372036854775807), (7, 0.5, x'00ff')");
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE t(id INTEGER PRIMARY KEY, r REAL, n, g AS (n * 2), s TEXT AS (upper(r)) STORED)");
+    replicated.events();
+    replicated.run("INSERT INTO t(id, r, n) VALUES (-9223372036854775808, 3, 9223372036854775807), (7, 0.5, x'00ff')");
     assert_eq!(
-        followed.told(),
+        replicated.events(),
         [
             "+t -9223372036854775808: -9223372036854775808|3.0|9223372036854775807|1.8446744073709552e19|'3.0'",
             "+t 7: 7|0.5|x'00ff'|0|'0.5'",
         ]
     );
-    followed.run("UPDATE t SET r = 4, id = 8 WHERE id = 7");
+    replicated.run("UPDATE t SET r = 4, id = 8 WHERE id = 7");
     assert_eq!(
-        followed.told(),
+        replicated.events(),
         ["-t 7: 7|0.5|x'00ff'|0|'0.5'", "+t 8: 8|4.0|x'00ff'|0|'4.0'"]
     );
-    followed.run("UPDATE t SET n = NULL WHERE id = 8");
+    replicated.run("UPDATE t SET n = NULL WHERE id = 8");
     assert_eq!(
-        followed.told(),
+        replicated.events(),
         ["=t 8: 8|4.0|x'00ff'|0|'4.0' -> 8|4.0|NULL|NULL|'4.0'"]
     );
 }
@@ -40,33 +40,33 @@ fn values_are_those_of_sql() {
 /// Rows that predate a column have its default, whether or not they were written since.
 #[test]
 fn columns_come_and_go() {
-    let mut followed = Followed::new(4096);
-    followed.run("CREATE TABLE t(a INTEGER PRIMARY KEY, b, c)");
-    followed.run("INSERT INTO t VALUES (1, 'x', 1), (2, 'y', 2)");
-    followed.told();
-    followed.run("ALTER TABLE t ADD COLUMN d TEXT DEFAULT 5");
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE t(a INTEGER PRIMARY KEY, b, c)");
+    replicated.run("INSERT INTO t VALUES (1, 'x', 1), (2, 'y', 2)");
+    replicated.events();
+    replicated.run("ALTER TABLE t ADD COLUMN d TEXT DEFAULT 5");
     assert_eq!(
-        followed.told(),
+        replicated.events(),
         ["ALTER TABLE \"t\" ADD COLUMN d TEXT DEFAULT 5"]
     );
-    followed.run("UPDATE t SET b = 'z' WHERE a = 1");
-    assert_eq!(followed.told(), ["=t 1: 1|'x'|1|'5' -> 1|'z'|1|'5'"]);
-    followed.run("UPDATE t SET d = '5'");
-    assert_eq!(followed.told(), [""; 0], "it was so");
-    followed.run("ALTER TABLE t DROP COLUMN b");
-    assert_eq!(followed.told(), ["ALTER TABLE \"t\" DROP COLUMN \"b\""]);
-    followed.run("ALTER TABLE t RENAME COLUMN c TO e");
+    replicated.run("UPDATE t SET b = 'z' WHERE a = 1");
+    assert_eq!(replicated.events(), ["=t 1: 1|'x'|1|'5' -> 1|'z'|1|'5'"]);
+    replicated.run("UPDATE t SET d = '5'");
+    assert_eq!(replicated.events(), [""; 0], "it was so");
+    replicated.run("ALTER TABLE t DROP COLUMN b");
+    assert_eq!(replicated.events(), ["ALTER TABLE \"t\" DROP COLUMN \"b\""]);
+    replicated.run("ALTER TABLE t RENAME COLUMN c TO e");
     assert_eq!(
-        followed.told(),
+        replicated.events(),
         ["ALTER TABLE \"t\" RENAME COLUMN \"c\" TO \"e\""]
     );
-    followed.run("BEGIN");
-    followed.run("ALTER TABLE t ADD COLUMN f DEFAULT 1.5");
-    followed.run("UPDATE t SET f = e WHERE a = 2");
-    followed.run("ALTER TABLE t RENAME TO u");
-    followed.run("COMMIT");
+    replicated.run("BEGIN");
+    replicated.run("ALTER TABLE t ADD COLUMN f DEFAULT 1.5");
+    replicated.run("UPDATE t SET f = e WHERE a = 2");
+    replicated.run("ALTER TABLE t RENAME TO u");
+    replicated.run("COMMIT");
     assert_eq!(
-        followed.told(),
+        replicated.events(),
         [
             "ALTER TABLE \"t\" RENAME TO \"u\"",
             "ALTER TABLE \"u\" ADD COLUMN f DEFAULT 1.5",
@@ -78,92 +78,95 @@ fn columns_come_and_go() {
 /// A WITHOUT ROWID table is reported as such, although it is stored as an ordinary table.
 #[test]
 fn tables_without_rowid_are_known_by_their_key() {
-    let mut followed = Followed::new(4096);
-    followed.run("CREATE TABLE kv(k TEXT, v, PRIMARY KEY (k)) WITHOUT ROWID");
-    followed.told();
-    followed.run("INSERT INTO kv VALUES ('a', 1), ('b', 2)");
-    assert_eq!(followed.told(), ["+kv: 'a'|1", "+kv: 'b'|2"]);
-    followed.run("REPLACE INTO kv VALUES ('a', 3)");
-    assert_eq!(followed.told(), ["=kv: 'a'|1 -> 'a'|3"]);
-    followed.run("UPDATE kv SET k = 'c' WHERE k = 'a'");
-    assert_eq!(followed.told(), ["-kv: 'a'|3", "+kv: 'c'|3"]);
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE kv(k TEXT, v, PRIMARY KEY (k)) WITHOUT ROWID");
+    replicated.events();
+    replicated.run("INSERT INTO kv VALUES ('a', 1), ('b', 2)");
+    assert_eq!(replicated.events(), ["+kv: 'a'|1", "+kv: 'b'|2"]);
+    replicated.run("REPLACE INTO kv VALUES ('a', 3)");
+    assert_eq!(replicated.events(), ["=kv: 'a'|1 -> 'a'|3"]);
+    replicated.run("UPDATE kv SET k = 'c' WHERE k = 'a'");
+    assert_eq!(replicated.events(), ["-kv: 'a'|3", "+kv: 'c'|3"]);
 }
 
 /// Changes can be applied in the order reported: no row conflicts with a row that must stay.
 #[test]
 fn keys_change_places() {
-    let mut followed = Followed::new(4096);
-    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, k UNIQUE)");
-    followed.run("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd')");
-    followed.run("BEGIN");
-    followed.run("DELETE FROM t WHERE id = 4");
-    followed.run("UPDATE t SET k = k || '!'");
-    followed.run("UPDATE t SET k = CASE id WHEN 1 THEN 'b' WHEN 2 THEN 'c' ELSE 'a' END");
-    followed.run("INSERT INTO t VALUES (0, 'd')");
-    followed.run("COMMIT");
-    followed.told();
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE t(id INTEGER PRIMARY KEY, k UNIQUE)");
+    replicated.run("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd')");
+    replicated.run("BEGIN");
+    replicated.run("DELETE FROM t WHERE id = 4");
+    replicated.run("UPDATE t SET k = k || '!'");
+    replicated.run("UPDATE t SET k = CASE id WHEN 1 THEN 'b' WHEN 2 THEN 'c' ELSE 'a' END");
+    replicated.run("INSERT INTO t VALUES (0, 'd')");
+    replicated.run("COMMIT");
+    replicated.events();
 }
 
 /// Moving rows is not a change, whether between pages or for the whole database.
 #[test]
 fn what_only_moves_is_not_told() {
-    let mut followed = Followed::new(512);
-    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a, long)");
-    followed.run("CREATE TABLE u(a, b)");
-    followed.run("CREATE INDEX i ON t(a)");
-    followed.told();
-    followed.run("BEGIN");
+    let mut replicated = Replicated::new(512);
+    replicated.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a, long)");
+    replicated.run("CREATE TABLE u(a, b)");
+    replicated.run("CREATE INDEX i ON t(a)");
+    replicated.events();
+    replicated.run("BEGIN");
     for id in 0..300 {
         let insert = format!(
             "INSERT INTO t VALUES ({}, {id}, zeroblob({}))",
             id * 10,
             id * 7
         );
-        followed.run(&insert);
-        followed.run(&format!("INSERT INTO u VALUES ({id}, 'some text')"));
+        replicated.run(&insert);
+        replicated.run(&format!("INSERT INTO u VALUES ({id}, 'some text')"));
     }
-    followed.run("COMMIT");
-    assert_eq!(followed.told().len(), 600);
-    followed.run("INSERT INTO t VALUES (1505, 1, zeroblob(150))");
-    assert_eq!(followed.told().len(), 1);
-    followed.run("DELETE FROM u WHERE a BETWEEN 100 AND 250");
-    assert_eq!(followed.told().len(), 151);
-    followed.run("VACUUM");
-    assert_eq!(followed.told(), [""; 0]);
-    followed.run("UPDATE t SET long = zeroblob(length(long)) || x'01' WHERE id = 2000");
-    assert_eq!(followed.told().len(), 1);
-    followed.run("DELETE FROM t");
-    assert_eq!(followed.told().len(), 301);
+    replicated.run("COMMIT");
+    assert_eq!(replicated.events().len(), 600);
+    replicated.run("INSERT INTO t VALUES (1505, 1, zeroblob(150))");
+    assert_eq!(replicated.events().len(), 1);
+    replicated.run("DELETE FROM u WHERE a BETWEEN 100 AND 250");
+    assert_eq!(replicated.events().len(), 151);
+    replicated.run("VACUUM");
+    assert_eq!(replicated.events(), [""; 0]);
+    replicated.run("UPDATE t SET long = zeroblob(length(long)) || x'01' WHERE id = 2000");
+    assert_eq!(replicated.events().len(), 1);
+    replicated.run("DELETE FROM t");
+    assert_eq!(replicated.events().len(), 301);
 }
 
 /// DDL is reported in an order that a replica can apply.
 #[test]
 fn definitions_are_statements_for_a_copy() {
-    let mut followed = Followed::new(4096);
-    followed.run("CREATE TABLE p(id INTEGER PRIMARY KEY, a)");
-    followed.run("CREATE TABLE c(p REFERENCES p(id), b)");
-    followed.run("CREATE INDEX i ON c(b)");
-    followed.run("CREATE VIEW v AS SELECT a FROM p");
-    followed.run("INSERT INTO p VALUES (1, 1), (2, 1)");
-    followed.told();
-    followed.run("BEGIN");
-    followed.run("UPDATE p SET a = id");
-    followed.run("CREATE UNIQUE INDEX u ON p(a)");
-    followed.run("COMMIT");
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE p(id INTEGER PRIMARY KEY, a)");
+    replicated.run("CREATE TABLE c(p REFERENCES p(id), b)");
+    replicated.run("CREATE INDEX i ON c(b)");
+    replicated.run("CREATE VIEW v AS SELECT a FROM p");
+    replicated.run("INSERT INTO p VALUES (1, 1), (2, 1)");
+    replicated.events();
+    replicated.run("BEGIN");
+    replicated.run("UPDATE p SET a = id");
+    replicated.run("CREATE UNIQUE INDEX u ON p(a)");
+    replicated.run("COMMIT");
     assert_eq!(
-        followed.told(),
+        replicated.events(),
         ["=p 2: 2|1 -> 2|2", "CREATE UNIQUE INDEX u ON p(a)"]
     );
-    followed.run("ALTER TABLE p RENAME TO parents");
-    assert_eq!(followed.told(), ["ALTER TABLE \"p\" RENAME TO \"parents\""]);
-    followed.run("DROP TABLE c");
-    assert_eq!(followed.told(), ["DROP TABLE \"c\""]);
-    followed.run("DROP VIEW v");
-    assert_eq!(followed.told(), ["DROP VIEW \"v\""]);
-    followed.run("CREATE TABLE n(id INTEGER PRIMARY KEY AUTOINCREMENT, a)");
-    followed.run("INSERT INTO n(a) VALUES (1)");
+    replicated.run("ALTER TABLE p RENAME TO parents");
     assert_eq!(
-        followed.told(),
+        replicated.events(),
+        ["ALTER TABLE \"p\" RENAME TO \"parents\""]
+    );
+    replicated.run("DROP TABLE c");
+    assert_eq!(replicated.events(), ["DROP TABLE \"c\""]);
+    replicated.run("DROP VIEW v");
+    assert_eq!(replicated.events(), ["DROP VIEW \"v\""]);
+    replicated.run("CREATE TABLE n(id INTEGER PRIMARY KEY AUTOINCREMENT, a)");
+    replicated.run("INSERT INTO n(a) VALUES (1)");
+    assert_eq!(
+        replicated.events(),
         [
             "CREATE TABLE n(id INTEGER PRIMARY KEY AUTOINCREMENT, a)",
             "+n 1: 1|1"
@@ -174,20 +177,20 @@ fn definitions_are_statements_for_a_copy() {
 /// The procedure that SQLite documents for changes that ALTER TABLE cannot make.
 #[test]
 fn a_table_that_is_made_anew() {
-    let mut followed = Followed::new(4096);
-    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a)");
-    followed.run("CREATE INDEX i ON t(a)");
-    followed.run("INSERT INTO t VALUES (1, 'x'), (2, 'y')");
-    followed.told();
-    followed.run("BEGIN");
-    followed.run("CREATE TABLE new(id INTEGER PRIMARY KEY, a CHECK (a != 'z'))");
-    followed.run("INSERT INTO new SELECT * FROM t");
-    followed.run("DROP TABLE t");
-    followed.run("ALTER TABLE new RENAME TO t");
-    followed.run("CREATE INDEX i ON t(a)");
-    followed.run("COMMIT");
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a)");
+    replicated.run("CREATE INDEX i ON t(a)");
+    replicated.run("INSERT INTO t VALUES (1, 'x'), (2, 'y')");
+    replicated.events();
+    replicated.run("BEGIN");
+    replicated.run("CREATE TABLE new(id INTEGER PRIMARY KEY, a CHECK (a != 'z'))");
+    replicated.run("INSERT INTO new SELECT * FROM t");
+    replicated.run("DROP TABLE t");
+    replicated.run("ALTER TABLE new RENAME TO t");
+    replicated.run("CREATE INDEX i ON t(a)");
+    replicated.run("COMMIT");
     assert_eq!(
-        followed.told(),
+        replicated.events(),
         [
             "DROP TABLE \"t\"",
             "CREATE TABLE \"t\"(id INTEGER PRIMARY KEY, a CHECK (a != 'z'))",
@@ -196,12 +199,12 @@ fn a_table_that_is_made_anew() {
             "CREATE INDEX i ON t(a)",
         ]
     );
-    followed.run("BEGIN");
-    followed.run("ALTER TABLE t RENAME TO t_old");
-    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a CHECK (a != 'z'))");
-    followed.run("COMMIT");
+    replicated.run("BEGIN");
+    replicated.run("ALTER TABLE t RENAME TO t_old");
+    replicated.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a CHECK (a != 'z'))");
+    replicated.run("COMMIT");
     assert_eq!(
-        followed.told(),
+        replicated.events(),
         [
             "ALTER TABLE \"t\" RENAME TO \"t_old\"",
             "CREATE TABLE t(id INTEGER PRIMARY KEY, a CHECK (a != 'z'))",
@@ -212,33 +215,33 @@ fn a_table_that_is_made_anew() {
 /// A reader can start at any state, or receive a whole database as in an import.
 #[test]
 fn a_reader_begins_anywhere() {
-    let mut followed = Followed::new(4096);
-    followed.run("CREATE TABLE t(a)");
-    followed.run("INSERT INTO t VALUES (1), (2)");
-    followed.told();
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE t(a)");
+    replicated.run("INSERT INTO t VALUES (1), (2)");
+    replicated.events();
     assert_eq!(
-        followed.all_from_nothing(),
+        replicated.all_from_nothing(),
         ["CREATE TABLE t(a)", "+t 1: 1", "+t 2: 2"]
     );
     assert_eq!(
-        followed.up_to(1).len(),
+        replicated.up_to(1).len(),
         3,
         "rows side by side are one place"
     );
-    assert_eq!(followed.up_to(0), ["Replaced"]);
-    followed.begin_anew();
-    followed.run("DELETE FROM t WHERE a = 1");
-    assert_eq!(followed.told(), ["-t 1: 1"]);
+    assert_eq!(replicated.up_to(0), ["Replaced"]);
+    replicated.reset_reader();
+    replicated.run("DELETE FROM t WHERE a = 1");
+    assert_eq!(replicated.events(), ["-t 1: 1"]);
 }
 
 /// Small transactions in large databases read few pages, even when large values reuse the pages of others.
 #[test]
 fn what_is_read_is_what_was_written() {
-    let mut followed = Followed::new(512);
-    followed.run("CREATE TABLE large(a, b)");
-    followed.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a UNIQUE, b)");
+    let mut replicated = Replicated::new(512);
+    replicated.run("CREATE TABLE large(a, b)");
+    replicated.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a UNIQUE, b)");
     let numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2000)";
-    followed.run(&format!(
+    replicated.run(&format!(
         "INSERT INTO large {numbers} SELECT i, zeroblob(250) FROM n"
     ));
     for sql in [
@@ -247,32 +250,32 @@ fn what_is_read_is_what_was_written() {
         "INSERT INTO t VALUES (3, printf('%.*c', 800, 'z'), zeroblob(4000)), (4, 'y', zeroblob(2000))",
         "UPDATE t SET b = b || x'01', a = a || 'a'",
     ] {
-        followed.run("BEGIN");
-        followed.run(sql);
+        replicated.run("BEGIN");
+        replicated.run(sql);
         // Values move to other pages while there are free ones.
-        followed.run("UPDATE t SET b = b || x'02'");
-        followed.run("DELETE FROM t WHERE id = 1");
-        followed
+        replicated.run("UPDATE t SET b = b || x'02'");
+        replicated.run("DELETE FROM t WHERE id = 1");
+        replicated
             .run("INSERT OR IGNORE INTO t VALUES (1, printf('%.*c', 700, 'v'), zeroblob(4500))");
-        followed.run("COMMIT");
-        let (read, written) = (followed.read, followed.written);
+        replicated.run("COMMIT");
+        let (read, written) = (replicated.read, replicated.written);
         assert!(
             read < 20 * written + 100,
             "{sql}: {read} read, {written} written"
         );
     }
-    followed.told();
+    replicated.events();
 }
 
 /// A row whose generated column cannot be evaluated does not stop the feed.
 #[test]
 fn a_generated_column_may_make_no_sense() {
-    let mut followed = Followed::new(4096);
-    followed.run("CREATE TABLE t(a)");
-    followed.run("INSERT INTO t VALUES ('{')");
-    followed.run("ALTER TABLE t ADD COLUMN b AS (json_extract(a, '$.b'))");
-    assert!(followed.rows_of("SELECT b FROM t").is_err());
-    assert_eq!(followed.all_from_nothing()[1..], ["+t 1: '{'|NULL"]);
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE t(a)");
+    replicated.run("INSERT INTO t VALUES ('{')");
+    replicated.run("ALTER TABLE t ADD COLUMN b AS (json_extract(a, '$.b'))");
+    assert!(replicated.rows_of("SELECT b FROM t").is_err());
+    assert_eq!(replicated.all_from_nothing()[1..], ["+t 1: '{'|NULL"]);
 }
 
 /// A feed continues across an upgrade. Releases up to 0.1 stored WITHOUT ROWID tables by their key, and such tables are
@@ -297,7 +300,7 @@ fn tables_of_old_releases_are_made_anew() {
     let before = state(Kind::Index, old);
     let after = state(Kind::Table, new);
     assert_eq!(
-        told(Reader::new(), &before, &after),
+        events(Reader::new(), &before, &after),
         ["DROP TABLE \"t\"", new, "+t: 'a'|1"]
     );
 }

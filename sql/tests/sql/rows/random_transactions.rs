@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use super::replica::Followed;
+use super::replica::Replicated;
 
 const TABLES: &[&str] = &[
     "(id INTEGER PRIMARY KEY, a TEXT, b REAL, c)",
@@ -11,14 +11,14 @@ const TABLES: &[&str] = &[
     "(id INTEGER PRIMARY KEY AUTOINCREMENT, a, b AS (a || '!'), c UNIQUE)",
 ];
 
-struct Drawing {
+struct Generator {
     rng: Rng,
-    followed: Followed,
+    replicated: Replicated,
     /// A counter for the names of new objects.
     made: u32,
 }
 
-impl Drawing {
+impl Generator {
     fn value(&mut self) -> String {
         let rng = &mut self.rng;
         match rng.u8(..12) {
@@ -37,7 +37,7 @@ impl Drawing {
     }
 
     fn one_of(&mut self, query: &str) -> Option<String> {
-        let all = self.followed.rows(query);
+        let all = self.replicated.rows(query);
         let one = self.rng.choice(all)?;
         Some(one.trim_matches('\'').to_owned())
     }
@@ -56,7 +56,7 @@ impl Drawing {
             return Some(format!("CREATE TABLE {}{columns}", self.name()));
         };
         let columns = format!("SELECT name FROM pragma_table_xinfo('{table}') WHERE hidden = 0");
-        let names: Vec<String> = self.followed.rows(&columns);
+        let names: Vec<String> = self.replicated.rows(&columns);
         let names: Vec<&str> = names.iter().map(|name| name.trim_matches('\'')).collect();
         let column = *self.rng.choice(&names)?;
         let (other, value) = (*self.rng.choice(&names)?, self.value());
@@ -123,36 +123,36 @@ impl Drawing {
 #[test]
 fn whatever_is_drawn_a_copy_can_follow() {
     for seed in 0..3 {
-        let mut drawing = Drawing {
+        let mut generator = Generator {
             rng: Rng::with_seed(seed),
-            followed: Followed::new(if seed % 2 == 0 { 512 } else { 4096 }),
+            replicated: Replicated::new(if seed % 2 == 0 { 512 } else { 4096 }),
             made: 0,
         };
         for _ in 0..25 {
-            if drawing.rng.u8(..16) == 0 {
-                drawing.followed.run("VACUUM");
+            if generator.rng.u8(..16) == 0 {
+                generator.replicated.run("VACUUM");
             }
-            let steps = drawing.rng.usize(1..6);
+            let steps = generator.rng.usize(1..6);
             let has_begun = steps > 1;
             if has_begun {
-                drawing.followed.run("BEGIN");
+                generator.replicated.run("BEGIN");
             }
             for _ in 0..steps {
-                if let Some(sql) = drawing.statement() {
+                if let Some(sql) = generator.statement() {
                     // Many statements are invalid.
-                    let _ = drawing.followed.attempt(&sql);
+                    let _ = generator.replicated.attempt(&sql);
                 }
             }
             if has_begun {
-                let end = if drawing.rng.u8(..8) == 0 {
+                let end = if generator.rng.u8(..8) == 0 {
                     "ROLLBACK"
                 } else {
                     "COMMIT"
                 };
                 // An error may have ended the transaction.
-                let _ = drawing.followed.attempt(end);
+                let _ = generator.replicated.attempt(end);
             }
-            drawing.followed.compare();
+            generator.replicated.compare();
         }
     }
 }

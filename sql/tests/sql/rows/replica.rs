@@ -21,20 +21,20 @@ impl Pages {
 }
 
 /// Returns the events of a transaction that has written all pages.
-pub fn told(mut reader: Reader, before: &Pages, after: &Pages) -> Vec<String> {
+pub fn events(mut reader: Reader, before: &Pages, after: &Pages) -> Vec<String> {
     let changed: Vec<u32> = (1..=before.pages().max(after.pages())).collect();
     let transaction = Transaction {
         before,
         after,
         changed: &changed,
     };
-    let mut told = Vec::new();
+    let mut events = Vec::new();
     let read = reader.read::<Error>(&transaction, &mut |event| {
-        told.push(said(&event));
+        events.push(describe(&event));
         Ok(())
     });
     read.unwrap();
-    told
+    events
 }
 
 impl State for Pages {
@@ -105,13 +105,13 @@ impl Opened {
 
 type Committed = (u32, Vec<(u32, Arc<[u8]>)>);
 
-pub struct Followed {
+pub struct Replicated {
     page_size: u32,
     source: Opened,
     pages: Pages,
     reader: Reader,
     copy: Opened,
-    told: Vec<String>,
+    events: Vec<String>,
     /// The number of pages read to decode the last transaction. `written` is the number of pages that it wrote.
     pub read: usize,
     pub written: usize,
@@ -140,7 +140,7 @@ fn shown(values: &[ValueRef<'_>]) -> String {
     text
 }
 
-fn said(event: &Event<'_>) -> String {
+fn describe(event: &Event<'_>) -> String {
     let change = match event {
         Event::Definition(definition) => return definition.statement.clone(),
         Event::Row(change) => change,
@@ -156,7 +156,7 @@ fn said(event: &Event<'_>) -> String {
     }
 }
 
-impl Followed {
+impl Replicated {
     pub fn new(page_size: u32) -> Self {
         Self {
             page_size,
@@ -164,7 +164,7 @@ impl Followed {
             pages: Pages(vec![blank_page(page_size).into()], Cell::default()),
             reader: Reader::new(),
             copy: Opened::new(page_size),
-            told: Vec::new(),
+            events: Vec::new(),
             read: 0,
             written: 0,
         }
@@ -212,9 +212,9 @@ impl Followed {
             changed: &changed,
         };
         self.copy.run("BEGIN", &[]).unwrap();
-        let (copy, told) = (&mut self.copy, &mut self.told);
+        let (copy, events) = (&mut self.copy, &mut self.events);
         let read = self.reader.read::<Error>(&transaction, &mut |event| {
-            told.push(said(&event));
+            events.push(describe(&event));
             let applied = match &event {
                 Event::Definition(definition) => define(copy, definition),
                 Event::Row(change) => apply(copy, change),
@@ -231,9 +231,9 @@ impl Followed {
     }
 
     /// Returns the events since the last call, and asserts that both databases have the same content.
-    pub fn told(&mut self) -> Vec<String> {
+    pub fn events(&mut self) -> Vec<String> {
         self.compare();
-        std::mem::take(&mut self.told)
+        std::mem::take(&mut self.events)
     }
 
     pub fn compare(&mut self) {
@@ -263,16 +263,16 @@ impl Followed {
 
     /// Returns the events that a new reader reports for the whole database.
     pub fn all_from_nothing(&self) -> Vec<String> {
-        told(Reader::new(), &Pages::default(), &self.pages)
+        events(Reader::new(), &Pages::default(), &self.pages)
     }
 
     /// Returns the same events from a reader that is limited to `max_places` ranges of rows.
-    pub fn up_to(&self, max_places: usize) -> Vec<String> {
-        let reader = Reader::new().with_max_places(max_places);
-        told(reader, &Pages::default(), &self.pages)
+    pub fn up_to(&self, max_ranges: usize) -> Vec<String> {
+        let reader = Reader::new().with_max_ranges(max_ranges);
+        events(reader, &Pages::default(), &self.pages)
     }
 
-    pub fn begin_anew(&mut self) {
+    pub fn reset_reader(&mut self) {
         self.reader = Reader::new();
     }
 }

@@ -215,7 +215,7 @@ fn what_is_stored_is_read_again() {
 #[test]
 fn names_are_small_as_long_as_others_know_no_capitals() {
     let (directory, database, mut session) = open();
-    database.write_small_names(true);
+    database.set_lowercase_names(true);
     for sql in [
         r#"CREATE TABLE "Item"(id INTEGER PRIMARY KEY AUTOINCREMENT, a UNIQUE)"#,
         r#"CREATE INDEX "ByA" ON "Item"(a)"#,
@@ -234,7 +234,7 @@ fn names_are_small_as_long_as_others_know_no_capitals() {
     drop(session);
 
     let database = reopened(&directory, &database);
-    let (lock, transactions) = database.bring_up_to_date().unwrap().unwrap();
+    let (lock, transactions) = database.migrate().unwrap().unwrap();
     assert_eq!(transactions.len(), 1);
     drop(lock);
     let mut session = database.connect().unwrap();
@@ -245,7 +245,7 @@ fn names_are_small_as_long_as_others_know_no_capitals() {
     assert_eq!(run(&mut session, counters).unwrap(), "Item|2");
     run(&mut session, r#"DROP TABLE "ITEM""#).unwrap();
     assert_eq!(run(&mut session, names).unwrap(), "All|All Parts|Parts");
-    assert!(!database.is_confused());
+    assert!(!database.has_stale_schema());
 }
 
 /// Databases written by the first release remain fully usable.
@@ -254,7 +254,7 @@ fn a_released_database_can_be_used_in_full() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::copy("tests/fixtures/released.sqlite", directory.path().join("a")).unwrap();
     let database = opened(&directory);
-    let (lock, transactions) = database.bring_up_to_date().unwrap().unwrap();
+    let (lock, transactions) = database.migrate().unwrap().unwrap();
     assert!(!transactions.is_empty());
     drop(lock);
     let mut session = database.connect().unwrap();

@@ -155,7 +155,7 @@ fn the_optimizer_can_be_switched_off() {
                 )
                 .unwrap();
                 // The node runs the writes of such a session in that session.
-                assert_eq!(session.settings().matter(), reads_all);
+                assert_eq!(session.settings().affect_statements(), reads_all);
                 session.take_write_lock(session.database().write_queue().try_take().unwrap());
                 while session.step(&mut statement).unwrap() == Step::Row {}
                 statement.reset().unwrap();

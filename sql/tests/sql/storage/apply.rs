@@ -221,7 +221,7 @@ fn the_same_after_each_transaction() {
             assert_eq!(pair.follower.checkpoint(frames).unwrap(), frames);
         } else if nth % 3 == 2 {
             let lock = pair.follower.write_queue().try_take().unwrap();
-            assert!(pair.follower.start_over(&lock).unwrap());
+            assert!(pair.follower.restart_wal(&lock).unwrap());
             assert_eq!(pair.follower.view().frame_count(), 0);
         }
     }
@@ -252,7 +252,7 @@ fn snapshots_and_prepared_statements() {
     assert!(pair.follower.checkpoint(frames).unwrap() < frames);
     {
         let lock = pair.follower.write_queue().try_take().unwrap();
-        assert!(!pair.follower.start_over(&lock).unwrap());
+        assert!(!pair.follower.restart_wal(&lock).unwrap());
     }
     assert_eq!(query(&old, "SELECT * FROM t").unwrap(), [["1"]]);
     query(&old, "COMMIT").unwrap();
@@ -391,7 +391,7 @@ fn readers_beside_the_applier() {
             }
             if nth % 60 == 0 {
                 let lock = follower.write_queue().try_take().unwrap();
-                let _ = follower.start_over(&lock);
+                let _ = follower.restart_wal(&lock);
             }
         }
         done.store(true, Ordering::SeqCst);

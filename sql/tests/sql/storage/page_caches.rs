@@ -121,7 +121,7 @@ fn many_sessions_have_one_bound() {
         assert_eq!(node.run(session, BY_KEY), 0, "who is at work remembers");
     }
     for session in &mut sessions {
-        session.rest();
+        session.release_cache();
     }
     assert_eq!(node.caches.granted_bytes(), 0);
     for session in &mut sessions {
@@ -161,10 +161,10 @@ fn no_rest_in_a_transaction() {
     );
     let granted = node.caches.granted_bytes();
     assert_eq!(granted, 500 * u64::from(PAGE), "a writer has enough");
-    session.rest();
+    session.release_cache();
     assert_eq!(node.caches.granted_bytes(), granted);
     node.run(&mut session, "COMMIT");
-    session.rest();
+    session.release_cache();
     assert_eq!(node.caches.granted_bytes(), 0);
     node.run(&mut session, "UPDATE t SET b = zeroblob(30) WHERE id < 300");
 }

@@ -413,7 +413,7 @@ fn checkpoints_and_starting_over() {
         assert_eq!(pair.database.view().oldest_needed_index(), None);
         if round % 4 == 3 {
             let lock = pair.database.write_queue().try_take().unwrap();
-            assert!(pair.database.start_over(&lock).unwrap());
+            assert!(pair.database.restart_wal(&lock).unwrap());
             assert_eq!(pair.database.view().frame_count(), 0);
         }
     }
@@ -422,7 +422,7 @@ fn checkpoints_and_starting_over() {
     assert_eq!(rows_of(&pair.take_over(), sql), [["200", "1000000"]]);
     // The leader's own file is complete as well, without its log.
     let lock = pair.database.write_queue().try_take().unwrap();
-    assert!(pair.database.start_over(&lock).unwrap());
+    assert!(pair.database.restart_wal(&lock).unwrap());
     pair.database.close();
     assert_eq!(
         rows_of(&open(&pair.dir.path().join("leader")), sql),
@@ -453,7 +453,7 @@ fn a_long_reader_keeps_its_snapshot() {
     assert!(
         !pair
             .database
-            .start_over(&pair.database.write_queue().try_take().unwrap())
+            .restart_wal(&pair.database.write_queue().try_take().unwrap())
             .unwrap()
     );
     let mut seen = 1;

@@ -181,7 +181,7 @@ proptest! {
                 }
                 (None, _) => {
                     if let Some(lock) = database.write_queue().try_take() {
-                        let _ = database.start_over(&lock);
+                        let _ = database.restart_wal(&lock);
                     }
                 }
             }

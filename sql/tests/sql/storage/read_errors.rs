@@ -61,7 +61,7 @@ fn fail_reads_one_by_one() {
         run(&database, &mut session, fill).unwrap();
         let lock = database.write_queue().try_take().unwrap();
         assert!(
-            database.start_over(&lock).unwrap(),
+            database.restart_wal(&lock).unwrap(),
             "all of it is in the file"
         );
         drop(lock);
