@@ -1,10 +1,10 @@
-//! Transactions that another node's engine made, put into this one's.
+//! Applying transactions from another node's engine to this one.
 //!
-//! A node that follows needs no engine to have the same file. One that is to answer queries all the same opens the
-//! database, and from then on every transaction of the log goes through its engine, as frames of its write-ahead log:
-//! readers have the snapshots that they began with, and the next one sees what has come. Nothing is executed.
+//! A follower needs no engine to keep an identical file. A follower that serves queries opens the database, and from
+//! then on every transaction in the log passes through its engine as WAL frames. Open readers keep their snapshots, and
+//! new readers see the applied transactions. No SQL is executed.
 //!
-//! Whoever applies has the [write lock](crate::WriteLock), like any other writer; and there should be no other.
+//! The caller holds the [write lock](crate::WriteLock) like any other writer, and should be the only writer.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,20 +16,21 @@ use crate::database::{Database, connect};
 use crate::engine::write_lock::WriteLock;
 use crate::error::{Error, code};
 
-/// How often the engine is asked again when a checkpoint came in between.
+/// The maximum number of attempts to begin when checkpoints interfere.
 const ATTEMPTS: u32 = 100;
-/// Where in page 1 the number is that changes with the schema: <https://www.sqlite.org/fileformat2.html#schema_cookie>.
+/// The position in page 1 of the number that changes with the schema:
+/// <https://www.sqlite.org/fileformat2.html#schema_cookie>.
 pub const SCHEMA_COOKIE: std::ops::Range<usize> = 40..44;
-/// Where in page 1 the format of the schema is: <https://www.sqlite.org/fileformat2.html#schema_format>.
+/// The position in page 1 of the schema format number: <https://www.sqlite.org/fileformat2.html#schema_format>.
 pub const SCHEMA_FORMAT: std::ops::Range<usize> = 44..48;
-/// The newest format of a schema that there is, and the one of all files written here.
+/// The newest schema format, which all files written by this crate use.
 pub const NEWEST_SCHEMA_FORMAT: u32 = 4;
 
-/// Puts transactions into a database; see the [crate](crate).
+/// Applies replicated transactions to a database; see the [crate documentation](crate).
 pub struct Applier {
     database: Arc<Database>,
     connection: Arc<Connection>,
-    /// A frame in the making.
+    /// The buffer for the current frame.
     frame: Vec<u8>,
 }
 
@@ -39,14 +40,16 @@ impl fmt::Debug for Applier {
     }
 }
 
-/// Which schema the page 1 of a database speaks of; it grows with each change. `None` if that is no page 1.
+/// Returns the schema cookie in page 1 of a database, which increases with each schema change. Returns `None` if the
+/// page is too short.
 #[must_use]
 pub fn schema_cookie(first_page: &[u8]) -> Option<u32> {
     let bytes = first_page.get(SCHEMA_COOKIE)?.first_chunk()?;
     Some(u32::from_be_bytes(*bytes))
 }
 
-/// The format of the schema that the page 1 of a database speaks of. An empty database has none yet, 0; so has what is no page 1.
+/// Returns the schema format number in page 1 of a database. It is 0 for an empty database, and if the page is too
+/// short.
 #[must_use]
 pub fn schema_format(first_page: &[u8]) -> u32 {
     let bytes = first_page.get(SCHEMA_FORMAT).and_then(<[u8]>::first_chunk);
@@ -54,10 +57,10 @@ pub fn schema_format(first_page: &[u8]) -> u32 {
 }
 
 impl Database {
-    /// A way to put transactions of another node into the database.
+    /// Creates an [`Applier`] for the transactions of another node.
     ///
     /// # Errors
-    /// [`Error::Closed`], or what the engine says.
+    /// Returns [`Error::Closed`] if the database is closed, or the engine's error.
     pub fn applier(self: &Arc<Self>) -> Result<Applier, Error> {
         let connection = connect(self.engine()?).map_err(|error| self.explain(error))?;
         Ok(Applier {
@@ -69,12 +72,12 @@ impl Database {
 }
 
 impl Applier {
-    /// Puts a transaction into the database: the last image of each page that it changed, and how many pages there are
-    /// afterwards. The frames of what is returned are those of the pages, in their order; nobody else takes it.
+    /// Applies a transaction: the final image of each changed page, and the database size in pages afterwards. The
+    /// frames of the returned transaction correspond to `pages`, in order; no other caller receives it.
     ///
     /// # Errors
-    /// The first error of `pages`; [`Error::Closed`]; or what the engine says. Nobody sees anything of the transaction
-    /// then, but only once it has been applied can the ones after it be.
+    /// Returns the first error of `pages`, [`Error::Closed`] if the database is closed, or the engine's error. No part
+    /// of the transaction is visible then, and it must be applied before any later transaction.
     pub fn apply<E: From<Error>>(
         &mut self,
         _lock: &WriteLock,
@@ -83,8 +86,8 @@ impl Applier {
     ) -> Result<TakenTransaction, E> {
         self.begin()?;
         let inserted = self.insert(db_size, pages);
-        // What stands behind the last commit, after a failure, is undone. After a success there is nothing to undo, and to
-        // look for it would take longer than all the rest.
+        // After a failure, frames after the last commit are discarded. After a success there are none, and looking for
+        // them would take longer than applying the transaction.
         let ended = self.connection.wal_insert_end(inserted.is_ok());
         inserted?;
         ended.map_err(|error| self.database.explain(error))?;
@@ -114,7 +117,7 @@ impl Applier {
         let mut pages = pages.peekable();
         while let Some(page) = pages.next() {
             let (page_no, image) = page?;
-            // The last frame says that the transaction is whole, so it must be known to be the last.
+            // The last frame marks the commit, so it must be recognized as the last.
             let is_last = pages.peek().is_none();
             frame_no += 1;
             self.put(frame_no, page_no, if is_last { db_size } else { 0 }, &image)?;
@@ -129,7 +132,7 @@ impl Applier {
         db_size: u32,
         image: &[u8],
     ) -> Result<(), Error> {
-        // Of the header the engine reads these two fields, and makes the others itself.
+        // The engine reads these two header fields and computes the others.
         self.frame.clear();
         self.frame.extend_from_slice(&page_no.to_be_bytes());
         self.frame.extend_from_slice(&db_size.to_be_bytes());

@@ -1,4 +1,4 @@
-//! One database with its engine, on a page file and a view of the log.
+//! An open database: the engine on top of a page file and a view of the log.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,13 +24,13 @@ use crate::schema::sqlite_sequence;
 use crate::session::Session;
 use crate::value::ValueRef;
 
-/// How much the engine may keep of one connection's pages in memory at most, unless that asks for more, in KiB (as a negative
-/// number, the way `PRAGMA cache_size` takes it). Sessions get less when they are many; see [`Caches`].
+/// The default size of a connection's page cache in KiB, negated as `PRAGMA cache_size` expects it. Sessions get less
+/// when there are many; see [`Caches`].
 const CONNECTION_CACHE_KIB: i32 = -2000;
 
-/// A database that is open for SQL; see the [crate](crate).
+/// A database that is open for SQL; see the [crate documentation](crate).
 pub struct Database {
-    /// Or why there is none: the engine cannot read the database.
+    /// The engine, or the reason why it cannot read the database.
     running: Result<Running, Error>,
     io: Arc<EngineIo>,
     write_queue: WriteQueue,
@@ -41,7 +41,7 @@ pub struct Database {
 
 struct Running {
     engine: Arc<Engine>,
-    /// The connection that checkpoints; no client uses it.
+    /// The connection for checkpoints. No client uses it.
     checkpointer: Mutex<Arc<Connection>>,
     understood: Arc<RewrittenSchemas>,
 }
@@ -58,19 +58,20 @@ impl fmt::Debug for Database {
 impl Database {
     /// Opens the database in `file`, with `view` as its write-ahead log.
     ///
-    /// `name` is what the engine calls the file in its messages. The file must be complete: everything
-    /// committed so far is in it, and the view is empty.
+    /// `name` is the file's name in the engine's messages. The file must contain everything committed so far, and the
+    /// view must be empty.
     ///
     /// # Errors
-    /// When the file is not a database that the engine reads.
+    /// Returns an error if the file cannot be read or is not a database that the engine supports.
     pub fn open(name: &str, file: Arc<PageFile>, view: Arc<WalView>) -> Result<Arc<Self>, Error> {
         Self::open_in(None, name, file, view)
     }
 
-    /// [`open`](Self::open) in these surroundings, or in those of the system.
+    /// Like [`open`](Self::open), with the clocks and random numbers of `environment`, or those of the system if it is
+    /// `None`.
     ///
     /// # Errors
-    /// As there.
+    /// The same as for [`open`](Self::open).
     pub fn open_in(
         environment: Option<Arc<dyn Environment>>,
         name: &str,
@@ -82,13 +83,14 @@ impl Database {
         Ok(database)
     }
 
-    /// [`open_in`](Self::open_in) for a database that may hold what the engine cannot read. Such a one has a line for writers and can
-    /// be [copied](Self::copy), so that it can be saved and replaced; but it has no sessions, and nothing in it is changed.
+    /// Like [`open_in`](Self::open_in), but also opens a database that the engine cannot read. Such a database has a
+    /// write queue and can be [copied](Self::copy), so that it can be exported and replaced. It has no sessions and is
+    /// not modified.
     ///
-    /// Its sessions share `caches` with those of all databases that are given the same.
+    /// All databases that are given the same `caches` share its limit.
     ///
     /// # Errors
-    /// When the file cannot be read or written.
+    /// Returns an error if the file cannot be read or written.
     pub fn open_any(
         caches: Arc<Caches>,
         environment: Option<Arc<dyn Environment>>,
@@ -115,8 +117,8 @@ impl Database {
         }))
     }
 
-    /// Whether new names are to stand in the schema in small letters, because a node of this cluster [knows no
-    /// others](crate#names). They are as written if nobody says anything.
+    /// Sets whether new names are stored in the schema in lower case, because a node of the cluster
+    /// [requires it](crate#names). By default they are stored as written.
     pub fn set_lowercase_names(&self, lowercase: bool) {
         if let Ok(running) = self.running() {
             running.understood.write_small_names(lowercase);
@@ -142,10 +144,10 @@ impl Database {
         self.io.database_bytes()
     }
 
-    /// A new session, with foreign keys on.
+    /// Creates a session, with foreign keys on.
     ///
     /// # Errors
-    /// [`Error::Closed`], or what the engine says.
+    /// Returns [`Error::Closed`] if the database is closed, or the engine's error.
     pub fn connect(self: &Arc<Self>) -> Result<Session, Error> {
         let connection = connect(self.engine()?).map_err(|error| self.explain(error))?;
         connection.set_foreign_keys_enabled(true);
@@ -153,7 +155,7 @@ impl Database {
         Ok(Session::new(Arc::clone(self), client))
     }
 
-    /// A new session's part of what may be cached.
+    /// Returns a new session's share of the page cache limit.
     pub(crate) fn share(&self) -> Share {
         Share::new(Arc::clone(&self.caches), self.io.view.page_size())
     }
@@ -170,28 +172,28 @@ impl Database {
         &self.io.file
     }
 
-    /// What the engine calls the file.
+    /// Returns the file's name in the engine.
     pub(crate) fn name(&self) -> &str {
         &self.io.path
     }
 
-    /// The line of those who want to write.
+    /// Returns the queue for the write lock.
     #[must_use]
     pub fn write_queue(&self) -> &WriteQueue {
         &self.write_queue
     }
 
-    /// The view that serves as the database's write-ahead log.
+    /// Returns the view that serves as the database's write-ahead log.
     #[must_use]
     pub fn view(&self) -> &Arc<WalView> {
         &self.io.view
     }
 
-    /// Copies frames up to `frame` (all of them committed by a quorum) into the database file and syncs
-    /// it, as far as readers allow. Returns the frame up to which the file is complete.
+    /// Copies the frames up to `frame`, which a quorum must have committed, into the database file as far as readers
+    /// allow, and syncs the file. Returns the frame up to which the file is complete.
     ///
     /// # Errors
-    /// [`Error::Closed`], or what the engine says.
+    /// Returns [`Error::Closed`] if the database is closed, an I/O error if the sync fails, or the engine's error.
     pub fn checkpoint(&self, frame: u64) -> Result<u64, Error> {
         if frame <= self.io.view.backfilled() {
             return Ok(self.io.view.backfilled());
@@ -202,12 +204,12 @@ impl Database {
         self.run_checkpoint(mode)
     }
 
-    /// Like [`checkpoint`](Self::checkpoint) for all frames, and then starts the log view over, so that
-    /// it does not grow for ever. The caller has the write lock and knows that everything staged is
-    /// committed. Answers whether it could: readers of old frames prevent it.
+    /// [Checkpoints](Self::checkpoint) all frames and then restarts the log view, so that it does not grow without
+    /// bound. The caller holds the write lock and guarantees that all staged frames are committed. Returns `false` if
+    /// readers of old frames prevent the restart.
     ///
     /// # Errors
-    /// [`Error::Closed`], or what the engine says.
+    /// The same as for [`checkpoint`](Self::checkpoint).
     pub fn restart_wal(&self, _lock: &WriteLock) -> Result<bool, Error> {
         if self.io.view.is_empty() {
             return Ok(true);
@@ -240,11 +242,11 @@ impl Database {
         Ok(done)
     }
 
-    /// Cuts off what the file has beyond its first `pages` pages. All frames up to the end of a transaction after which the
-    /// database has so many are in the file, and no reader has an older snapshot.
+    /// Truncates the file to `pages` pages. The caller guarantees that the file contains all frames up to a commit that
+    /// left the database with that size, and that no reader has an older snapshot.
     ///
     /// # Errors
-    /// [`Error::Closed`], or when the file cannot be cut.
+    /// Returns [`Error::Closed`] if the database is closed, or an I/O error if the file cannot be truncated.
     pub fn shrink_file(&self, pages: u32) -> Result<(), Error> {
         let (file, view) = (&self.io.file, &self.io.view);
         let bytes = u64::from(pages) * u64::from(view.page_size());
@@ -261,8 +263,8 @@ impl Database {
         })
     }
 
-    /// Whether the engine's idea of the schema no longer fits the database, so that no session can run anything any more. A
-    /// change of the schema that fails in the middle can leave it so; opened anew, the database is well.
+    /// Returns whether the engine's cached schema no longer matches the database, so that no session can run a
+    /// statement. A schema change that fails midway can cause this. Reopening the database resolves it.
     #[must_use]
     pub fn has_stale_schema(self: &Arc<Self>) -> bool {
         let look = || {
@@ -275,7 +277,7 @@ impl Database {
         look().is_err_and(|error: Error| error.is_schema())
     }
 
-    /// Pages that nothing uses, as far as can be told now: what is written next goes there, and the file does not grow.
+    /// Returns the number of free pages, or 0 if it is unavailable. New data fills these pages before the file grows.
     #[must_use]
     pub fn free_pages(self: &Arc<Self>) -> u32 {
         let count = || {
@@ -289,23 +291,23 @@ impl Database {
                 _ => None,
             })
         };
-        // Where it cannot be told, none can be counted on.
+        // If the count is unavailable, no page can be assumed free.
         count().ok().flatten().unwrap_or(0)
     }
 
-    /// Closes the database under all of its sessions. Nothing reads from its file any more once this
-    /// returns; what was staged and not committed is forgotten.
+    /// Closes the database for all its sessions. Nothing reads its file after this returns, and staged frames that were
+    /// not committed are discarded.
     pub fn close(&self) {
         self.io.view.close();
     }
 
-    /// Whether [`close`](Self::close) was called.
+    /// Returns whether [`close`](Self::close) was called.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.io.view.while_open(|| ()).is_err()
     }
 
-    /// An engine's error, unless the real reason is that the database was closed.
+    /// Converts an engine error, or returns [`Error::Closed`] if closing the database was its cause.
     pub(crate) fn explain(&self, error: limbo_core::LimboError) -> Error {
         if self.is_closed() {
             Error::Closed
@@ -332,7 +334,7 @@ impl Running {
     }
 }
 
-/// The engine as every database has it.
+/// Opens the engine with the options that all databases use.
 pub(crate) fn open_engine(
     io: Arc<dyn IO>,
     path: &str,
@@ -349,7 +351,7 @@ pub(crate) fn open_engine(
 pub(crate) fn connect(engine: &Arc<Engine>) -> Result<Arc<Connection>, limbo_core::LimboError> {
     let connection = engine.connect(ConnectOpts::new())?;
     connection.wal_auto_actions_disable();
-    // The setting alone would change nothing: only the pragma resizes the cache.
+    // Only the PRAGMA resizes the cache; changing the setting alone would have no effect.
     connection.execute(format!("PRAGMA cache_size = {CONNECTION_CACHE_KIB}"))?;
     Ok(connection)
 }

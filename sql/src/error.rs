@@ -1,8 +1,8 @@
-//! What can go wrong in the engine, in SQLite's terms.
+//! Errors of the SQL engine, with SQLite's result codes and messages.
 //!
-//! Clients of every language know SQLite's result codes, so an [`Error`] always has one
-//! ([`Error::code`], from <https://www.sqlite.org/rescode.html>). What a *server* needs to know, whether
-//! the session is still good and whether a retry makes sense, are predicates.
+//! Clients in every language know SQLite's result codes, so an [`Error`] always has one ([`Error::code`], from
+//! <https://www.sqlite.org/rescode.html>). Predicates provide what a server needs: whether the session is still usable,
+//! and whether a retry can succeed.
 
 use std::io::ErrorKind;
 
@@ -11,7 +11,7 @@ use limbo_core::{CompletionError, LimboError};
 use crate::budget::Exceeded;
 use crate::error_messages;
 
-/// SQLite's (extended) result codes, as far as this crate gives them.
+/// The SQLite result codes, including extended ones, that this crate returns.
 pub mod code {
     /// Generic error.
     pub const ERROR: u32 = 1;
@@ -25,7 +25,7 @@ pub mod code {
     pub const LOCKED: u32 = 6;
     /// Memory is exhausted.
     pub const NOMEM: u32 = 7;
-    /// Write to something read-only.
+    /// An attempt to write to a read-only database.
     pub const READONLY: u32 = 8;
     /// The statement was interrupted.
     pub const INTERRUPT: u32 = 9;
@@ -39,7 +39,7 @@ pub mod code {
     pub const SCHEMA: u32 = 17;
     /// A value or a transaction is too big.
     pub const TOOBIG: u32 = 18;
-    /// A collation is not there.
+    /// A collation does not exist.
     pub const ERROR_MISSING_COLLSEQ: u32 = 257;
     /// A constraint failed.
     pub const CONSTRAINT: u32 = 19;
@@ -55,17 +55,17 @@ pub mod code {
     pub const CONSTRAINT_ROWID: u32 = 2579;
     /// A trigger raised an error.
     pub const CONSTRAINT_TRIGGER: u32 = 1811;
-    /// A value does not have the type that a STRICT table wants.
+    /// A value does not have the type that a STRICT table requires.
     pub const CONSTRAINT_DATATYPE: u32 = 3091;
     /// A UNIQUE constraint failed.
     pub const CONSTRAINT_UNIQUE: u32 = 2067;
-    /// A value does not have the type that is wanted.
+    /// A value has the wrong type.
     pub const MISMATCH: u32 = 20;
     /// The transaction was rolled back before the statement.
     pub const ABORT_ROLLBACK: u32 = 516;
     /// The API was misused.
     pub const MISUSE: u32 = 21;
-    /// It is not allowed.
+    /// The operation is not authorized.
     pub const AUTH: u32 = 23;
     /// A parameter index is out of range.
     pub const RANGE: u32 = 25;
@@ -77,18 +77,18 @@ pub mod code {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The statement failed; the session lives on.
+    /// The statement failed. The session remains usable.
     #[error("{message}")]
     Statement {
         /// SQLite's (extended) result code.
         code: u32,
-        /// What SQLite's `sqlite3_errmsg` would say.
+        /// The message that `sqlite3_errmsg` would return.
         message: String,
     },
     /// The statement is one that a replicated database refuses.
     #[error("{0}")]
     Refused(String),
-    /// The transaction's pages pass the limit.
+    /// The transaction's pages exceed the size limit.
     #[error(
         "transaction too large: it would change more than {} MiB of pages; split it, or start the nodes with a larger \
          --max-transaction-mib",
@@ -110,19 +110,18 @@ pub enum Error {
     /// The statement exceeded one of its [limits](crate::Limits).
     #[error(transparent)]
     Limit(#[from] Exceeded),
-    /// The session's snapshot was given up, because it kept too much of the log; its transaction is rolled back.
+    /// The session's snapshot has expired because it retained too much of the log. Its transaction is rolled back.
     #[error(
         "database is locked: the snapshot of this transaction is too old, since so much was written that the node does not keep it any longer; begin again"
     )]
     SnapshotTooOld,
-    /// The database was closed under the session, because this node no longer leads. The session is
-    /// of no further use.
+    /// The database was closed because this node is no longer the leader. The session cannot be used any more.
     #[error("the database was closed on this node")]
     Closed,
 }
 
 impl Error {
-    /// SQLite's (extended) result code.
+    /// Returns SQLite's (extended) result code.
     #[must_use]
     pub fn code(&self) -> u32 {
         match self {
@@ -137,19 +136,19 @@ impl Error {
         }
     }
 
-    /// Whether the session and its database can no longer be used.
+    /// Returns whether the session and its database can no longer be used.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         matches!(self, Self::Closed)
     }
 
-    /// Whether the same statement may succeed when it is tried again later.
+    /// Returns whether the same statement may succeed if it is retried later.
     #[must_use]
     pub fn is_busy(&self) -> bool {
         matches!(self.code(), code::BUSY | code::BUSY_SNAPSHOT)
     }
 
-    /// Whether it is about the statement alone, its text, its values or a constraint, and says nothing about the
+    /// Returns whether the error concerns only the statement (its text, its values or a constraint) and not the
     /// transaction or the database.
     #[must_use]
     pub fn is_statement_error(&self) -> bool {
@@ -166,37 +165,37 @@ impl Error {
         }
     }
 
-    /// Whether the schema changed in the moment in which the statement began.
+    /// Returns whether the schema changed just as the statement began.
     #[must_use]
     pub fn is_schema(&self) -> bool {
         self.code() == code::SCHEMA
     }
 
-    /// Whether the disk had no room for it. The same may succeed once there is.
+    /// Returns whether the disk was full. The statement may succeed once there is space.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.code() == code::FULL
     }
 
-    /// The storage beneath the engine has failed.
+    /// Returns whether the underlying storage has failed.
     #[must_use]
     pub fn is_io(&self) -> bool {
         self.code() & 0xff == code::IOERR
     }
 
-    /// What the engine says to a transaction that wants to write upon a snapshot that others have written after.
+    /// Returns the engine's error for a write in a transaction whose snapshot predates another session's commit.
     #[must_use]
     pub fn stale_snapshot() -> Self {
         LimboError::BusySnapshot.into()
     }
 
-    /// A failure of the storage beneath the engine, as SQLite reports it.
+    /// Creates an I/O error with SQLite's code for it.
     #[must_use]
     pub fn io(message: &str) -> Self {
         Self::statement(code::IOERR, message)
     }
 
-    /// What nobody may do. Clients of dqlite know such an error by its beginning.
+    /// Creates the error for an operation that no client may perform. Clients of dqlite recognize it by its prefix.
     pub(crate) fn not_authorized(what: &str, why: &str) -> Self {
         Self::statement(
             code::AUTH,
@@ -238,13 +237,13 @@ impl From<LimboError> for Error {
     }
 }
 
-/// What SQLite says of it: programs compare whole messages.
+/// Returns SQLite's message for the error. Applications compare whole messages.
 fn sqlite_message(error: &LimboError) -> String {
     if matches!(error, LimboError::BusySnapshot) {
         return "database is locked".to_owned();
     }
     let message = error.to_string();
-    // Some of the engine's messages end as the sqlite3 shell would print them, with the code.
+    // Some of the engine's messages end with the code, as the sqlite3 shell prints them.
     let message = message.strip_suffix(" (19)").unwrap_or(&message);
     let kinds = ["Parse error: ", "Transaction error: ", "Runtime error: "];
     let own = kinds.iter().find_map(|kind| message.strip_prefix(kind));
@@ -253,13 +252,13 @@ fn sqlite_message(error: &LimboError) -> String {
     if is_clients {
         return message.to_owned();
     }
-    // Errors of views and triggers have others inside.
+    // Errors of views and triggers contain nested errors.
     let message = message.replace(": Parse error: ", ": ");
     error_messages::of_sqlite(&message).unwrap_or(message)
 }
 
-/// The engine gives constraint failures as text in SQLite's own wording; the extended code follows from
-/// its beginning. What is about no constraint is an ordinary error.
+/// Derives the extended code from the prefix of a constraint failure, which the engine reports as text in SQLite's
+/// wording. A message that is not about a constraint gets the generic code.
 fn constraint_code(text: &str) -> u32 {
     let text = text.strip_prefix("Runtime error: ").unwrap_or(text);
     [
@@ -283,7 +282,7 @@ fn constraint_code(text: &str) -> u32 {
 mod tests {
     use super::*;
 
-    /// Protects: that programs which compare SQLite's words find them. LXD tries again on `database is locked`.
+    /// Applications match on SQLite's messages. For example, LXD retries on `database is locked`.
     #[test]
     fn the_words_are_those_of_sqlite() {
         let said = |error: LimboError| {

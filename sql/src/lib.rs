@@ -1,38 +1,37 @@
-//! SQL on replicated pages: the engine, standing on the log and the page store.
+//! SQL on replicated pages: the engine on top of the log and the page store.
 //!
-//! [limbo_core](https://docs.rs/turso_core) is an SQL engine in Rust that reads and writes ordinary SQLite
-//! files. This crate is the only one that knows it. It gives the engine two "files":
+//! [limbo_core](https://docs.rs/turso_core) is an SQL engine in Rust that reads and writes ordinary SQLite files. Only
+//! this crate depends on it. It gives the engine two "files":
 //!
 //! - the database file, a [`PageFile`](ferrolite_pager::PageFile) that only a checkpoint writes to;
-//! - the `-wal` file, a [`WalView`](ferrolite_wal::view::WalView), in which each commit of the engine
-//!   appears as a list of changed pages, ready to be replicated.
+//! - the `-wal` file, a [`WalView`](ferrolite_wal::view::WalView), in which each commit of the engine appears as a list
+//!   of changed pages, ready to be replicated.
 //!
 //! # A write
 //!
-//! 1. A [`Session`] prepares a [`Statement`], learns that it [needs the write lock](Statement::needs_write_lock), and
-//!    takes a place in the database's [line](Database::line).
-//! 2. With the [`WriteLock`] it [steps](Session::step). The engine commits into the view and goes on; nothing
-//!    is durable yet, and nobody was told.
-//! 3. [`Session::settle`] hands out the
-//!    [transaction's pages](ferrolite_wal::view::TakenTransaction). The caller puts them into the log,
-//!    in this order, and answers its client when a quorum has them.
+//! 1. A [`Session`] prepares a [`Statement`]. If the statement [needs the write lock](Statement::needs_write_lock), the
+//!    caller joins the database's [write queue](Database::write_queue).
+//! 2. With the [`WriteLock`] the session [steps](Session::step) the statement. The engine commits into the view and
+//!    returns. Nothing is durable yet, and the client has no response.
+//! 3. [`Session::settle`] hands out the [transaction's pages](ferrolite_wal::view::TakenTransaction). The caller
+//!    appends transactions to the log in this order, and responds to its client when a quorum has stored them.
 //!
-//! # What replicates
+//! # Replication
 //!
-//! Pages, not statements. `random()` and `datetime('now')` are run once, on the node that leads. The
-//! other nodes need no engine at all to follow: they write the pages that the log says into the same
-//! file. A node opens the engine when it becomes the leader, on a file that holds everything committed
-//! and an empty view; and it [closes](Database::close) the engine with all that it staged when it no longer
-//! leads. So there is one way to undo, which is to forget, and one way to start, after a crash or an
-//! election. A node that does not lead and is to answer queries all the same opens its engine in the same way, and
-//! gives it the pages of the log, transaction by transaction, with an [`Applier`].
+//! Pages are replicated, not statements. `random()` and `datetime('now')` run once, on the leader. Followers need no
+//! engine: they write the pages from the log to their copy of the file. A node opens the engine when it becomes the
+//! leader, with a file that holds everything committed and an empty view. When it loses leadership, it
+//! [closes](Database::close) the engine and discards all staged frames. There is thus one way to undo, by discarding,
+//! and one way to start, whether after a crash or an election. A follower that serves queries opens its engine in the
+//! same way and feeds it the log's transactions through an [`Applier`].
 //!
 //! # Names
 //!
-//! The schema has names as they were written, as SQLite has them. Releases up to 0.1 write and look for small letters alone: what one
-//! of them drops under a name with capitals leaves its row in the schema, and such a row leads to pages that others use by then. So
-//! as long as such a node may lead, new names are [written in small letters](Database::write_small_names), and the database gets
-//! those that were written when it is [opened](Database::bring_up_to_date) after that.
+//! The schema stores names as they were written, like SQLite. Releases up to 0.1 write and look up only lower-case
+//! names. If such a node drops an object whose name has capitals, the schema row remains and points to pages that are
+//! later reused. As long as such a node may become the leader, new names are therefore
+//! [stored in lower case](Database::set_lowercase_names). The original names are restored when the database is next
+//! [migrated](Database::migrate).
 //!
 //! # Example
 //!

@@ -1,4 +1,4 @@
-//! A consistent copy of a whole database, page by page, while others write.
+//! Page snapshots: a consistent copy of a whole database, read page by page during concurrent writes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use crate::error::{Error, code};
 use crate::session::{Session, Step};
 use crate::value::ValueRef;
 
-/// The pages of a database as they were at one moment; see [`Database::copy`].
+/// The pages of a database at one point in time; see [`Database::copy`].
 pub struct PageSnapshot {
     from: From,
     pages: u32,
@@ -17,7 +17,7 @@ pub struct PageSnapshot {
 enum From {
     /// A session with a snapshot.
     Snapshot(Session),
-    /// The file, of a database that the engine cannot read: nobody changes it.
+    /// The file of a database that the engine cannot read, and that therefore does not change.
     File(Arc<Database>),
 }
 
@@ -30,11 +30,10 @@ impl fmt::Debug for PageSnapshot {
 }
 
 impl Database {
-    /// Holds on to the database as it is now. For as long as the copy lives, checkpoints leave the pages
-    /// alone that it needs.
+    /// Takes a snapshot of the database. Until it is dropped, checkpoints do not overwrite the pages that it needs.
     ///
     /// # Errors
-    /// [`Error::Closed`], or what the engine says.
+    /// Returns [`Error::Closed`] if the database is closed, or the engine's error.
     pub fn copy(self: &Arc<Self>) -> Result<PageSnapshot, Error> {
         if self.engine().is_err() {
             return self.copy_of_file();
@@ -79,16 +78,17 @@ fn single(session: &Session, sql: &str) -> Result<i64, Error> {
 }
 
 impl PageSnapshot {
-    /// Number of pages.
+    /// Returns the number of pages.
     #[must_use]
     pub fn pages(&self) -> u32 {
         self.pages
     }
 
-    /// Reads page `page_no`, from 1, into `page`, which has the size of one.
+    /// Reads page `page_no`, counted from 1, into `page`, which must have the size of one page.
     ///
     /// # Errors
-    /// [`Error::Closed`]; SQLITE_CORRUPT when there is no such page; or what the engine says.
+    /// Returns [`Error::Closed`] if the database is closed, `SQLITE_CORRUPT` if there is no such page, or the engine's
+    /// error.
     pub fn read(&self, page_no: u32, page: &mut [u8]) -> Result<(), Error> {
         if page_no == 0 || page_no > self.pages || page.len() != self.page_size() {
             return Err(Error::statement(

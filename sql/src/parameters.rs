@@ -1,7 +1,7 @@
-//! Counts the parameters of a statement as it was written.
+//! The parameter count of a statement as it was written.
 //!
-//! The engine counts those that remain in the program. A rewrite can remove one, such as an unused column of a subquery, and the
-//! client still sends a value for it.
+//! The engine counts the parameters that remain in the program. A rewrite can remove one, for example with an unused
+//! column of a subquery, and the client still sends a value for it.
 
 use ferrolite_sql_text::Parameters;
 

@@ -1,23 +1,25 @@
-//! A transaction ends when its client ends it, whatever fails in it.
+//! Transaction state: a transaction ends only when its client ends it, whatever fails in it.
 //!
-//! SQLite undoes a statement that fails and leaves its transaction open. The engine does so for constraints; for many other
-//! errors, malformed JSON or an integer overflow, it rolls back the whole transaction without a word, and what the client
-//! sends next, still for that transaction, would be committed by itself. So:
+//! SQLite undoes a failed statement and leaves its transaction open. The engine does so for constraints. For many other
+//! errors, such as malformed JSON or an integer overflow, it silently rolls back the whole transaction, and the
+//! client's next statements would be autocommitted. Therefore:
 //!
-//! - A query in a transaction runs as a *nested* statement, like the queries that the engine makes for itself: an error of such
-//!   a statement is left to whoever began it, and a query leaves nothing to undo.
-//! - A change that calls functions has a journal to be undone from, also where the engine would do without because it changes
-//!   one row only. Others, the ordinary INSERT among them, are spared the cost: they fail by their constraints alone.
-//! - A transaction in which nothing was done so far is begun anew.
-//! - What is left (failed I/O, a full disk, a change of the schema that the engine has lost track of) *loses* the transaction:
-//!   it is rolled back, and to the client it is still open. Nothing is taken for it but ROLLBACK. COMMIT fails, and ends it
-//!   as well: drivers take a transaction for over once they have sent COMMIT, whatever the answer, and give the connection to
-//!   somebody else. A lost transaction has nothing left that another writer could disturb, so it gives up the write lock at once.
-//! - A transaction that has only read, and whose snapshot was given up, is over, and its client is told to begin again. What it
-//!   reads now it reads as it is now; but it writes nothing before it has shown, with BEGIN, ROLLBACK or COMMIT, that it knows.
+//! - A query in a transaction runs as a *nested* statement, like the engine's internal queries. The engine leaves the
+//!   errors of such a statement to its caller, and a query has nothing to undo.
+//! - A write that calls functions gets a statement journal, even where the engine would omit it because only one row
+//!   changes. Other writes, including the ordinary INSERT, avoid that cost because only their constraints can fail.
+//! - A transaction that has not changed anything yet is restarted.
+//! - The remaining errors (failed I/O, a full disk, a schema change that leaves the engine's schema stale) abort the
+//!   transaction, which is then called *lost*. It is rolled back but remains open for the client, and accepts only
+//!   ROLLBACK. COMMIT fails and also ends it, because drivers consider a transaction finished once they have sent
+//!   COMMIT, whatever the response, and reuse the connection. A lost transaction has no state that another writer could
+//!   disturb, so it releases the write lock at once.
+//! - A read-only transaction whose snapshot has expired is over, and its client gets an error that requests a restart.
+//!   Later reads see the current data, but the client cannot write until it has acknowledged the end with BEGIN,
+//!   ROLLBACK or COMMIT.
 //!
-//! Only an error that the client itself has asked to end the transaction, with `OR ROLLBACK` or `RAISE(ROLLBACK)`, does that,
-//! as in SQLite.
+//! As in SQLite, an error ends the transaction only if the client has requested that with `OR ROLLBACK` or
+//! `RAISE(ROLLBACK)`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -28,29 +30,29 @@ use turso_parser::ast::ResolveType;
 use crate::error::{Error, code};
 use crate::guard::Kind;
 
-/// What the engine does not know of a client's transaction.
+/// The state of a client's transaction that the engine does not track.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
-    /// It was rolled back because of an error, and its client has not ended it yet.
+    /// An error has rolled the transaction back, and its client has not ended it yet.
     lost: AtomicBool,
-    /// Its snapshot was given up, and its client has not shown that it knows.
+    /// The snapshot has expired, and the client has not acknowledged that yet.
     outdated: AtomicBool,
-    /// It has been told.
+    /// The client has received the error about the expired snapshot.
     is_notified: AtomicBool,
-    /// Nothing but queries has succeeded since it was begun.
+    /// Only queries have succeeded since the transaction began.
     unchanged: AtomicBool,
 }
 
-/// What an error has made of a transaction.
+/// The effect of an error on a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ErrorEffect {
-    /// It goes on.
+    /// The transaction continues.
     Open,
-    /// The client has wished for its end.
+    /// The transaction has ended at the client's request.
     Over,
-    /// The engine has ended it, and nothing was done in it.
+    /// The engine has ended the transaction, which had not changed anything.
     Restart,
-    /// See the [module](self).
+    /// See the [module documentation](self).
     Lost,
 }
 
@@ -63,31 +65,31 @@ impl Transaction {
         self.outdated.load(Ordering::Relaxed)
     }
 
-    /// It was rolled back because of an error.
+    /// Records a rollback because of an error.
     pub(crate) fn lose(&self) {
         self.lost.store(true, Ordering::Relaxed);
     }
 
-    /// It was rolled back because its snapshot was given up.
+    /// Records a rollback because the snapshot has expired.
     pub(crate) fn outdate(&self, is_notified: bool) {
         self.is_notified.store(is_notified, Ordering::Relaxed);
         self.outdated.store(true, Ordering::Relaxed);
     }
 
-    /// The client has ended it, or is gone.
+    /// Records that the client has ended the transaction or has disconnected.
     pub(crate) fn end(&self) {
         self.lost.store(false, Ordering::Relaxed);
         self.outdated.store(false, Ordering::Relaxed);
     }
 
-    /// A statement was run; `began` is whether it has begun the transaction.
+    /// Records that a statement has run. `began` is whether it began the transaction.
     pub(crate) fn ran(&self, kind: Kind, began: bool) {
         if began || kind != Kind::Query {
             self.unchanged.store(began, Ordering::Relaxed);
         }
     }
 
-    /// Whether a statement is to be run. If the client goes on with a transaction that is no more, it is not.
+    /// Decides whether a statement may run. It may not if it continues a transaction that was rolled back.
     pub(crate) fn admit(&self, kind: Kind, writes: bool) -> Result<Admitted, Error> {
         let (is_lost, is_outdated) = (self.is_lost(), self.is_outdated());
         if !is_lost && !is_outdated {
@@ -120,7 +122,8 @@ impl Transaction {
         })
     }
 
-    /// What has become of an open transaction after `error`; `is_open` is whether it still is to the engine.
+    /// Returns the effect of `error` on an open transaction. `is_open` is whether the engine still has the transaction
+    /// open.
     pub(crate) fn error_effect(&self, kind: Kind, error: &Error, is_open: bool) -> ErrorEffect {
         let spared = match error {
             Error::Refused(_)
@@ -128,7 +131,7 @@ impl Transaction {
             | Error::Interrupted
             | Error::AllowanceExceeded
             | Error::Limit(_)
-            // Nothing is taken any more, and nothing is committed.
+            // No further statement is accepted, and nothing is committed.
             | Error::Closed => true,
             // The lower byte is the primary result code.
             Error::Statement { code, .. } => matches!(
@@ -156,19 +159,20 @@ impl Transaction {
     }
 }
 
-/// What is to be done with a statement.
+/// How an admitted statement is handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Admitted {
     Run,
-    /// Nothing: what it asks for is so.
+    /// The statement need not run, because its effect is already in place.
     Done,
 }
 
-/// While it lives, the engine takes what runs for a part of something larger, which deals with its errors.
+/// A guard under which the engine treats statements as nested, and leaves their errors to the caller.
 pub(crate) struct Nested<'a>(&'a Connection);
 
 impl<'a> Nested<'a> {
-    /// For a query in a transaction; none if the engine has yet to take the snapshot, which is not for a part to do.
+    /// Nests a query in a transaction. Returns `None` if the snapshot has yet to be taken, which a nested statement
+    /// does not do.
     pub(crate) fn query(connection: &'a Connection) -> Option<Self> {
         let has_snapshot = connection.get_pager().holds_read_lock();
         has_snapshot.then(|| Self::part(connection))
@@ -186,12 +190,13 @@ impl Drop for Nested<'_> {
     }
 }
 
-/// Whether a change may fail by more than its constraints, or the engine gives it a statement journal anyway.
+/// Returns whether a write can fail for reasons other than its constraints, or the engine gives it a statement journal
+/// anyway.
 pub(crate) fn needs_journal(program: &PreparedProgram) -> bool {
-    // With OR IGNORE and its like, no constraint undoes the statement. A key that is no number does.
+    // With OR IGNORE and similar clauses no constraint undoes the statement, but a non-numeric rowid does.
     let conflict = program.resolve_type != ResolveType::Abort;
     let may_fail = |insn: &Insn| match insn {
-        // Only the journal undoes the count of rows whose parent may come later.
+        // Only the journal restores the count of deferred foreign key violations.
         Insn::Function { .. } | Insn::AggStep { .. } | Insn::FkCounter { .. } => true,
         Insn::MustBeInt { .. } => conflict,
         _ => false,
@@ -199,12 +204,12 @@ pub(crate) fn needs_journal(program: &PreparedProgram) -> bool {
     program.needs_stmt_subtransactions.load(Ordering::Relaxed) || contains(program, may_fail)
 }
 
-/// Whether a program counts rows whose parent may come later.
+/// Returns whether a program counts deferred foreign key violations.
 pub(crate) fn counts_children(program: &PreparedProgram) -> bool {
     contains(program, |insn| matches!(insn, Insn::FkCounter { .. }))
 }
 
-/// Whether a program may fail because something is no integer.
+/// Returns whether a program can fail because a value is not an integer.
 pub(crate) fn converts(program: &PreparedProgram) -> bool {
     contains(program, |insn| matches!(insn, Insn::MustBeInt { .. }))
 }

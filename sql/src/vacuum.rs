@@ -1,8 +1,8 @@
-//! Whether VACUUM can work on a database.
+//! The size check before VACUUM.
 //!
-//! It writes every page that is in use anew, all in one transaction, and has the engine build that in memory before. On a
-//! database that passes the limit of a transaction it would fail, but only after it has taken its time, and twice the
-//! database's size in memory. So that is looked at first.
+//! VACUUM rewrites every page in use in one transaction, which the engine first builds in memory. On a database that
+//! exceeds the transaction size limit it would fail, but only after a long time and after using twice the database's
+//! size in memory. The size is therefore checked first.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use limbo_core::Connection;
 
 use crate::error::{Error, code};
 
-/// Refuses VACUUM where it cannot succeed.
+/// Refuses a VACUUM that cannot succeed.
 pub(crate) fn check(connection: &Arc<Connection>, view: &WalView) -> Result<(), Error> {
     let number = |pragma| -> Result<u64, Error> {
         let rows = connection.pragma_query(pragma)?;

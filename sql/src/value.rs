@@ -1,8 +1,8 @@
-//! Values that cross the border to the engine, owned by neither side.
+//! Borrowed SQL values that are passed to and from the engine.
 
 use limbo_core::{Numeric, Value};
 
-/// A value in SQLite's five storage classes, borrowed from whoever has it.
+/// A borrowed value of one of SQLite's five storage classes.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ValueRef<'a> {
     /// NULL.

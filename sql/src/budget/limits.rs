@@ -1,4 +1,4 @@
-//! The limits of a statement, and the machine's resources that all statements share.
+//! Statement limits, and the machine resources that all statements share.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub struct Limits {
     pub temporary_per_database_byte: u64,
     /// Time from the start of a statement to its last row.
     pub time: Option<Duration>,
-    /// Stack for foreign key actions that set off each other, in bytes. Undoing them needs about three times as much.
+    /// Stack for recursive foreign key actions, in bytes. Undoing them needs about three times as much.
     pub stack_bytes: usize,
     /// The machine on which the statements run.
     pub resources: Option<Arc<Resources>>,
@@ -66,13 +66,13 @@ impl Limits {
 
 /// Measurements of the machine. Each method returns `None` where the operating system does not provide the figure.
 pub trait Host: fmt::Debug + Send + Sync {
-    /// The memory of the process. Called up to once a millisecond by each long statement.
+    /// Returns the memory usage of the process. Each long statement calls this up to once a millisecond.
     fn memory(&self) -> Option<Memory>;
 
-    /// An upper bound of the memory that the calling thread has made resident since it started, in bytes.
+    /// Returns an upper bound of the memory that the calling thread has made resident since it started, in bytes.
     fn thread_touched_bytes(&self) -> Option<u64>;
 
-    /// Free space for temporary files, in bytes.
+    /// Returns the free space for temporary files, in bytes.
     fn temporary_free_bytes(&self) -> Option<u64>;
 }
 
@@ -85,7 +85,7 @@ pub struct Memory {
     pub mapped_bytes: u64,
     /// How much more the process can allocate before it reaches its tightest limit.
     pub available_bytes: u64,
-    /// That limit.
+    /// The tightest limit.
     pub total_bytes: u64,
 }
 
@@ -100,7 +100,7 @@ pub struct Resources {
 }
 
 impl Resources {
-    /// Resources of `host`, with nothing claimed.
+    /// Creates the resources of `host`, with nothing claimed.
     #[must_use]
     pub fn new(host: impl Host + 'static) -> Arc<Self> {
         Arc::new(Self {
@@ -110,7 +110,7 @@ impl Resources {
         })
     }
 
-    /// The machine.
+    /// Returns the machine.
     #[must_use]
     pub fn host(&self) -> &dyn Host {
         &*self.host

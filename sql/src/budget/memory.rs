@@ -1,21 +1,23 @@
-//! Estimates the memory of a statement.
+//! Memory accounting for a statement.
 //!
-//! The engine does not count its allocations, and a library cannot replace the global allocator of the program that embeds it.
-//! So the meter measures the process. A statement is charged with the growth of the process between two measurements, but with no
-//! more than its own thread has touched or announced in that time. Memory that the allocator reuses is not charged.
+//! The engine does not count its allocations, and a library cannot replace the global allocator of the program that
+//! embeds it. The meter therefore measures the process. A statement is charged with the growth of the process between
+//! two measurements, but with no more than its own thread has touched or announced in that time. Memory that the
+//! allocator reuses is not charged.
 //!
-//! The estimate decides which statement stops. Whether the process is in danger is decided by the measurement itself.
+//! The estimate decides which statement stops. The measurement itself decides whether the process is about to run out
+//! of memory.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::limits::{Exceeded, Memory, Resources};
 
-/// The part of the process's memory that is kept from large statements is a quarter, up to this size.
+/// A quarter of the process's memory, up to this size, is reserved and unavailable to large statements.
 const MAX_RESERVE_BYTES: u64 = 1 << 30;
-/// A smaller statement may use the first half of the reserve.
+/// A statement below this size may use the first half of the reserve.
 const LARGE_STATEMENT_BYTES: u64 = 16 << 20;
-/// A smaller statement may use most of the reserve. It covers a page cache and a sort buffer.
+/// A statement below this size may use most of the reserve. The size covers a page cache and a sort buffer.
 const SMALL_STATEMENT_BYTES: u64 = 6 << 20;
 
 /// The memory of one run of a statement.

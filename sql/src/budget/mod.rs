@@ -1,7 +1,8 @@
-//! The budget of a running statement: why it stops, and the limits that stop it.
+//! Statement budgets: enforcement of limits and interrupts.
 //!
-//! Each session has a [`Budget`]. While the session compiles or steps a statement, the budget is [current](Budget::enter) on the
-//! thread, so that everything the engine calls back into can consult it without a reference to the session:
+//! Each session has a [`Budget`]. While the session compiles or steps a statement, the budget is
+//! [current](Budget::enter) on the thread, so that the engine's callbacks can consult it without a reference to the
+//! session:
 //!
 //! | caller | when | checks |
 //! |---|---|---|
@@ -13,11 +14,12 @@
 //!
 //! # Stopping
 //!
-//! The engine does not preserve the reason for a stop: inside a trigger, a foreign key action, VACUUM or a nested statement it
-//! reports an interrupt as `Busy`. The budget therefore records the reason, and the session reports that in place of whatever
-//! error the engine returns.
+//! The engine does not preserve the reason for a stop: inside a trigger, a foreign key action, VACUUM or a nested
+//! statement it reports an interrupt as `Busy`. The budget therefore records the reason, and the session reports it in
+//! place of the engine's error.
 //!
-//! A statement is stopped once. The statements that undo its work run afterwards under the same budget, and must complete.
+//! A statement is stopped once. The statements that undo its work run afterwards under the same budget, and must
+//! complete.
 
 mod limits;
 mod memory;

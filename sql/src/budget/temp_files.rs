@@ -1,7 +1,7 @@
-//! Temporary files of the engine, counted against the limit for temporary space.
+//! Accounting for the engine's temporary files against the limit for temporary space.
 //!
-//! Sorters, hash tables, intermediate results and VACUUM open their files through the database's I/O, which wraps them here.
-//! Temporary *tables* bypass that I/O; the session bounds them by their page count instead.
+//! Sorters, hash tables, intermediate results and VACUUM open their files through the database's I/O, which wraps them
+//! here. Temporary *tables* bypass that I/O; the session bounds them by their page count instead.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

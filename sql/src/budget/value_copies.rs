@@ -1,8 +1,8 @@
-//! Counts how often a program copies one value.
+//! Bytecode analysis that counts how often a program copies one value.
 //!
-//! The engine copies values between registers without a callback, so `SELECT x, x, x, …` multiplies a large value before the next
-//! tick. The budget reserves memory for these copies when the value first appears. It does not know which register receives the
-//! value, so it assumes the one that is copied most often.
+//! The engine copies values between registers without a callback, so `SELECT x, x, x, …` multiplies a large value
+//! before the next tick. The budget reserves memory for these copies when the value first appears. It does not know
+//! which register receives the value, so it assumes the one that is copied most often.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,7 +12,7 @@ use limbo_core::vdbe::insn::Insn;
 /// The engine ticks before it can make more copies than this.
 const MAX_COPIES: usize = 128;
 
-/// A place that holds a value.
+/// A location that holds a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Location {
     Register(usize),

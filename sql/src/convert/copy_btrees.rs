@@ -1,4 +1,4 @@
-//! The trees of the new file.
+//! Writing the B-trees of the converted file.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -20,14 +20,14 @@ use crate::apply::NEWEST_SCHEMA_FORMAT;
 use crate::error::Error;
 use crate::import_check::{Unsupported, dump_remedy};
 
-/// A row that is not copied as it is lies in memory as a whole.
+/// The maximum size of a row that is rewritten. Such a row is held in memory as a whole.
 const MAX_ROW_BYTES: u64 = 256 << 20;
-/// Records of an index that are sorted in memory at a time.
+/// The size of the index records that are sorted in memory at a time.
 const SORT_BYTES: usize = 64 << 20;
-/// Rows with texts that are none, of which is said where they are.
+/// The maximum number of invalid text values whose location is reported.
 const MAX_REPORTED_VALUES: usize = 5;
 
-/// Writes trees without any rows, and returns their roots.
+/// Writes empty B-trees and returns their root pages.
 pub(super) fn empty<W: Write + Seek>(
     plan: &Plan,
     builder: &mut Builder<W>,
@@ -42,22 +42,22 @@ pub(super) fn empty<W: Write + Seek>(
     Ok(roots)
 }
 
-/// Writes all trees with their rows.
+/// Writes all B-trees with their rows.
 pub(super) struct TreeCopier<'a> {
     pub(super) content: &'a Content<'a>,
     pub(super) plan: &'a Plan,
-    /// Whether descending indexes may be ascending ones.
+    /// The old schema format is in use, in which descending indexes may be stored ascending.
     is_old: bool,
     progress: &'a Progress,
-    /// For sorters, of which there may be two at a time.
+    /// Spill files for the sorters, of which two may exist at a time.
     pub(super) spill: (Arc<File>, Arc<File>),
     pub(super) texts: TextConverter,
-    /// The indexes that are left to the engine.
+    /// The indexes that the engine must rebuild.
     pub(super) to_rebuild: Vec<String>,
 }
 
 impl<'a> TreeCopier<'a> {
-    /// `spill` is a path at which a file may be for a moment.
+    /// `spill` is a path at which a file may exist briefly.
     pub(super) fn new(
         content: &'a Content<'a>,
         plan: &'a Plan,
@@ -90,7 +90,7 @@ impl<'a> TreeCopier<'a> {
         })
     }
 
-    /// Writes the trees of all objects, and returns their roots.
+    /// Writes the B-trees of all objects and returns their root pages.
     pub(super) fn all<W: Write + Seek>(
         &mut self,
         builder: &mut Builder<W>,
@@ -117,7 +117,7 @@ impl<'a> TreeCopier<'a> {
         to: &mut TreeBuilder<'_, W>,
     ) -> Result<(), Stop> {
         let order = self.plan.order(object).cloned().unwrap_or_default();
-        // The engine cannot do so with that of a constraint.
+        // The engine cannot rebuild the index of a constraint.
         if self.texts.change() && order.is_computed && object.sql.is_some() {
             self.to_rebuild.push(object.name.clone());
             return Ok(());
@@ -135,12 +135,12 @@ impl<'a> TreeCopier<'a> {
         }
     }
 
-    /// Whether an index of the old file may be in another order than the engine expects.
+    /// Returns whether an index of the old file may be in a different order than the engine expects.
     fn is_reordered(&self, order: &Order) -> bool {
         self.texts.change() || self.is_old && order.columns.iter().any(|column| column.descending)
     }
 
-    /// Copies records as they are.
+    /// Copies records unchanged.
     fn copy<W: Write + Seek>(&self, root: u32, to: &mut TreeBuilder<'_, W>) -> Result<(), Stop> {
         let mut tree = self.content.tree(root);
         while tree.advance()? {
@@ -152,7 +152,7 @@ impl<'a> TreeCopier<'a> {
         Ok(())
     }
 
-    /// Copies the rows of a table with other texts.
+    /// Copies the rows of a table and converts their text values.
     fn rewrite<W: Write + Seek>(
         &mut self,
         object: &Object,
@@ -170,7 +170,7 @@ impl<'a> TreeCopier<'a> {
         Ok(())
     }
 
-    /// Writes rows of another layout.
+    /// Writes the rows of a table in a different layout.
     fn lay_out<W: Write + Seek>(
         &mut self,
         object: &Object,
@@ -184,7 +184,7 @@ impl<'a> TreeCopier<'a> {
         while self.next(object, &mut tree, &mut old)? {
             number += 1;
             let values = values(&old).map_err(corrupt)?;
-            // A row from before a column was added has no value for it, nor for those behind.
+            // A row that predates a column has no value for that column or any later one.
             let kept: Vec<Value<'_>> = layout
                 .stored
                 .iter()
@@ -197,7 +197,7 @@ impl<'a> TreeCopier<'a> {
         Ok(())
     }
 
-    /// Writes the records of an index in the order that it has for the engine.
+    /// Writes the records of an index in the order that the engine expects.
     fn sort<W: Write + Seek>(
         &mut self,
         object: &Object,
@@ -217,7 +217,7 @@ impl<'a> TreeCopier<'a> {
         self.write_sorted(object, order, sorter, to)
     }
 
-    /// Makes the index of a constraint of a table whose rows get row ids.
+    /// Builds the index of a constraint for a table whose rows are assigned rowids.
     fn index<W: Write + Seek>(
         &mut self,
         object: &Object,
@@ -283,7 +283,7 @@ impl<'a> TreeCopier<'a> {
         let mut last: Option<Vec<u8>> = None;
         let mut has_duplicate = false;
         sorter.finish(|record| {
-            // Texts that were different may have become the same.
+            // A lossy conversion may have made distinct values equal.
             if order.is_unique && self.texts.lossy {
                 let is_same = |last: &Vec<u8>| compare_keys(&order.columns, last, record);
                 has_duplicate |= last.as_ref().and_then(is_same) == Some(Ordering::Equal);
@@ -303,7 +303,7 @@ impl<'a> TreeCopier<'a> {
         }))
     }
 
-    /// Reads the next record of a tree.
+    /// Reads the next record of a B-tree.
     pub(super) fn next(
         &mut self,
         object: &Object,
@@ -338,25 +338,25 @@ fn row(row_id: Option<i64>) -> String {
     row_id.map_or_else(String::new, |row| format!(", row {row}"))
 }
 
-/// Makes texts what they are in a cluster.
+/// Converts text values to UTF-8.
 pub(super) struct TextConverter {
     encoding: Encoding,
     lossy: bool,
-    /// How many were none.
+    /// The number of invalid values.
     lost: u64,
-    /// Where the first of them are.
+    /// The locations of the first invalid values.
     named: Vec<String>,
-    /// The first index with one.
+    /// The first index with an invalid value.
     index: Option<String>,
 }
 
 impl TextConverter {
-    /// Whether texts become others, so that records cannot be copied.
+    /// Returns whether text values change, in which case records cannot be copied.
     fn change(&self) -> bool {
         self.lossy || self.encoding != Encoding::Utf8
     }
 
-    /// Makes the record of these values.
+    /// Encodes the values as a record.
     pub(super) fn encode(
         &mut self,
         object: &Object,
@@ -393,7 +393,7 @@ impl TextConverter {
         if let Some(text) = self.encoding.read(bytes) {
             return text;
         }
-        // An index has the same texts as its table, if nothing is damaged.
+        // Unless the file is corrupt, an index has the same text values as its table.
         if object.tree() == Kind::Index {
             self.index.get_or_insert_with(|| object.name.clone());
         } else {

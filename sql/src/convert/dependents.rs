@@ -1,11 +1,11 @@
-//! Views and triggers that ask of an ordinary table what only a virtual one can do.
+//! Detection of views and triggers that use virtual table features of a table that has become an ordinary one.
 //!
 //! ```sql
 //! CREATE VIEW found AS SELECT * FROM docs WHERE docs MATCH 'word'
 //! CREATE TRIGGER gone AFTER DELETE ON t BEGIN INSERT INTO docs(docs, rowid) VALUES ('delete', old.id); END
 //! ```
 //!
-//! They would fail when somebody reads the view or changes the table, which is too late to be told.
+//! They would otherwise fail only when a client reads the view or changes the table, long after the import.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(super) fn check(users: &[SchemaEntry], connection: &Arc<Connection>) -> Resu
     Ok(())
 }
 
-/// Statements that have the engine compile a view or a trigger.
+/// Returns statements that make the engine compile a view or a trigger.
 fn statements(user: &SchemaEntry, connection: &Connection) -> Vec<String> {
     if user.kind == "view" {
         return vec![format!("SELECT * FROM {}", literal::identifier(&user.name))];

@@ -1,8 +1,9 @@
-//! Which values a row has in the old file, and which in the new one.
+//! Record layouts: the mapping of a row's values from the old file to the new one.
 //!
-//! A record has the values of a table's columns in their order, but for VIRTUAL ones. Two kinds of table have others in a cluster than
-//! SQLite gives them: a STORED column is worked out when it is read, so that rows have no value for it; and a table WITHOUT ROWID is one
-//! with row ids, while SQLite puts the columns of its key in front. What becomes of the text of such a table is the dialect's affair.
+//! A record has the values of a table's columns in order, except for VIRTUAL columns. Two kinds of table have a
+//! different layout in a cluster than in SQLite. A STORED column is computed on read, so records have no value for it.
+//! A WITHOUT ROWID table becomes a rowid table, whereas SQLite puts the key columns first. The dialect rewrites the
+//! CREATE TABLE statement of such a table.
 
 use std::sync::Arc;
 
@@ -20,22 +21,22 @@ use crate::database::{connect, open_engine};
 use crate::dialect;
 use crate::import_check::{plain, unsupported};
 
-/// How the rows of a new table come out of those of an old one.
+/// How the rows of a new table are derived from those of an old one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Layout {
-    /// The root of the old tree.
+    /// The root page of the old B-tree.
     pub(super) root: u32,
-    /// Where in an old row the value of each column is, if it is there.
+    /// For each column, the position of its value in an old record, if it is stored.
     pub(super) old: Vec<Option<usize>>,
-    /// The columns of which a new row has the values.
+    /// The columns that a new record stores.
     pub(super) stored: Vec<usize>,
-    /// Whether rows have row ids already; else they get them in their order.
+    /// Whether the rows already have rowids. Otherwise they are numbered in order.
     pub(super) keeps_row_ids: bool,
-    /// The columns of the key, which an old row without a row id begins with.
+    /// The key columns, with which an old WITHOUT ROWID record begins.
     pub(super) key: Vec<(usize, Collation)>,
 }
 
-/// A table that is another in a cluster.
+/// A table whose definition changes in the conversion.
 pub(super) struct Changed {
     pub(super) sql: String,
     pub(super) layout: Layout,
@@ -43,7 +44,7 @@ pub(super) struct Changed {
     pub(super) indexes: Vec<String>,
 }
 
-/// What becomes of a table; `None` if it stays as it is.
+/// Returns the new definition and layout of a table, or `None` if it is unchanged.
 pub(super) fn table(
     entry: &SchemaEntry,
     root: u32,
@@ -53,7 +54,7 @@ pub(super) fn table(
         return Ok(None);
     };
     let Ok((Some(Cmd::Stmt(Stmt::CreateTable { body, .. })), _)) = SqliteDialect.parse(sql) else {
-        // The engine will say what it does not like about it.
+        // The engine reports the error later.
         return Ok(None);
     };
     let CreateTableBody::ColumnsAndConstraints {
@@ -110,7 +111,8 @@ fn generated(column: &ColumnDefinition) -> Option<GeneratedColumnType> {
         .next()
 }
 
-/// The columns of the primary key with their collations. One that is named twice is there once, unless with another collation.
+/// Returns the primary key columns with their collations. A column that is listed twice appears once, unless the
+/// collations differ.
 fn key(
     columns: &[ColumnDefinition],
     constraints: &[NamedTableConstraint],
@@ -143,7 +145,7 @@ fn key(
         }
         let name = match expr {
             Expr::Id(name) | Expr::Name(name) => name.as_str().to_owned(),
-            // SQLite takes a text for a name here.
+            // SQLite accepts a string literal as a name here.
             Expr::Literal(Literal::String(text)) => text.trim_matches('\'').replace("''", "'"),
             _ => continue,
         };
@@ -161,7 +163,7 @@ fn key(
     key
 }
 
-/// The names that the engine gives to the indexes of a table's constraints, in their order.
+/// Returns the names that the engine gives to the indexes of a table's constraints, in order.
 fn indexes(sql: &str) -> Result<Vec<String>, LimboError> {
     let scratch = open_engine(Arc::new(MemoryIO::new()), ":memory:")?;
     let connection = connect(&scratch)?;

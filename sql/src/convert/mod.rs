@@ -1,19 +1,21 @@
-//! A database of any kind that SQLite writes, made into one that a cluster can have.
+//! Conversion of any SQLite database file to the format that a cluster uses.
 //!
-//! A cluster's databases have pages of one size, texts in UTF-8, and nothing in their schema but what the engine knows. Nearly all that other
-//! files have besides is a matter of how things are written down. So no statement is run for a row: each table and each index of the old file
-//! becomes a tree of a new one (`fill`). What is in the schema, and whence its rows come, is decided before (`plan`); the engine is shown
-//! that schema without any rows, so that what it cannot do is known before the work begins, and so is the order of every index.
+//! A cluster's databases have one page size, UTF-8 text, and only schema objects that the engine supports. Nearly all
+//! other differences concern only the representation, so no statement is run per row: each table and index of the old
+//! file becomes a B-tree of the new one (`copy_btrees`). The new schema and the source of each object's rows are
+//! decided first (`plan`). The engine then opens that schema without rows, which reveals unsupported features and the
+//! order of every index before the work begins.
 //!
-//! | in the old file | in the new one |
+//! | in the old file | in the new file |
 //! |---|---|
-//! | pages of another size, reserved bytes, a pointer map, free pages | records as they are |
-//! | UTF-16 | texts in UTF-8, indexes in the order of that |
-//! | an old schema format with descending indexes | indexes in the order that their words say |
-//! | WITHOUT ROWID, STORED | what the dialect makes of such a table; rows with the values that it keeps (`layout`) |
-//! | FTS5, FTS4 | an ordinary table with the texts (`modules`) |
+//! | another page size, reserved bytes, a pointer map, free pages | the same records |
+//! | UTF-16 | UTF-8 text, and indexes in UTF-8 order |
+//! | an old schema format with descending indexes | indexes in their declared order |
+//! | WITHOUT ROWID, STORED | the dialect's emulation of such a table, with the values that it stores (`layout`) |
+//! | FTS5, FTS4 | an ordinary table with the indexed text (`virtual_tables`) |
 //!
-//! The old file has been found sound. Even so nothing is believed that would cost memory, or a panic.
+//! The old file has been validated. Its content is still not trusted where it could cause a large allocation or a
+//! panic.
 
 mod copy_btrees;
 mod dependents;
@@ -41,27 +43,27 @@ pub use self::ConversionOptions as Concessions;
 #[doc(hidden)]
 pub use self::Progress as Watch;
 
-/// What whoever brings a database allows to be changed in it.
+/// The changes that the user permits during a conversion.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConversionOptions {
-    /// Bytes that are no text where a text is become U+FFFD.
+    /// Replace invalid bytes in TEXT values with U+FFFD.
     pub lossy: bool,
-    /// Tables, indexes, views and triggers that are left out.
+    /// Tables, indexes, views and triggers to omit.
     pub without: Vec<String>,
 }
 
-/// What a database is to become, and what the file does not say any more.
+/// The parameters of the converted database, and the original schema format, which the file no longer records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Target {
-    /// Bytes of a page.
+    /// The page size in bytes.
     pub page_size: u32,
-    /// The number of the schema.
+    /// The schema cookie.
     pub schema_cookie: u32,
     /// The schema format with which the old file was written.
     pub schema_format: u32,
 }
 
-/// How far a conversion is, for whoever waits for it.
+/// The progress of a conversion, and a handle to cancel it.
 #[derive(Debug, Default)]
 pub struct Progress {
     pages: AtomicU64,
@@ -69,13 +71,13 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Pages of the old file that were read.
+    /// Returns the number of pages read from the old file.
     #[must_use]
     pub fn pages(&self) -> u64 {
         self.pages.load(Ordering::Relaxed)
     }
 
-    /// Has the conversion end with [`Error::Interrupted`].
+    /// Cancels the conversion, which then ends with [`Error::Interrupted`].
     pub fn cancel(&self) {
         self.cancelled.store(true, Ordering::Relaxed);
     }
@@ -92,7 +94,7 @@ impl Progress {
 /// Why a conversion ends early.
 #[derive(Debug)]
 enum Stop {
-    /// There is something in the database that cannot be converted.
+    /// The database contains something that cannot be converted.
     Unsupported(Unsupported),
     Error(Error),
 }
@@ -115,11 +117,11 @@ impl From<std::io::Error> for Stop {
     }
 }
 
-/// Makes the database file `to` of the sound one `from`. Returns what in it cannot be converted, if
-/// there is something; `to` is worth nothing then.
+/// Converts the valid database file `from` and writes the result to `to`. If an object cannot be converted, returns it;
+/// `to` must then be discarded.
 ///
 /// # Errors
-/// When a file cannot be read or written, and [`Error::Interrupted`].
+/// Returns an I/O error if a file cannot be read or written, and [`Error::Interrupted`] if the conversion is cancelled.
 pub fn convert(
     from: &Path,
     to: &Path,
@@ -134,11 +136,11 @@ pub fn convert(
     }
 }
 
-/// Whether a sound database has what makes a conversion necessary, whatever the engine says of it: tables that rows are kept of in another
-/// way, or not at all.
+/// Returns whether a valid database needs a conversion even if the engine could open it: it has tables whose rows are
+/// stored in a different layout, or not at all.
 ///
 /// # Errors
-/// When the file cannot be read.
+/// Returns an I/O error if the file cannot be read.
 pub fn is_needed(path: &Path) -> Result<bool, Error> {
     let look = || {
         let content = Content::open(path)?;
@@ -166,7 +168,7 @@ fn attempt(
         user_version: header.user_version,
         application_id: header.application_id,
     };
-    // The schema alone.
+    // First the schema without rows.
     let mut builder = Builder::new(BufWriter::new(create(to)?), page_size)?;
     let roots = copy_btrees::empty(&plan, &mut builder)?;
     builder.finish(plan.schema(&roots), &settings)?;
@@ -188,7 +190,7 @@ fn attempt(
     reindex::rebuild(to, page_size, &copier.to_rebuild)
 }
 
-/// How much is written at a time.
+/// The size of the write buffer.
 const WRITE_BYTES: usize = 1 << 20;
 
 fn create(path: &Path) -> std::io::Result<File> {

@@ -1,4 +1,4 @@
-//! What will be in the new schema, and whence the rows of each tree come.
+//! The conversion plan: the objects of the new schema, and the source of each B-tree's rows.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -46,46 +46,47 @@ impl Object {
     }
 }
 
-/// Whence the rows of an object come.
+/// The source of an object's rows.
 #[derive(Debug, Clone)]
 pub(super) enum Rows {
-    /// It has no tree: a view or a trigger.
+    /// The object has no B-tree: a view or a trigger.
     None,
-    /// Its tree stays empty.
+    /// The B-tree stays empty.
     Empty,
-    /// The tree with this root.
+    /// The B-tree with this root page.
     Tree(u32),
-    /// A table whose rows have another layout.
+    /// A table whose rows have a different layout.
     Table(Arc<Layout>),
-    /// Such a table, for an index of it whose row ids are others, and the root of the old index if there is one.
+    /// An index on a table whose rows are assigned rowids: the table's layout, and the root page of the old index if
+    /// there is one.
     Index(Arc<Layout>, Option<u32>),
 }
 
-/// How an index is ordered, and what it is over.
+/// The columns and the sort order of an index.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Order {
     pub(super) columns: Vec<Column>,
-    /// Which columns of the table these are; `None` for an expression.
+    /// The positions of those columns in the table; `None` for an expression.
     pub(super) positions: Vec<Option<usize>>,
     pub(super) is_unique: bool,
-    /// What it has is worked out of a row, or which rows it has.
+    /// The index has computed values or is partial.
     pub(super) is_computed: bool,
-    /// Only the engine knows how its texts are compared.
+    /// The index has a collation other than SQLite's built-in ones.
     pub(super) has_custom_collation: bool,
 }
 
-/// See the [module](self).
+/// See the [module documentation](self).
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) objects: Vec<Object>,
-    /// Those of the indexes, by name.
+    /// The sort orders of the indexes, by name.
     orders: HashMap<String, Order>,
     /// The views and triggers that use a virtual table.
     users: Vec<SchemaEntry>,
 }
 
 impl Plan {
-    /// Decides what becomes of each object of the database at `from`, which is open as `content`.
+    /// Plans the conversion of each object of the database at `from`, which is open as `content`.
     pub(super) fn new(
         from: &Path,
         content: &Content<'_>,
@@ -116,7 +117,7 @@ impl Plan {
                 }
                 "table" => plan.add_table(content, entry, root, &mut changed)?,
                 "index" => match changed.get(&folded(&entry.table)) {
-                    // Those of constraints came with their table.
+                    // The indexes of constraints were added with their table.
                     Some(_) if entry.sql.is_none() => {}
                     Some(layout) => plan.add(entry, Rows::Index(Arc::clone(layout), Some(root))),
                     None => plan.add(entry, Rows::Tree(root)),
@@ -131,7 +132,8 @@ impl Plan {
         self.objects.push(Object::new(entry, rows));
     }
 
-    /// Adds a table, with the indexes of its constraints if its rows get others. Then it is `changed`.
+    /// Adds a table. If its rows are assigned rowids, also adds the indexes of its constraints and records the table in
+    /// `changed`.
     fn add_table(
         &mut self,
         content: &Content<'_>,
@@ -139,7 +141,7 @@ impl Plan {
         root: u32,
         changed: &mut HashMap<String, Arc<Layout>>,
     ) -> Result<(), Stop> {
-        // Its samples are records, with texts that nobody would find there.
+        // Its samples are records inside blobs, whose text would not be converted.
         if content.encoding() != Encoding::Utf8 && folded(&entry.name) == "sqlite_stat4" {
             self.add(entry, Rows::Empty);
             return Ok(());
@@ -170,13 +172,13 @@ impl Plan {
         Ok(())
     }
 
-    /// Whether there is more to do than to copy trees.
+    /// Returns whether the conversion involves more than copying B-trees.
     pub(super) fn changes_rows(&self) -> bool {
         let is_copied = |object: &Object| matches!(object.rows, Rows::None | Rows::Tree(_));
         !self.objects.iter().all(is_copied)
     }
 
-    /// The rows of the new schema, when the trees have these roots.
+    /// Returns the rows of the new schema table, given the root pages of the objects.
     pub(super) fn schema<'p>(
         &'p self,
         roots: &'p [u32],
@@ -193,7 +195,7 @@ impl Plan {
         })
     }
 
-    /// Has the engine say how it understands the indexes of the new schema, which is in the file at `path`.
+    /// Loads the sort orders of the indexes from the engine. The file at `path` contains the new schema.
     pub(super) fn load_index_orders(&mut self, path: &Path, page_size: u32) -> Result<(), Stop> {
         let file = Arc::new(PageFile::open(path)?);
         let view = Arc::new(WalView::new(page_size, NO_LOG_BYTES, Box::new(NoPages)));
@@ -230,13 +232,13 @@ impl Plan {
         Ok(())
     }
 
-    /// How an index is ordered.
+    /// Returns the sort order of an index.
     pub(super) fn order(&self, index: &Object) -> Option<&Order> {
         self.orders.get(&folded(&index.name))
     }
 }
 
-/// The collation of that name, if SQLite itself has it.
+/// Returns the collation of that name, if it is built into SQLite.
 pub(super) fn collation(name: &str) -> Option<Collation> {
     match folded(name).as_str() {
         "binary" => Some(Collation::Binary),
@@ -250,10 +252,10 @@ fn folded(name: &str) -> String {
     name.to_ascii_lowercase()
 }
 
-/// What does not come along: what is not wanted, and what virtual tables keep for themselves.
+/// The objects that are omitted: those that the user has excluded, and the shadow tables of virtual tables.
 struct Excluded {
     names: HashSet<String>,
-    /// The tables and views among them that were not wanted.
+    /// The tables and views that the user has excluded.
     tables: Vec<String>,
 }
 
@@ -290,7 +292,7 @@ impl Excluded {
         self.names.contains(&folded(&entry.name)) || self.names.contains(&folded(&entry.table))
     }
 
-    /// Refuses views and triggers that speak of a table that is left out.
+    /// Refuses views and triggers that refer to an excluded table.
     fn check(&self, entries: &[SchemaEntry]) -> Result<(), Stop> {
         let users = entries.iter().filter(|entry| !self.has(entry));
         let users = users.filter_map(|entry| {
@@ -310,7 +312,7 @@ impl Excluded {
     }
 }
 
-/// Whether a view or a trigger of another table speaks of a table.
+/// Returns whether `entry` is a view, or a trigger on another table, that mentions `table`.
 pub(super) fn uses(entry: &SchemaEntry, table: &str) -> bool {
     if !matches!(entry.kind.as_str(), "view" | "trigger") || folded(&entry.table) == folded(table) {
         return false;

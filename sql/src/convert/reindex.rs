@@ -1,7 +1,8 @@
-//! Indexes that only the engine can make.
+//! Rebuilding the indexes that only the engine can compute.
 //!
-//! What an index has of a row may depend on the bytes of its texts: `hex(name)`, or a condition that compares. When these become others, the
-//! entries of the old index are no longer right. Such an index is left empty, and the engine fills it once the rows are there.
+//! An index entry may depend on the encoding of a row's text, for example through `hex(name)` or a comparison in the
+//! index's condition. When the encoding changes, the old entries are wrong. Such an index is left empty, and the engine
+//! fills it once the rows are in place.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,10 +17,10 @@ use crate::error::Error;
 use crate::import_check::{is_unrelated_to_schema, unsupported_index};
 use crate::session::Step;
 
-/// Most bytes of such indexes together. They are in memory until all are made.
+/// The maximum total size of such indexes. They stay in memory until all are built.
 const MAX_REINDEX_BYTES: u64 = 256 << 20;
 
-/// Makes these indexes of the database at `path` anew.
+/// Rebuilds these indexes of the database at `path`.
 pub(super) fn rebuild(path: &Path, page_size: u32, indexes: &[String]) -> Result<(), Stop> {
     if indexes.is_empty() {
         return Ok(());

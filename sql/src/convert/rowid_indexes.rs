@@ -1,8 +1,9 @@
-//! The indexes of a table WITHOUT ROWID, whose rows get row ids.
+//! Conversion of the indexes of a WITHOUT ROWID table, whose rows are assigned rowids.
 //!
-//! An index of such a table names rows by their key: behind the columns that it is over stand those of the key that are not among them.
-//! A new one names them by row id. What it has of each row, be it a column, an expression or a default, is in the old one, and so is which rows it
-//! has. So the old index is read, the row id is found that belongs to each key, and the result is put into order.
+//! An index on such a table identifies rows by their primary key: the indexed columns are followed by the key columns
+//! that are not among them. The new index identifies rows by rowid. The old index already has the indexed values
+//! (columns, expressions or defaults) and the right set of rows. It is therefore read and joined with the table on the
+//! key to find each rowid, and the result is sorted.
 
 use std::cmp::Ordering;
 use std::io::{Seek, Write};
@@ -16,11 +17,12 @@ use super::layout::Layout;
 use super::plan::{Object, Order};
 use crate::import_check::Unsupported;
 
-/// What stands between a key and what belongs to it: rows come before the entries of the index.
+/// The tag between a key and its payload. Table rows sort before index entries with the same key.
 const ROW: Value<'static> = Value::Integer(0);
 const ENTRY: Value<'static> = Value::Integer(1);
 
-/// Where in an entry of the old index the columns of the key are. One that is indexed with another collation is there once more.
+/// Returns the positions of the key columns in an entry of the old index. A key column that is indexed with a different
+/// collation appears again after the indexed columns.
 fn positions(layout: &Layout, index: &Order) -> Vec<usize> {
     let mut beyond = index.columns.len()..;
     let columns = layout.key.iter();
@@ -36,7 +38,7 @@ fn positions(layout: &Layout, index: &Order) -> Vec<usize> {
 }
 
 impl TreeCopier<'_> {
-    /// Writes an index with the entries of the old one, whose root this is.
+    /// Writes an index from the entries of the old index with this root page.
     pub(super) fn join<W: Write + Seek>(
         &mut self,
         object: &Object,

@@ -1,12 +1,12 @@
-//! Virtual tables, which clusters do not have, as ordinary ones with what can be read from them.
+//! Conversion of virtual tables, which clusters do not support, to ordinary tables with their readable content.
 //!
 //! ```sql
 //! CREATE VIRTUAL TABLE docs USING fts5(title, body UNINDEXED, tokenize = 'porter')
 //! CREATE TABLE "docs"("title", "body")
 //! ```
 //!
-//! SQLite's modules keep their rows in ordinary tables beside. FTS5 and FTS4 have the texts in `NAME_content`, unless they were told to
-//! keep none. All else that such a module has is there to find them, and is left out.
+//! SQLite's modules store their rows in shadow tables. FTS5 and FTS4 keep the text in `NAME_content`, unless they are
+//! configured to keep none. Their other shadow tables hold the search index and are omitted.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use super::layout::Layout;
 use super::plan::{Object, Rows, uses};
 use crate::import_check::{Unsupported, exclusion_remedy};
 
-/// What the modules call their own tables, behind the name of the virtual one.
+/// The suffixes of each module's shadow tables.
 const SHADOW_TABLES: [(&str, &[&str]); 4] = [
     ("fts5", &["content", "data", "idx", "docsize", "config"]),
     ("fts4", FTS4),
@@ -30,7 +30,7 @@ const SHADOW_TABLES: [(&str, &[&str]); 4] = [
 ];
 const FTS4: &[&str] = &["content", "segments", "segdir", "docsize", "stat"];
 
-/// Whether this is a virtual table.
+/// Returns whether the entry is a virtual table.
 pub(super) fn is_virtual(entry: &SchemaEntry) -> bool {
     entry.kind == "table" && entry.root == 0
 }
@@ -42,13 +42,13 @@ fn module(entry: &SchemaEntry) -> Option<CreateVirtualTable> {
     }
 }
 
-/// The tables in which a virtual one keeps what it has.
+/// Returns the names of a virtual table's shadow tables.
 pub(super) fn shadow_tables(entry: &SchemaEntry) -> Vec<String> {
     let Some(module) = module(entry) else {
         return Vec::new();
     };
     let name = module.module_name.as_str().to_ascii_lowercase();
-    // There is an R*Tree for integers, too.
+    // R*Tree also has an integer variant.
     let name = name.strip_suffix("_i32").unwrap_or(&name);
     let known = SHADOW_TABLES.iter().find(|(module, _)| *module == name);
     let names = known.map_or(&[][..], |(_, names)| names);
@@ -58,7 +58,7 @@ pub(super) fn shadow_tables(entry: &SchemaEntry) -> Vec<String> {
         .collect()
 }
 
-/// The ordinary table that a virtual one becomes.
+/// Returns the ordinary table that replaces a virtual one.
 pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Object, Stop> {
     let refuse = || {
         let name = &entry.name;
@@ -83,7 +83,7 @@ pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Obje
         .ok_or_else(refuse)?;
     let kept = column_names(content).ok_or_else(refuse)?;
     let given: Vec<String> = module.args.iter().filter_map(|it| column(it)).collect();
-    // The first is the row id. Then there is c0, c1 … of FTS5, and c0title, c1body … of the others.
+    // The first column is the rowid. FTS5 names the others c0, c1 …, and the older modules c0title, c1body ….
     let columns = kept
         .iter()
         .enumerate()
@@ -140,7 +140,7 @@ fn column_names(entry: &SchemaEntry) -> Option<Vec<String>> {
     }
 }
 
-/// The column that an argument of FTS5 names, unless it is an option.
+/// Returns the column that an FTS5 argument names, or `None` if the argument is an option.
 fn column(argument: &str) -> Option<String> {
     let first = Scanner::new(argument).next()?;
     match first.kind {

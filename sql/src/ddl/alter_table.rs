@@ -1,6 +1,7 @@
-//! ALTER TABLE: the engine makes the change, and the text gets as much of it as it needs.
+//! ALTER TABLE: the engine makes the change, and the stored text receives the minimal matching edit.
 //!
-//! With `legacy_alter_table`, views and what triggers do keep the old name of a table, and so do foreign keys unless they are enforced.
+//! With `legacy_alter_table`, views and trigger bodies keep the old name of a table, and so do foreign keys unless they
+//! are enforced.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -46,7 +47,7 @@ impl Before<'_> {
     /// Whether a row is the altered table, or one of its indexes or triggers.
     fn belongs_to_target(&self, row: &Row) -> bool {
         let is_named = |it: &Row| it.table.eq_ignore_ascii_case(&self.target.name);
-        // A temporary trigger is on a permanent table unless a temporary one of that name was there before it.
+        // A temporary trigger is on a permanent table unless a temporary table of that name predates it.
         let mut older = self
             .rows
             .iter()
@@ -147,7 +148,8 @@ impl Alteration {
         Ok(())
     }
 
-    /// Refuses what SQLite refuses: rows that there are already would have a parent of which nobody knows whether it exists.
+    /// Refuses, as SQLite does, a new REFERENCES column with a default if the table has rows: their parent might not
+    /// exist.
     fn check(&self, connection: &Arc<Connection>, target: &Row) -> Result {
         let AlterTableBody::AddColumn(column) = &self.change else {
             return Ok(());
@@ -172,7 +174,7 @@ impl Alteration {
         ))
     }
 
-    /// Gives the rows of both schemas their names and texts after the engine has changed them.
+    /// Restores the names and texts in both schema tables after the engine has changed them.
     fn put(
         &self,
         client: &Arc<SessionContext>,
@@ -214,7 +216,8 @@ impl Alteration {
         Ok(())
     }
 
-    /// The text of `wanted` with the references that the engine has not renamed. `row` is what it was before.
+    /// Returns the text of `wanted` with the references renamed that the engine has missed. `row` is the row before the
+    /// change.
     fn completed(
         &self,
         client: &SessionContext,
@@ -296,7 +299,7 @@ impl Alteration {
         Ok(())
     }
 
-    /// What `row` is to become. `now` is what the engine has made of it.
+    /// Returns the intended new content of `row`. `now` is the engine's version of it.
     fn wanted(&self, client: &SessionContext, row: &Row, now: &Row, before: &Before<'_>) -> Row {
         let mut wanted = row.clone();
         let is_its = before.belongs_to_target(row);
@@ -343,7 +346,7 @@ impl Alteration {
     }
 }
 
-/// Has the engine read the main schema again: it remembers the changed definitions in words of its own.
+/// Makes the engine reload the main schema, because it caches the changed definitions in its own formatting.
 fn reload(connection: &Arc<Connection>) -> Result {
     reload_schema(connection)?;
     let views = rows(connection, 0)?.into_iter();

@@ -1,4 +1,4 @@
-//! ALTER TABLE leaves every definition valid that was valid before, or fails.
+//! Validation of dependent objects: ALTER TABLE fails unless every valid definition remains valid.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::schema_rows::Row;
 use crate::dialect::{self, SessionContext};
 use crate::parser::schema_text;
 
-/// The views that compile, unless none of them names `table`.
+/// Returns the views that compile, or none if no view mentions `table`.
 pub(super) fn valid_views(client: &Arc<SessionContext>, rows: &[Row], table: &str) -> Vec<Row> {
     let views = || rows.iter().filter(|row| row.kind == "view");
     if !views().any(|view| view.mentions(table)) {
@@ -21,7 +21,7 @@ pub(super) fn valid_views(client: &Arc<SessionContext>, rows: &[Row], table: &st
     valid.cloned().collect()
 }
 
-/// Fails if one of the views no longer compiles. `change` is SQLite's name for what was done.
+/// Fails if one of the views no longer compiles. `change` is SQLite's name for the operation.
 pub(super) fn check_views(client: &Arc<SessionContext>, views: &[Row], change: &str) -> Result {
     let mut views = views.iter();
     views.try_for_each(|view| compile(client, view).map_err(|error| broken(view, change, error)))

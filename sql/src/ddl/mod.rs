@@ -1,12 +1,13 @@
-//! Changes of the schema leave in `sqlite_schema` what SQLite would show there.
+//! Schema changes (DDL), with the same contents in `sqlite_schema` as SQLite would store.
 //!
-//! SQLite keeps the text of a definition [from its name on](schema_text::kept) and all names as they were written, and ALTER TABLE edits that
-//! text: ADD COLUMN appends, DROP COLUMN cuts, RENAME replaces names. The engine finds tables by names in lower case, and puts
-//! these and words of its own into the schema. So a change of the schema is run in a transaction, one of its own if the client has
-//! none open, and puts names and texts in their places before that ends. An error undoes all of it.
+//! SQLite stores the text of a definition [from its name on](schema_text::kept), and all names as they were written.
+//! ALTER TABLE edits that text: ADD COLUMN appends, DROP COLUMN removes, and RENAME replaces names. The engine instead
+//! stores lower-case names and its own formatting. A schema change therefore runs in a transaction, its own if the
+//! client has none open, and restores the names and texts before that transaction ends. An error rolls all of it back.
 //!
-//! What is stored is what the engine reads when it opens the database. A text that would mean something else to it than what it has
-//! just carried out is not kept; then its own words stay. A text that stock SQLite could not load fails the change.
+//! The engine reads the stored text when it opens the database. If it would interpret the original text differently
+//! from the change that it has just made, its own text is kept. A text that stock SQLite could not load fails the
+//! change.
 
 mod alter_table;
 mod dependents;
@@ -38,25 +39,25 @@ pub(crate) use stored_text::is_equivalent_renamed;
 pub(crate) use temporary::{table as temporary_table, tables as temporary_tables};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
-/// How names of indexes begin that a constraint has made.
+/// The name prefix of indexes that a constraint creates.
 const AUTOMATIC: &str = "sqlite_autoindex_";
 
 type Result<T = ()> = std::result::Result<T, LimboError>;
 
-/// What a statement does to the schema.
+/// The effect of a statement on the schema.
 #[derive(Debug)]
 pub(crate) enum Definition {
     Create {
-        /// The text to keep, if it is that of the statement.
+        /// The text to store, if it is the statement's own.
         text: Option<String>,
         name: String,
         /// The table of a trigger, as written.
         on: Option<String>,
-        /// It is a table with AUTOINCREMENT.
+        /// The object is a table with AUTOINCREMENT.
         counts: bool,
     },
     Alter(Alteration),
-    /// What the engine does not do at once.
+    /// A change that the engine cannot make in one step.
     Steps(Steps),
     /// DROP VIEW or DROP TRIGGER.
     Drop {
@@ -68,7 +69,8 @@ pub(crate) enum Definition {
 }
 
 impl Definition {
-    /// What a statement that a client sends defines, in the words `sql`. `schema` holds the object that it changes.
+    /// Returns the schema change that a client's statement makes. `sql` is the statement's text, and `schema` holds the
+    /// object that it changes.
     pub(crate) fn of(
         stmt: &Stmt,
         sql: &str,
@@ -112,12 +114,12 @@ impl Definition {
         }
     }
 
-    /// Whether the engine is not to run the statement.
+    /// Returns whether the change runs in steps, in place of the engine's statement.
     pub(crate) fn is_in_steps(&self) -> bool {
         matches!(self, Self::Steps(_))
     }
 
-    /// Runs a statement that defines this, and puts names and texts in their places.
+    /// Runs the statement with `act`, and then restores the names and texts.
     pub(crate) fn run(
         &self,
         client: &Arc<SessionContext>,
@@ -134,7 +136,8 @@ impl Definition {
                 Self::Alter(alteration) => alteration.run(client, act),
                 _ => self.run_within(client, act),
             }?;
-            // In a transaction of the client's, more changes may follow: there it is done before something is written, or committed.
+            // In a client's transaction more changes may follow, so this is deferred until the next write or the
+            // commit.
             if is_autocommit {
                 dialect::after_change(client)?;
             }
@@ -165,7 +168,7 @@ impl Definition {
             _ => Ok(()),
         };
         if let Err(error) = put {
-            // The schema must not stay half as it is to be.
+            // The schema must not remain partly updated.
             if !connection.get_auto_commit() {
                 connection.execute("ROLLBACK")?;
             }
@@ -174,7 +177,7 @@ impl Definition {
         Ok(done)
     }
 
-    /// After a CREATE: `new` are the rows that it has added to one of the schema tables.
+    /// Restores names and texts after a CREATE. `new` are the rows that it has added to one of the schema tables.
     fn put_new(&self, client: &SessionContext, new: &[Row]) -> Result {
         let connection = &client.connection;
         let Self::Create {
@@ -188,7 +191,7 @@ impl Definition {
         };
         let is_it = |row: &&Row| row.name.eq_ignore_ascii_case(name);
         let Some(made) = new.iter().find(is_it) else {
-            // IF NOT EXISTS: there is one.
+            // IF NOT EXISTS: the object already existed.
             return Ok(());
         };
         let spelled = made.spelled(client, name);
@@ -203,7 +206,7 @@ impl Definition {
                 wanted.name.clone_from(&spelled);
                 if let Some(engine_text) = &row.sql {
                     wanted.sql = match text {
-                        // The dialect has seen to it.
+                        // The dialect has already supplied the text.
                         Some(_) if row.kind == "table" => wanted.sql,
                         Some(text) if row.is_temporary && row.kind == "index" => {
                             stored_text::with_texts_of(text, engine_text).or(wanted.sql)
@@ -226,7 +229,7 @@ impl Definition {
             }
             put(connection, row, &wanted)?;
             if row.rowid == made.rowid && row.kind == "view" && !row.is_temporary {
-                // Of its own words the engine would take other names for the columns.
+                // The engine would derive different column names from its own text.
                 let text = wanted.sql.clone().map(|text| (wanted.name.clone(), text));
                 dialect::remember_views(connection, text.into_iter())?;
             }
@@ -245,7 +248,7 @@ impl Definition {
     }
 }
 
-/// Whether a table has AUTOINCREMENT.
+/// Returns whether a table has AUTOINCREMENT.
 fn counts(body: &CreateTableBody) -> bool {
     let CreateTableBody::ColumnsAndConstraints {
         columns,
@@ -264,8 +267,8 @@ fn counts(body: &CreateTableBody) -> bool {
     })
 }
 
-/// Does something in the open transaction, or in one that is begun for it. What begins with something [nested] takes
-/// `BEGIN IMMEDIATE`.
+/// Runs `act` in the open transaction, or in a new one that the statement `begin` starts. If `act` starts with a
+/// [nested] statement, `begin` must be `BEGIN IMMEDIATE`.
 pub(crate) fn begun<T>(
     connection: &Arc<Connection>,
     begin: &str,
@@ -285,7 +288,7 @@ pub(crate) fn begun<T>(
     done
 }
 
-/// Does something in the open transaction. If it fails, it alone is undone.
+/// Runs `act` in the open transaction. If it fails, only its own changes are rolled back.
 fn with_savepoint<T>(
     connection: &Arc<Connection>,
     act: impl FnOnce() -> std::result::Result<T, Error>,
@@ -301,7 +304,8 @@ fn with_savepoint<T>(
     done
 }
 
-/// VACUUM writes the schema anew, in the engine's words. It takes no transaction around it; what comes behind reaches the log with it.
+/// Runs VACUUM, which rewrites the schema in the engine's formatting, and restores the texts. VACUUM cannot run in a
+/// transaction; the one that follows it reaches the log together with it.
 fn vacuum<T>(
     connection: &Arc<Connection>,
     act: impl FnOnce() -> std::result::Result<T, Error>,
@@ -322,7 +326,7 @@ fn vacuum<T>(
     begun(connection, "BEGIN IMMEDIATE", put_back)
 }
 
-/// The name of an index that a constraint of `table` has made; others stay what they are.
+/// Returns the name that a constraint's index has if its table is named `table`. Other names are returned unchanged.
 fn automatic_name(name: &str, table: &str) -> String {
     let number = name
         .strip_prefix(AUTOMATIC)

@@ -1,10 +1,11 @@
-//! Changes that the engine refuses, and makes in steps.
+//! Multi-step ALTER TABLE, for changes that the engine refuses to make directly.
 //!
-//! - A column that gets the same name in other letters gets another name in between.
-//! - A column that refers to a parent forgets it before it is dropped.
-//! - Triggers are set aside where the engine would look into them in vain: before a column is dropped those that ask views, of which
-//!   it does not know the columns, and before a table gets another name all of them, if `legacy_alter_table` says that they do not
-//!   matter. So are triggers that the engine [cannot analyse](is_opaque), unless they name the column that changes.
+//! - A column whose new name differs only in case gets an interim name first.
+//! - A column's foreign key is removed before the column is dropped.
+//! - Triggers are hidden where the engine's analysis of them would fail. Before a column is dropped, these are the
+//!   triggers that query views, whose columns the engine does not know. Before a table is renamed under
+//!   `legacy_alter_table`, they are all triggers. Triggers that the engine [cannot analyse](is_opaque) are hidden too,
+//!   unless they name the column that changes.
 //!
 //! For a temporary table the dialect hides the same keys and triggers from the engine.
 
@@ -27,18 +28,18 @@ use crate::parser::schema_text;
 use crate::pragma::catalog;
 use crate::session::Step;
 
-/// What a column is called in between.
+/// The interim name of a column.
 pub(super) const INTERIM_NAME: &str = "ferrolite_renamed";
 
 #[derive(Debug, Default)]
 pub(crate) struct Steps {
     /// Why the change cannot be made.
     refusal: Option<String>,
-    /// A table, and its column that is to forget its parent.
+    /// The table and the column whose foreign key is removed first.
     forgets: Option<(String, String)>,
-    /// Triggers that are set aside.
+    /// The triggers that are hidden.
     aside: Vec<Trigger>,
-    /// What is run then.
+    /// The statements to run.
     sql: Vec<String>,
 }
 
@@ -50,7 +51,7 @@ impl Steps {
         schema: &Schema,
     ) -> Option<Self> {
         let AlterTable { name, body } = alter;
-        // If they cannot be read, the change itself reports that.
+        // If the rows cannot be read, the change itself reports the error.
         let temporary = temporary_rows(&client.connection, 0).ok()?;
         let is_temporary = dialect::database_of(schema) == "temp";
         let table = schema.get_btree_table(MAIN, name.name.as_str())?;
@@ -173,7 +174,7 @@ pub(crate) fn is_set_aside(
     }
 }
 
-/// The client's triggers that are such.
+/// Returns the user's triggers that match the predicate.
 fn triggers(schema: &Schema, is_such: impl Fn(&Trigger) -> bool) -> Vec<Trigger> {
     let triggers = schema.triggers(MAIN);
     let such = triggers.filter(|trigger| !dialect::is_ours(trigger) && is_such(trigger));
@@ -224,7 +225,8 @@ fn run(client: &Arc<SessionContext>, sql: &str) -> std::result::Result<(), Error
     }
 }
 
-/// Has the engine forget the parent that a column names itself while it drops the column. A key of the table keeps it from that.
+/// Hides the foreign key in a column's own definition while `drop` drops the column. Fails if a table constraint uses
+/// the column in a foreign key.
 fn forget(
     connection: &Arc<Connection>,
     table: &str,
@@ -264,7 +266,7 @@ fn forget(
     dropped
 }
 
-/// Whether a constraint of the table, rather than one of the column, says that a column refers to a parent.
+/// Returns whether a table constraint, rather than a column constraint, uses the column in a foreign key.
 fn table_refers(text: &str, is_column: impl Fn(&Name) -> bool) -> bool {
     let parsed = limbo_core::Dialect::parse(&SqliteDialect, text);
     let Ok((Some(Cmd::Stmt(Stmt::CreateTable { body, .. })), _)) = parsed else {

@@ -1,4 +1,5 @@
-//! Names in a schema that was written by, or for, nodes that know small letters alone; see the [crate](crate#names).
+//! Restoring the case of names in a schema that was written by or for nodes that support only lower-case names; see the
+//! [crate documentation](crate#names).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,13 +11,13 @@ use super::{Result, automatic_name, begun};
 use crate::error::Error;
 use crate::parser::schema_text;
 
-/// Whether names in the schema are not those in its texts.
+/// Returns whether a name in the schema differs in case from the name in its definition.
 pub(crate) fn are_lowercase(connection: &Arc<Connection>) -> Result<bool> {
     let rows = rows(connection, 0)?;
     Ok(rows.iter().any(|row| written(row).is_some()))
 }
 
-/// Gives all that has a name the one that was written.
+/// Gives every object its name as written in its definition.
 pub(crate) fn restore_case(connection: &Arc<Connection>) -> std::result::Result<(), Error> {
     begun(connection, "BEGIN IMMEDIATE", || {
         let rows = rows(connection, 0)?;
@@ -43,7 +44,7 @@ pub(crate) fn restore_case(connection: &Arc<Connection>) -> std::result::Result<
     })
 }
 
-/// The name in the text of a row, if it has other letters.
+/// Returns the name in a row's definition, if it differs in case from the row's name.
 fn written(row: &Row) -> Option<String> {
     let name = schema_text::name(row.sql.as_deref()?)?;
     (name != row.name && name.eq_ignore_ascii_case(&row.name)).then_some(name)

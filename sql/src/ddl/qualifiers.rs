@@ -1,4 +1,4 @@
-//! References that the engine misses when it renames a table or a column.
+//! Renaming the references that the engine misses when it renames a table or a column.
 //!
 //! ```sql
 //! CREATE INDEX waiting ON job(id) WHERE job.done = 0
@@ -26,7 +26,7 @@ impl Path<'_> {
     }
 }
 
-/// All qualified names of a text. A table after its database has the form of one, too.
+/// Returns all qualified names in `sql`. `database.table` has the same form and is included.
 pub(super) fn paths(sql: &str) -> Vec<Path<'_>> {
     let all: Vec<Lexeme<'_>> = Scanner::new(sql).collect();
     let (mut rest, mut found) = (all.as_slice(), Vec::new());

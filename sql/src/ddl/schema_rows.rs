@@ -1,4 +1,4 @@
-//! The rows of `sqlite_schema`, read and written as a part of a transaction.
+//! Reading and writing the rows of `sqlite_schema` within a transaction.
 
 use std::num::NonZero;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ impl Row {
         database(self.is_temporary)
     }
 
-    /// A name as it is written into this row's schema table. No other node reads the temporary one.
+    /// Returns a name as it is stored in this row's schema table. No other node reads the temporary one.
     pub(super) fn spelled(&self, client: &SessionContext, name: &str) -> String {
         match self.is_temporary {
             true => name.to_owned(),
@@ -59,7 +59,8 @@ pub(super) fn text_value(text: &str) -> Value {
     Value::build_text(text.to_owned())
 }
 
-/// Runs a statement as a part of the open transaction, which may change what clients may not, and counts for nothing.
+/// Runs a nested statement in the open transaction. It may modify tables that clients may not, and does not affect the
+/// change counters.
 pub(crate) fn nested(connection: &Arc<Connection>, sql: &str, values: &[Value]) -> Result {
     let _nested = Nested::part(connection);
     let mut statement = connection.prepare(sql)?;
@@ -87,7 +88,7 @@ pub(super) fn last_row(connection: &Arc<Connection>, is_temporary: bool) -> Resu
         .unwrap_or(0))
 }
 
-/// The rows of the schema behind `last`.
+/// Returns the rows of the main schema whose rowid is greater than `last`.
 pub(super) fn rows(connection: &Arc<Connection>, last: i64) -> Result<Vec<Row>> {
     read(connection, false, last)
 }
@@ -163,7 +164,7 @@ pub(super) fn table_name(connection: &Arc<Connection>, index: &Row) -> Result<Op
     }))
 }
 
-/// Gives a row of the schema its names and text.
+/// Updates the names and the text of a schema row.
 pub(super) fn put(connection: &Arc<Connection>, now: &Row, wanted: &Row) -> Result {
     if (&now.name, &now.table, &now.sql) == (&wanted.name, &wanted.table, &wanted.sql) {
         return Ok(());
@@ -182,7 +183,7 @@ pub(super) fn put(connection: &Arc<Connection>, now: &Row, wanted: &Row) -> Resu
     nested(connection, &update, &values)
 }
 
-/// Removes the row of a view or trigger that is no more. The engine looks for its name in lower case.
+/// Removes the row of a dropped view or trigger. The engine looks only for the lower-case name.
 pub(crate) fn remove(
     connection: &Arc<Connection>,
     kind: &str,
@@ -204,7 +205,7 @@ pub(crate) fn remove(
     nested(connection, &delete, &[text_value(kind), text_value(name)])
 }
 
-/// Has the engine read the schema anew, in the open transaction, which has written.
+/// Makes the engine reload the schema. The open transaction must already have written.
 pub(super) fn reload_schema(connection: &Arc<Connection>) -> Result {
     let version = connection.read_schema_version()?;
     connection.write_schema_version(version.wrapping_add(1))

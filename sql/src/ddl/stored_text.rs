@@ -1,4 +1,4 @@
-//! The text of a row after a change of the schema: as written, with no more changed than has to be.
+//! The stored text of a definition after a schema change: the original text with minimal edits.
 
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
@@ -11,7 +11,7 @@ use turso_parser::ast::{
 use crate::dialect::{self, RenamedColumn};
 use crate::parser::schema_text;
 
-/// The text of a new row: as written, unless the engine could not read that again.
+/// Returns the text for a new schema row: the original, unless the engine could not parse it again.
 pub(super) fn of_new(written: &str, engine_text: &str, schema: &Schema) -> String {
     let readable = || {
         let stmt = parsed(written)?;
@@ -23,9 +23,10 @@ pub(super) fn of_new(written: &str, engine_text: &str, schema: &Schema) -> Strin
     readable().unwrap_or_else(|| engine_text.to_owned())
 }
 
-/// The text in which words in double quotes stand in single ones if they name nothing.
+/// Returns the text with single quotes around the double-quoted words that name nothing.
 ///
-/// Before SQLite changes a column, it writes the whole schema so. Of an index the engine reads nothing else.
+/// SQLite rewrites the whole schema in this way before it changes a column. For an index the engine accepts no other
+/// form.
 pub(super) fn with_texts(written: &str, schema: &Schema) -> Option<String> {
     if !written.contains('"') {
         return Some(written.to_owned());
@@ -35,7 +36,8 @@ pub(super) fn with_texts(written: &str, schema: &Schema) -> Option<String> {
     with_texts_of(written, &stmt.to_string())
 }
 
-/// The text with the strings that `engines` has in place of words in double quotes. None if the two differ in more than single words.
+/// Returns `written` with the string literals that `engines` has in place of double-quoted words. Returns `None` if the
+/// two differ in more than single tokens.
 pub(super) fn with_texts_of(written: &str, engine_text: &str) -> Option<String> {
     let is_other = |old: &schema_text::Token<'_>, new: &schema_text::Token<'_>| {
         old.text != new.text && new.text.starts_with('\'')
@@ -70,7 +72,8 @@ pub(super) fn of_trigger(
     Some(altered(written, &stmt.to_string(), "", &change))
 }
 
-/// The text after a change that the engine has made to it in its own words; `sql` is the ALTER TABLE.
+/// Applies to `written` the change that the engine has made in its own text, `engines`. `sql` is the ALTER TABLE
+/// statement.
 pub(super) fn altered(
     written: &str,
     engine_text: &str,
@@ -86,7 +89,7 @@ fn edited(written: &str, engine_text: &str, sql: &str, change: &AlterTableBody) 
     let quoted = |name: &Name| literal::identifier(name.as_str());
     let renamed = |name: &Name, word: &dyn Fn(&schema_text::Token<'_>) -> String| {
         let (before, after) = (normalized(written)?, normalized(engine_text)?);
-        // The engine writes some names in small letters, and not all with the same quotes.
+        // The engine writes some names in lower case, and does not quote them consistently.
         let is_other = |old: &schema_text::Token<'_>, new: &schema_text::Token<'_>| {
             let (old, new) = (old.value(), new.value());
             !old.eq_ignore_ascii_case(&new) || old != new && new == name.as_str()
@@ -111,13 +114,13 @@ fn edited(written: &str, engine_text: &str, sql: &str, change: &AlterTableBody) 
     }
 }
 
-/// The statement that a text says, without what the parser remembers of the text itself.
+/// Parses a definition, without the source text that the parser retains.
 fn parsed(text: &str) -> Option<Stmt> {
     let (cmd, _) = limbo_core::Dialect::parse(&SqliteDialect, text).ok()?;
     let Some(Cmd::Stmt(mut stmt)) = cmd else {
         return None;
     };
-    // The engine keeps these words, and SQLite does not.
+    // The engine stores these keywords, and SQLite does not.
     let (if_not_exists, name) = match &mut stmt {
         Stmt::CreateTable {
             temporary,
@@ -182,12 +185,12 @@ fn normalized(text: &str) -> Option<String> {
     Some(parsed(text)?.to_string())
 }
 
-/// Whether two texts define the same.
+/// Returns whether two definitions are equivalent.
 fn is_equivalent(one: &str, other: &str) -> bool {
     is_equivalent_renamed(one, other, |_, _| false)
 }
 
-/// Whether two texts define the same, but for names that have become others.
+/// Returns whether two definitions are equivalent apart from renamed identifiers.
 pub(crate) fn is_equivalent_renamed(
     one: &str,
     other: &str,

@@ -1,4 +1,4 @@
-//! Finds the session's temporary tables in `sqlite_temp_schema`.
+//! Lookup of the session's temporary tables in `sqlite_temp_schema`.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::Result;
 use super::schema_rows::{Row, temporary_rows};
 use crate::dialect;
 
-/// The text of the temporary table that a name refers to, if it does. `database` is the name's qualifier.
+/// Returns the definition of the temporary table that a name refers to, if any. `database` is the name's qualifier.
 pub(crate) fn table(
     connection: &Arc<Connection>,
     database: Option<&Name>,

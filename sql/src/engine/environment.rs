@@ -1,18 +1,18 @@
-//! What the engine asks of the world beside its files: the time, and random numbers.
+//! The engine's sources of time and random numbers.
 //!
-//! They come from the system, unless a simulation opens a database with its own: then `random()`, `CURRENT_TIMESTAMP` and all
-//! that the engine decides by chance are the same each time that the simulation runs from the same seed.
+//! They come from the system unless a simulation supplies its own. `random()`, `CURRENT_TIMESTAMP` and all of the
+//! engine's random choices are then the same in each run with the same seed.
 
 use std::time::Duration;
 
-/// Where an engine's time and random numbers come from.
+/// The source of an engine's time and random numbers.
 pub trait Environment: Send + Sync {
-    /// Time since some moment before the first call; it never goes back.
+    /// Returns the time since an arbitrary point before the first call. It never decreases.
     fn monotonic(&self) -> Duration;
 
-    /// Time since 1970-01-01 00:00 UTC, as the wall clock has it.
+    /// Returns the wall-clock time since 1970-01-01 00:00 UTC.
     fn wall_clock(&self) -> Duration;
 
-    /// The next random number.
+    /// Returns the next random number.
     fn random(&self) -> u64;
 }

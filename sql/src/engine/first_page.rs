@@ -1,21 +1,21 @@
-//! The first page of a database without tables.
+//! The first page of an empty database.
 //!
-//! The engine would write this page straight into a new database file, before its first transaction and
-//! outside of the log. A new file therefore gets it from here instead. The page needs no replication:
-//! whatever transaction comes first changes page 1, and carries all of it.
+//! The engine would write this page directly to a new database file, before its first transaction and outside the log.
+//! This module writes it instead. The page needs no replication: the first transaction always changes page 1 and
+//! carries all of it.
 //!
-//! A crash may take the page again, or a part of it, and leave the file's length: nothing waits for a sync here. So a
-//! file that has no more than what a crash leaves of this page gets it once more.
+//! The page is not synced, so a crash may lose all or part of it while the file keeps its length. A file that contains
+//! only such remains gets the page again.
 
 use ferrolite_pager::{PageFile, blank_page};
 
-/// What a file says that has no more than one page.
+/// The state of a file with respect to its first page.
 #[derive(Debug, PartialEq, Eq)]
 enum FirstPage {
-    /// Somebody has written to the database.
+    /// The database has been written to.
     Written,
     Blank,
-    /// A crash has taken some of the page, or all.
+    /// A crash has lost all or part of the page.
     Torn,
 }
 
@@ -51,11 +51,11 @@ pub(crate) fn ensure_first_page(file: &PageFile, page_size: u32) -> std::io::Res
     Ok(())
 }
 
-/// Whether nobody has written to the database in `file`: it has the first page of a new one and no other, or what a crash has left
-/// of that. Of a file without a whole page that is not known: it may have lost what was in it.
+/// Returns whether the database in `file` was never written to: it has exactly one page, which is the first page of a
+/// new database or what a crash has left of it. Returns `false` for a shorter file, which may have lost its content.
 ///
 /// # Errors
-/// When the file cannot be read.
+/// Returns the I/O error if the file cannot be read.
 pub fn is_unwritten(file: &PageFile, page_size: u32) -> std::io::Result<bool> {
     let has_one_page = file.len()? == u64::from(page_size);
     Ok(has_one_page && first_page_state(file, &blank_page(page_size))? != FirstPage::Written)
@@ -66,8 +66,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// What a crash leaves of the page is made whole; a page that a transaction has written, and a longer file, stay as
-    /// they are.
+    /// A torn page is rewritten. A page that a transaction has written, and a longer file, are left unchanged.
     #[test]
     fn after_a_crash() {
         let directory = tempfile::tempdir().unwrap();

@@ -1,14 +1,13 @@
-//! The engine's I/O: its two database files are ours, its temporary files are the system's.
+//! The engine's I/O layer: the database file and the WAL are Ferrolite's, and temporary files are the operating
+//! system's.
 //!
-//! The engine asks an `IO` to open files by path. Two paths are special and matched exactly: the
-//! database file, which is a [`PageFile`](ferrolite_pager::PageFile), and its `-wal`, which is a
-//! [`WalView`]. Temporary tables and sorters open files of their own, some of them named
-//! `…-wal` too; those go to the platform, and are [counted](temp_files).
+//! The engine opens files by path through an `IO`. Two paths are special and matched exactly: the database file, which
+//! is a [`PageFile`](ferrolite_pager::PageFile), and its `-wal`, which is a [`WalView`]. Temporary tables and sorters
+//! open their own files, some of which also end in `-wal`; those are passed to the platform and [counted](temp_files).
 //!
-//! Everything completes before the call returns: a page comes from memory, the log or a file, and a
-//! write goes to memory. The one exception to "writes go to memory" is a checkpoint, and the gate makes
-//! it so: outside of [`Gate::open`] the engine cannot touch the database file, whatever it would like
-//! to do when a connection closes.
+//! All I/O completes before the call returns: a page comes from memory, the log or a file, and a write goes to memory.
+//! Only a checkpoint writes to the database file. The gate enforces that: outside [`Gate::open`] the engine cannot
+//! modify the file, although it tries to when a connection closes.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -88,8 +87,8 @@ fn from_view(error: &ViewError) -> LimboError {
     }
 }
 
-/// A read that has failed, told to both who may wait for it: whoever asked gets the error, and the completion, which the engine
-/// may have put into a group before it asked and would otherwise wait for without end, has it too.
+/// Reports a failed read to both the caller and the completion. The engine may already have added the completion to a
+/// group, and would otherwise wait for it forever.
 fn failed(read: &Completion, error: LimboError) -> LimboError {
     if let LimboError::CompletionError(error) = &error {
         read.error(*error);
@@ -107,7 +106,7 @@ fn count(n: usize) -> Result<i32> {
     i32::try_from(n).map_err(|_| failure(ErrorKind::InvalidInput, "length of a transfer"))
 }
 
-/// The engine's view of the world, for one database.
+/// The engine's `IO` implementation for one database.
 pub(crate) struct EngineIo {
     pub(crate) path: String,
     pub(crate) wal_path: String,
@@ -115,7 +114,7 @@ pub(crate) struct EngineIo {
     pub(crate) view: Arc<WalView>,
     pub(crate) gate: Arc<Gate>,
     platform: PlatformIO,
-    /// In place of the platform's time and random numbers.
+    /// Replaces the platform's time and random numbers.
     environment: Option<Arc<dyn Environment>>,
 }
 
@@ -233,7 +232,7 @@ impl IO for EngineIo {
     }
 }
 
-/// The database file: reads go through, writes only during a checkpoint.
+/// The database file. Reads are always allowed, and writes only during a checkpoint.
 struct MainFile {
     file: Arc<PageFile>,
     gate: Arc<Gate>,
@@ -242,7 +241,7 @@ struct MainFile {
 
 impl File for MainFile {
     fn lock_file(&self, _exclusive: bool) -> Result<()> {
-        // The data directory as a whole is locked by the node.
+        // The node locks the whole data directory.
         Ok(())
     }
 
@@ -255,7 +254,7 @@ impl File for MainFile {
         let read_at = || {
             let bytes = buffer.buf().as_mut_slice();
             let read = self.file.read_at(pos, bytes)?;
-            // The engine does not keep it, and so is not to see that there is one.
+            // The engine does not maintain the pointer map, so it must not see that there is one.
             hide_pointer_map(pos, bytes);
             Ok(read)
         };
@@ -349,7 +348,7 @@ impl File for WalFile {
     }
 
     fn sync(&self, c: Completion, _: FileSyncType) -> Result<Completion> {
-        // Durability is the log's business, and the reply waits for it, not the engine.
+        // The log provides durability. The response to the client waits for it; the engine does not.
         c.complete(0);
         Ok(c)
     }

@@ -1,4 +1,4 @@
-//! What the engine runs on: I/O, page caches and the write lock.
+//! The engine's runtime: I/O, page caches and the write lock.
 
 pub(crate) mod environment;
 pub(crate) mod first_page;

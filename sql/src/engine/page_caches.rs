@@ -1,39 +1,40 @@
-//! One bound for the page caches of all sessions.
+//! A shared memory limit for the page caches of all sessions.
 //!
-//! The engine gives each connection a cache of its own, and never empties one. With a thousand clients that is a thousand
-//! times two megabytes, for good. So the sessions of a node share a bound, [`Caches`]:
+//! The engine gives each connection its own cache and never empties it, so a thousand clients would permanently hold
+//! two megabytes each. The sessions of a node therefore share a limit, [`Caches`]:
 //!
-//! - Each may have a few pages, whatever the others do: what the way to a row takes.
-//! - Beyond that, all that are at work get the same share, as long as something is left.
-//! - The one that has its database's write lock gets as much as a session alone would: a transaction that does not fit
-//!   writes its pages out again and again.
-//! - A session that nobody has asked for anything for a while [rests](crate::Session::rest): it gives its pages back, and
-//!   counts no more until it is asked again.
+//! - Each session may always cache a few pages, enough for the path to a row.
+//! - Beyond that, all active sessions get an equal share, as far as memory remains.
+//! - The session that holds its database's write lock gets as much as a single session would, because a transaction
+//!   that does not fit spills its pages repeatedly.
+//! - A session that has been idle for a while [releases](crate::Session::release_cache) its pages and does not count
+//!   until it is used again.
 //!
-//! Nobody takes pages from a session but itself: it looks at its share whenever one of its statements has ended. That costs
-//! some loads from memory, and changes something only when there are twice or half as many at work.
+//! Only a session resizes its own cache: it checks its share whenever one of its statements ends. The check costs a few
+//! atomic loads, and changes the size only when the number of active sessions has doubled or halved.
 //!
-//! In a full cache the engine drops the pages that came last, so that those which filled it would stay for good, and a few that are
-//! needed all the time would be read again and again. So a session clears a part of a full cache now and then.
+//! The engine evicts the most recently added pages from a full cache. The pages that first filled it would stay
+//! forever, and a few hot pages would be read again and again. A session therefore evicts part of a full cache
+//! periodically.
 //!
-//! `PRAGMA cache_size` is a wish: a session does not get more than it, nor more than its share.
+//! `PRAGMA cache_size` is an upper bound: a session gets no more than it, and no more than its share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use limbo_core::Connection;
 
-/// What every session may have, in pages.
+/// The number of pages that every session may cache.
 const MIN_PAGES: usize = 16;
-/// What a session that writes may have in any case: what it would get by itself, in KiB.
+/// The guaranteed cache size of a session that writes, in KiB. It equals the default of a single session.
 const WRITER_KIB: usize = 2000;
-/// After so many statements, one page of so many is made free.
+/// Every `EVICTION_INTERVAL` statements, one page in `EVICTED_FRACTION` is evicted.
 const EVICTION_INTERVAL: usize = 256;
 const EVICTED_FRACTION: usize = 16;
-/// The bound of a database that is opened without one, in bytes.
+/// The limit for a database that is opened without one, in bytes.
 const DEFAULT_BYTES: u64 = 64 << 20;
 
-/// The bound of all page caches of some databases, whose sessions share it.
+/// The page cache limit that the sessions of one or more databases share.
 #[derive(Debug)]
 pub struct Caches {
     limit_bytes: u64,
@@ -48,7 +49,7 @@ impl Default for Caches {
 }
 
 impl Caches {
-    /// Sessions may cache so many bytes of pages together, beyond a few pages for each.
+    /// Creates a limit of `limit_bytes` for all sessions together. Each session may cache a few pages beyond it.
     #[must_use]
     pub fn new(limit_bytes: u64) -> Self {
         Self {
@@ -58,14 +59,14 @@ impl Caches {
         }
     }
 
-    /// What all sessions together may have in their caches at present, in bytes.
+    /// Returns the total cache size that is currently granted to sessions, in bytes.
     #[must_use]
     pub fn granted_bytes(&self) -> u64 {
         self.granted_bytes.load(Ordering::Relaxed)
     }
 }
 
-/// What one session has of it.
+/// One session's share of the limit.
 #[derive(Debug)]
 pub(crate) struct Share {
     caches: Arc<Caches>,
@@ -86,14 +87,14 @@ impl Share {
         }
     }
 
-    /// To be called before the session does anything.
+    /// Marks the session as active. Must be called before it runs a statement.
     pub(crate) fn wake(&self, connection: &Connection) {
         if !self.is_active.load(Ordering::Relaxed) {
             self.fit(connection, false);
         }
     }
 
-    /// Makes the session's cache as large as it may be now.
+    /// Resizes the session's cache to its current share.
     pub(crate) fn fit(&self, connection: &Connection, writes: bool) {
         if !self.is_active.swap(true, Ordering::Relaxed) {
             self.caches.active.fetch_add(1, Ordering::Relaxed);
@@ -110,7 +111,7 @@ impl Share {
         let others = self.caches.granted_bytes() - self.bytes(had).min(self.caches.granted_bytes());
         let left = self.pages_in(self.caches.limit_bytes.saturating_sub(others));
         let available = share.min(left);
-        // In powers of two, so that it does not change with everyone who comes and goes.
+        // Rounded to a power of two, so that it does not change whenever a session comes or goes.
         let even = available.checked_ilog2().map_or(0, |log| 1 << log);
         let pages = if requested <= available {
             requested
@@ -126,13 +127,13 @@ impl Share {
         self.resize(connection, pages);
     }
 
-    /// Empties the session's cache. The session is in no transaction.
+    /// Empties the session's cache. The session must not be in a transaction.
     pub(crate) fn release(&self, connection: &Connection) {
         if !self.is_active.swap(false, Ordering::Relaxed) {
             return;
         }
         self.caches.active.fetch_sub(1, Ordering::Relaxed);
-        // The engine never lets go of the first page.
+        // The engine never evicts the first page.
         self.resize(connection, 1);
         self.grant(0);
     }
@@ -147,15 +148,15 @@ impl Share {
         }
     }
 
-    /// The engine drops pages that are too many. Where it cannot drop enough, because they are in use or changed, it leaves the
-    /// size as it was; the next statement's end tries again.
+    /// The engine evicts the excess pages. If too many are pinned or dirty, it keeps the old size, and the end of the
+    /// next statement tries again.
     fn resize(&self, connection: &Connection, pages: usize) {
         if let Err(error) = connection.get_pager().change_page_cache_size(pages) {
             log::debug!(error:%; "a session's page cache keeps its size");
         }
     }
 
-    /// How many pages `PRAGMA cache_size` asks for: a negative number is one of KiB.
+    /// Converts `PRAGMA cache_size` to pages. A negative value is in KiB.
     fn requested(&self, cache_size: i32) -> usize {
         let size = usize::try_from(cache_size.unsigned_abs()).unwrap_or(usize::MAX);
         let pages = if cache_size < 0 {

@@ -1,14 +1,15 @@
-//! The right to write: a database has one writer at a time, and the others wait in a queue.
+//! The write lock: a database has one writer at a time, and the others wait in a FIFO queue.
 //!
-//! SQLite tells a second writer "database is locked" and leaves it to poll. A server with sixty-four clients can do better: a
-//! writer joins the queue, is called back when it gets the lock, and may leave the queue when its busy timeout ends. First
-//! come, first served; nobody polls.
+//! SQLite returns "database is locked" to a second writer, which then has to poll. Here a writer joins the queue, is
+//! called back when it gets the lock, and may leave the queue when its busy timeout expires.
 //!
-//! A transaction that has read already goes ahead ([`WriteQueue::join_ahead`]): the next commit of anybody else would make what
-//! it has read too old to be written upon. But not twice in a row while others wait, so that these make progress whatever comes.
+//! A transaction that has already read has priority ([`WriteQueue::join_ahead`]), because the next commit of another
+//! session would make its snapshot stale. Priority is not granted twice in a row while others wait, so they cannot
+//! starve.
 //!
-//! The queue itself knows no clock or runtime: the lock is granted to a [`Waiter`] by calling back, at once if it is free. A
-//! [`WriteLock`] is released when it is dropped, so a session that vanishes in the middle of a transaction frees its database.
+//! The queue depends on no clock or runtime: the lock is granted to a [`Waiter`] through a callback, immediately if it
+//! is free. A [`WriteLock`] is released when it is dropped, so a session that disappears in the middle of a transaction
+//! does not block its database.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -25,14 +26,14 @@ struct Queue {
     taken: bool,
     next_number: u64,
     waiting: VecDeque<(u64, Grant)>,
-    /// Those that go ahead.
+    /// The waiters with priority.
     ahead: VecDeque<(u64, Grant)>,
-    /// The present or last holder of the lock went ahead of others.
+    /// The current or last holder of the lock had priority.
     went_ahead: bool,
 }
 
 impl Queue {
-    /// Takes out the next one.
+    /// Removes the next waiter.
     fn next(&mut self) -> Option<(u64, Grant)> {
         let others_first = self.went_ahead && !self.waiting.is_empty();
         let next = if others_first {
@@ -44,7 +45,7 @@ impl Queue {
         next.or_else(|| self.waiting.pop_front())
     }
 
-    /// Takes out the one with this number.
+    /// Removes the waiter with this number.
     fn leave(&mut self, number: u64) -> Option<(u64, Grant)> {
         [&mut self.waiting, &mut self.ahead]
             .into_iter()
@@ -55,7 +56,7 @@ impl Queue {
     }
 }
 
-/// The queue of those that want to write to one database.
+/// The queue for the write lock of one database.
 #[derive(Clone, Default)]
 pub struct WriteQueue {
     queue: Arc<Mutex<Queue>>,
@@ -72,7 +73,7 @@ impl fmt::Debug for WriteQueue {
     }
 }
 
-/// The right to write to the database, until it is dropped.
+/// The exclusive right to write to the database. It is released when dropped.
 #[must_use = "the lock is released when it is dropped"]
 pub struct WriteLock {
     queue: WriteQueue,
@@ -90,7 +91,7 @@ impl Drop for WriteLock {
     }
 }
 
-/// A place in the queue, given up when it is dropped; a lock that was granted already is not affected.
+/// A position in the queue. Dropping it leaves the queue; a lock that was already granted is not affected.
 #[derive(Debug)]
 #[must_use = "dropping the waiter leaves the queue"]
 pub struct Waiter {
@@ -107,25 +108,25 @@ impl Drop for Waiter {
 }
 
 impl WriteQueue {
-    /// An empty queue.
+    /// Creates an empty queue.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        // The queue is consistent at every point where a callback could panic: none runs under the lock.
+        // No callback runs under the mutex, so a panic in one cannot leave the queue inconsistent.
         self.queue.lock()
     }
 
-    /// Joins the queue. `grant` is called with the lock when it is free, perhaps before this returns, on the thread that has
-    /// released it.
+    /// Joins the queue. `grant` is called with the lock on the thread that releases it, or before this returns if the
+    /// lock is free.
     pub fn join(&self, grant: impl FnOnce(WriteLock) + Send + 'static) -> Waiter {
         self.join_at(|queue| &mut queue.waiting, grant)
     }
 
-    /// As [`join`](Self::join), for a transaction that has read already and now wants to write: before those that have nothing to
-    /// lose by waiting.
+    /// Like [`join`](Self::join), with priority. It is for a transaction that has already read and whose snapshot would
+    /// become stale while it waits.
     pub fn join_ahead(&self, grant: impl FnOnce(WriteLock) + Send + 'static) -> Waiter {
         self.join_at(|queue| &mut queue.ahead, grant)
     }
@@ -168,18 +169,18 @@ impl WriteQueue {
         })
     }
 
-    /// Waits in the queue until the lock is free, at most for `limit`. Blocks.
+    /// Blocks in the queue until the lock is granted. Returns `None` if `limit` expires first.
     #[must_use]
     pub fn wait(&self, limit: Duration) -> Option<WriteLock> {
         let (granted, lock) = channel();
         let _waiter = self.join(move |lock| {
-            // If the wait is over, the lock comes back in the error and is passed on.
+            // If the wait has ended, the error returns the lock, and dropping it passes the lock on.
             let _ = granted.send(lock);
         });
         lock.recv_timeout(limit).ok()
     }
 
-    /// How many wait.
+    /// Returns the number of waiters.
     #[must_use]
     pub fn waiting(&self) -> usize {
         let queue = self.lock();
@@ -210,13 +211,13 @@ mod tests {
     fn join(queue: &WriteQueue) -> (Waiter, Receiver<WriteLock>) {
         let (tx, rx) = channel();
         let waiter = queue.join(move |lock| {
-            // A receiver that is gone gives the lock back by dropping it.
+            // If the receiver is gone, the lock is dropped and thereby released.
             let _ = tx.send(lock);
         });
         (waiter, rx)
     }
 
-    /// First come, first served, and one at a time.
+    /// The lock is granted in FIFO order, to one waiter at a time.
     #[test]
     fn locks_are_granted_in_order() {
         let queue = WriteQueue::new();
@@ -234,7 +235,7 @@ mod tests {
         assert!(queue.try_take().is_some());
     }
 
-    /// Protects: transactions that have read before they write, and the others from them.
+    /// Transactions that have read have priority, but do not starve the others.
     #[test]
     fn some_go_ahead_but_not_always() {
         let queue = WriteQueue::new();
@@ -271,7 +272,7 @@ mod tests {
         assert!(rx.try_recv().is_ok());
     }
 
-    /// A lock granted to someone who is gone passes on by itself.
+    /// A lock that is granted to a waiter that is gone passes to the next one.
     #[test]
     fn a_lock_granted_to_nobody_passes_on() {
         let queue = WriteQueue::new();

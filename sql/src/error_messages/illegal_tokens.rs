@@ -1,8 +1,8 @@
-//! Parts of a text that are nothing in SQL: `unrecognized token: "1a"`.
+//! Detection of illegal tokens, for SQLite's message `unrecognized token: "1a"`.
 
 use ferrolite_sql_text::lexer::{Lexeme, LexemeKind, Scanner};
 
-/// The first such part of a statement.
+/// Returns the first illegal token of a statement.
 pub(super) fn illegal(sql: &str) -> Option<&str> {
     let mut tokens = Scanner::new(sql).peekable();
     while let Some(token) = tokens.next() {
@@ -29,7 +29,8 @@ pub(super) fn illegal(sql: &str) -> Option<&str> {
     None
 }
 
-/// Whether a word that begins with a digit is a number, or the part of one up to a sign.
+/// Returns whether a word that begins with a digit is a number, or the part of a number before the sign of its
+/// exponent.
 fn is_number(word: &str, next: Option<&Lexeme<'_>>) -> bool {
     let is_whole = |text: &str| {
         text.bytes()
@@ -47,7 +48,7 @@ fn is_number(word: &str, next: Option<&Lexeme<'_>>) -> bool {
     }
 }
 
-/// Whether a quoted text has pairs of hexadecimal digits.
+/// Returns whether a quoted string consists of pairs of hexadecimal digits.
 fn is_blob(quoted: &str) -> bool {
     let digits = quoted.trim_matches('\'');
     digits.len().is_multiple_of(2) && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
@@ -57,7 +58,7 @@ fn is_blob(quoted: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// What is nothing is found, and what looks like it is not.
+    /// Illegal tokens are found, and similar legal ones are not.
     #[test]
     fn parts() {
         for (sql, wanted) in [

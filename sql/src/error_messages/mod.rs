@@ -1,7 +1,8 @@
-//! SQLite's words for what the engine says in its own.
+//! Translation of the engine's error messages to SQLite's.
 //!
-//! Programs compare whole messages. Most of the engine's are SQLite's already. For others there is a [rule](RULES); what can only be
-//! said with a look at the statement or the schema is [found out](refine) once it has failed.
+//! Applications compare whole messages. Most of the engine's messages already match SQLite's, and others are translated
+//! by a [rule](RULES). Messages that depend on the statement or the schema are [refined](refine) after the statement
+//! has failed.
 
 mod illegal_tokens;
 mod refine;
@@ -13,7 +14,7 @@ use crate::guard::Words;
 
 pub(crate) use refine::refine;
 
-/// What the engine says, and what SQLite does. `{}` is anything; `{1}` is the first of these.
+/// Pairs of the engine's message and SQLite's. `{}` matches anything, and `{1}` is the first match.
 const RULES: &[(&str, &str)] = &[
     ("No such index: {}", "no such index: {1}"),
     ("no such database: {}", "unknown database {1}"),
@@ -111,7 +112,7 @@ const RULES: &[(&str, &str)] = &[
     ),
 ];
 
-/// Messages of the engine about an expression of an index, and what SQLite calls the place.
+/// The engine's messages about an expression in an index, and SQLite's name for that context.
 const IN_INDEX: [(&str, &str); 2] = [
     (
         "Error: invalid expression in CREATE INDEX: ",
@@ -123,7 +124,7 @@ const IN_INDEX: [(&str, &str); 2] = [
     ),
 ];
 
-/// What SQLite says in place of a message of the engine, if that is something else.
+/// Returns SQLite's message for a message of the engine, if they differ.
 pub(crate) fn of_sqlite(message: &str) -> Option<String> {
     for (start, place) in IN_INDEX {
         if let Some(expr) = message.strip_prefix(start) {
@@ -140,7 +141,7 @@ pub(crate) fn of_sqlite(message: &str) -> Option<String> {
     })
 }
 
-/// What stands where a pattern has `{}`, if the rest is the same.
+/// Matches a message against a pattern, and returns the text at each `{}`.
 fn fit<'a>(pattern: &str, message: &'a str) -> Option<Vec<&'a str>> {
     let mut parts = pattern.split("{}").peekable();
     let mut rest = message.strip_prefix(parts.next()?)?;
@@ -158,7 +159,7 @@ fn fit<'a>(pattern: &str, message: &'a str) -> Option<Vec<&'a str>> {
     rest.is_empty().then_some(holes)
 }
 
-/// Why an expression cannot be part of an index.
+/// Returns SQLite's reason why an expression is not allowed in an index.
 fn in_index(expr: &str, place: &str) -> String {
     const AGGREGATES: [&str; 7] = ["avg", "count", "group_concat", "max", "min", "sum", "total"];
     let words: Vec<&str> = Words::of(expr).collect();
@@ -191,7 +192,7 @@ fn in_index(expr: &str, place: &str) -> String {
 mod tests {
     use super::*;
 
-    /// What stands in a message is taken along, and others stay as they are.
+    /// Variable parts are carried over, and other messages are unchanged.
     #[test]
     fn rules() {
         for (engines, sqlites) in [

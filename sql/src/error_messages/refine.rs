@@ -1,4 +1,4 @@
-//! What SQLite says of a statement, where the engine's message alone does not tell.
+//! Error messages that depend on the statement or the schema, in addition to the engine's message.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use crate::error::{Error, code};
 use crate::pragma::References;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
-/// More arguments than any function needs that takes a fixed number.
+/// More arguments than any function with a fixed number of arguments takes.
 const MANY_ARGUMENTS: usize = 8;
 
-/// Messages in which the engine tells names in small letters, and SQLite as the statement has them.
+/// Messages in which the engine reports names in lower case, and SQLite as written in the statement.
 const WITH_NAMES: &[&str] = &[
     "no such index: {}",
     "no such trigger: {}",
@@ -24,7 +24,7 @@ const WITH_NAMES: &[&str] = &[
     "table {} has {} columns but {} values were supplied",
 ];
 
-/// Gives an error of the statement `sql` SQLite's words.
+/// Gives an error of the statement `sql` SQLite's message.
 pub(crate) fn refine(connection: &Arc<Connection>, sql: &str, error: Error) -> Error {
     let Error::Statement {
         code: code::ERROR,
@@ -57,7 +57,7 @@ fn with_names(sql: &str, message: &str) -> Option<String> {
 fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<String> {
     if is_about_text(message) {
         let token = illegal(sql)?;
-        // There may be one further on.
+        // The illegal token may come after the syntax error.
         let is_near = message.strip_prefix("near \"");
         return is_near
             .is_none_or(|near| near.starts_with(token))
@@ -101,7 +101,7 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
             Some(format!("use DROP TABLE to delete table {name}"))
         }
         "no such column" => {
-            // What UPDATE sets is named without its table.
+            // SQLite names the target column of an UPDATE without its table.
             let (table, column) = name.split_once('.')?;
             let is_row = ["new", "old"]
                 .iter()
@@ -131,7 +131,7 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
     }
 }
 
-/// Whether a message may be about something that is nothing in SQL.
+/// Returns whether a message may be caused by an illegal token.
 fn is_about_text(message: &str) -> bool {
     let starts = [
         "bad ",
@@ -159,16 +159,16 @@ fn no_table(connection: &Arc<Connection>, sql: &str, name: &str) -> Option<Strin
     let is_it = |token: &Lexeme<'_>| token.value().eq_ignore_ascii_case(name);
     let count = Scanner::new(sql).filter(is_it).count();
     if count == 0 {
-        // A view or a trigger names it, which are about their own database.
+        // The name comes from a view or a trigger, which resolve names in their own database.
         return Some(format!("no such table: main.{name}"));
     }
     let columns = qualified(sql, name);
-    // If it only stands before columns, it is no table that the statement asks for.
+    // A name that only qualifies columns is not a table that the statement reads.
     let column = columns.first().filter(|column| **column != "*")?;
     (columns.len() == count).then(|| format!("no such column: {name}.{column}"))
 }
 
-/// Which term of the last ORDER BY a number is.
+/// Returns the ordinal of the ORDER BY term that is this number.
 fn place(sql: &str, number: &str) -> Option<&'static str> {
     const PLACES: [&str; 5] = ["1st", "2nd", "3rd", "4th", "5th"];
     let mut terms = 0;
@@ -183,7 +183,7 @@ fn place(sql: &str, number: &str) -> Option<&'static str> {
     None
 }
 
-/// What stands behind a name and a dot.
+/// Returns the tokens that follow `name` and a dot.
 fn qualified<'a>(sql: &'a str, name: &str) -> Vec<&'a str> {
     let all: Vec<Lexeme<'a>> = Scanner::new(sql).collect();
     let found = all.windows(3).filter_map(|three| match three {

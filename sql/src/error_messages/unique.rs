@@ -1,8 +1,9 @@
-//! Which constraint of a row was hurt, in SQLite's words.
+//! SQLite's codes and messages for constraint violations.
 //!
-//! To the engine a primary key is one more unique constraint, several columns are `t.(a, b)`, and tables have names in small letters.
-//! SQLite has another code for the primary key, says `T.a, T.b`, and names all as they were written; clients compare both. The message
-//! names the columns, and the schema knows the rest.
+//! The engine treats a primary key as an ordinary unique constraint, writes several columns as `t.(a, b)`, and reports
+//! table names in lower case. SQLite has a separate code for the primary key, writes `T.a, T.b`, and reports names as
+//! they were written. Clients compare both the code and the message. The engine's message names the columns, and the
+//! rest comes from the schema.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use crate::parser::schema_text;
 const MAIN: NamespaceId = NamespaceId::ROOT;
 const START: &str = "UNIQUE constraint failed: ";
 
-/// The error as SQLite gives it.
+/// Returns the error as SQLite reports it.
 pub(crate) fn refine(connection: &Arc<Connection>, error: Error) -> Error {
     let Error::Statement { code, message } = &error else {
         return error;
@@ -25,7 +26,7 @@ pub(crate) fn refine(connection: &Arc<Connection>, error: Error) -> Error {
             Some(list) => unique(connection, list).unwrap_or(error),
             None => error,
         },
-        // The column is the last that the message says.
+        // The message ends with the column.
         code::CONSTRAINT_NOTNULL => one_column(connection, *code, message, ": ").unwrap_or(error),
         code::CONSTRAINT_DATATYPE => {
             one_column(connection, *code, message, " column ").unwrap_or(error)
@@ -85,7 +86,7 @@ fn unique(connection: &Arc<Connection>, list: &str) -> Option<Error> {
     Some(Error::Statement { code, message })
 }
 
-/// The name of a table or an index as it was written.
+/// Returns the name of a table or an index as it was written.
 pub(crate) fn written(connection: &Arc<Connection>, name: &str) -> Option<String> {
     let sql = format!(
         "SELECT name, sql FROM main.sqlite_schema WHERE name = {} COLLATE NOCASE",
@@ -95,7 +96,7 @@ pub(crate) fn written(connection: &Arc<Connection>, name: &str) -> Option<String
     let [Value::Text(name), sql] = rows.first()?.as_slice() else {
         return None;
     };
-    // Nodes of older releases have written names in small letters.
+    // Older releases stored names in lower case.
     let in_text = match sql {
         Value::Text(sql) => schema_text::name(sql.as_str()),
         _ => None,
@@ -103,7 +104,7 @@ pub(crate) fn written(connection: &Arc<Connection>, name: &str) -> Option<String
     Some(in_text.unwrap_or_else(|| name.as_str().to_owned()))
 }
 
-/// The index that the engine names by the expressions in it.
+/// Returns the index that the engine identifies by its expressions.
 fn index_of_expressions(connection: &Connection, list: &str) -> Option<String> {
     let schema = connection.current_schema();
     let mut indexes = schema
@@ -118,7 +119,7 @@ fn index_of_expressions(connection: &Connection, list: &str) -> Option<String> {
     found.map(|index| index.name.clone())
 }
 
-/// Table and columns of a list in either form.
+/// Parses the table and the columns from a list in either form.
 fn named(list: &str) -> Option<(&str, Vec<&str>)> {
     if let Some((table, columns)) = list
         .strip_suffix(')')
@@ -133,7 +134,7 @@ fn named(list: &str) -> Option<(&str, Vec<&str>)> {
     Some((table, columns.collect::<Option<_>>()?))
 }
 
-/// The columns of the table's primary key, as far as the engine tells.
+/// Returns the primary key columns of a table, as the engine reports them.
 fn primary_key(connection: &Arc<Connection>, table: &str) -> Option<Vec<String>> {
     let sql = format!("PRAGMA table_info({})", literal::identifier(table));
     let rows = connection.prepare(sql).ok()?.run_collect_rows().ok()?;
@@ -153,7 +154,7 @@ fn primary_key(connection: &Arc<Connection>, table: &str) -> Option<Vec<String>>
 mod tests {
     use super::*;
 
-    /// Both ways to name columns are understood.
+    /// Both forms of the column list are parsed.
     #[test]
     fn columns() {
         assert_eq!(named("t.a"), Some(("t", vec!["a"])));

@@ -1,9 +1,9 @@
-//! Which statements a replicated database refuses, and which need the write lock from the start.
+//! Statement guard: classifies each statement and refuses those that a replicated database cannot run.
 //!
-//! Some statements would step outside of what is replicated (another file), or would take the log or
-//! the file out of the node's hands (journal mode, checkpoints, page size). They are refused by what
-//! they begin with, before the engine sees them. The scan reads only as many tokens as it needs and
-//! understands SQL's comments and quotes, so neither hides a statement.
+//! Some statements would leave the replicated state (another file), or take control of the log or the file away from
+//! the node (journal mode, checkpoints, page size). They are refused by their leading keywords, before the engine sees
+//! them. The guard reads only the first statement and uses the shared lexer, so neither comments nor quotes can hide a
+//! statement.
 
 mod nesting;
 
@@ -14,18 +14,18 @@ use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
 use crate::error::{Error, code};
 use nesting::Nesting;
 
-/// What a statement's first words say about it.
+/// The kind of a statement, according to its leading keywords.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// `BEGIN IMMEDIATE` or `BEGIN EXCLUSIVE`: takes the write lock without writing yet.
     BeginWrite,
     /// `VACUUM`.
     Vacuum,
-    /// A query as far as its first word says: only a common table expression can still write.
+    /// A query according to its first keyword. It can still write if it begins with WITH.
     Query,
-    /// `BEGIN` without more.
+    /// A deferred `BEGIN`.
     Begin,
-    /// Marks a transaction, or goes back to a mark.
+    /// `SAVEPOINT`, `RELEASE` or `ROLLBACK TO`.
     Control,
     /// `COMMIT` or `END`.
     Commit,
@@ -41,11 +41,11 @@ pub(crate) enum Kind {
     Other,
 }
 
-/// Words that say something about a statement wherever they stand. One that is only a name says it as well, which costs
-/// speed at most.
+/// Keywords and function names that matter wherever they occur in a statement. An identifier with the same spelling
+/// also sets the flag, which at worst disables an optimization.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Marks {
-    /// It may look at what earlier statements of its session did: `last_insert_rowid()`, `changes()`, `total_changes()`.
+    /// The statement may read the session's counters: `last_insert_rowid()`, `changes()`, `total_changes()`.
     pub(crate) observes: bool,
     /// `RETURNING`.
     pub(crate) returning: bool,
@@ -53,7 +53,7 @@ pub(crate) struct Marks {
     pub(crate) conflict: bool,
     /// `OR ROLLBACK`: an error may end the transaction.
     pub(crate) rollback: bool,
-    /// `TEMP`, `TEMPORARY`: it may be about tables that its session alone has.
+    /// `TEMP`, `TEMPORARY`: the statement may involve tables that only its session has.
     pub(crate) temporary: bool,
 }
 
@@ -78,27 +78,28 @@ impl Marks {
     }
 }
 
-/// What a statement's text says of it.
+/// The result of [`inspect`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Inspected {
     pub(crate) kind: Kind,
     pub(crate) marks: Marks,
-    /// Where it stands in the text, behind semicolons that end nothing and with the one that ends it. The engine is given no more.
+    /// The statement's byte range: after any empty statements, and including its semicolon. The engine is given only
+    /// this range.
     pub(crate) place: Range<usize>,
 }
 
-/// The engine reads numbers in a vector's bytes as the machine's own, whichever way round that is. So on a big-endian machine they are wrong,
-/// and a vector that one kind of machine stored is another on the other.
+/// The engine reads the numbers in a vector in native byte order. On a big-endian machine they are wrong, and stored
+/// vectors are not portable between the two kinds of machine.
 const VECTORS_ARE_WRONG: bool = cfg!(target_endian = "big");
 
-/// How deep the parts of a statement may be nested: SQLite's own limit for expressions.
+/// The maximum nesting depth of a statement, which is SQLite's limit for expressions.
 const MAX_DEPTH: usize = 1000;
-/// How deep queries may be nested, and joins in brackets. Each costs the engine far more of its stack.
+/// The maximum nesting depth of subqueries and parenthesized joins. Each level needs far more of the engine's stack.
 const MAX_QUERIES: usize = 100;
-/// How many queries a UNION, INTERSECT or EXCEPT may put together: SQLite's own limit.
+/// The maximum number of terms in a compound SELECT, as in SQLite.
 const MAX_COMPOUND: usize = 500;
 
-/// Looks at the first words of the statement that `sql` begins with, and at how deep it is nested.
+/// Classifies the first statement of `sql` and checks its nesting depth.
 pub(crate) fn inspect(sql: &str) -> Result<Inspected, Error> {
     let nesting = Nesting::of(sql);
     let sql = sql.get(nesting.place.clone()).unwrap_or_default();
@@ -132,7 +133,7 @@ pub(crate) fn inspect(sql: &str) -> Result<Inspected, Error> {
     })
 }
 
-/// Whether the statement that `sql` begins with makes room, as far as its first word says.
+/// Returns whether the first statement of `sql` frees disk space, according to its first keyword.
 pub(crate) fn frees_space(sql: &str) -> bool {
     let first = Words::of(sql).next().unwrap_or_default();
     ["delete", "drop", "vacuum"]
@@ -201,7 +202,7 @@ fn inspect_words(sql: &str) -> Result<Kind, Error> {
     }
 }
 
-/// Where the first statement of `sql` ends, if it commits a transaction.
+/// If the first statement of `sql` commits a transaction, returns the byte offset of its end.
 #[must_use]
 pub fn commit(sql: &str) -> Option<usize> {
     let mut tokens = Scanner::new(sql);

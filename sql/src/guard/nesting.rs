@@ -1,4 +1,4 @@
-//! How deep a statement is nested, which words it has that matter, and where it ends.
+//! A single pass over a statement that finds its nesting depth, its [`Marks`] and its end.
 
 use std::ops::Range;
 
@@ -6,7 +6,7 @@ use ferrolite_sql_text::lexer::{LexemeKind, Scanner, skip_empty_statements};
 
 use super::{Marks, Words};
 
-/// Functions of the engine that read numbers in their bytes as the machine's own, whichever way round that is.
+/// The engine's functions that read numbers in native byte order.
 const VECTOR_FUNCTIONS: &[&str] = &[
     "vector",
     "vector32",
@@ -23,34 +23,35 @@ const VECTOR_FUNCTIONS: &[&str] = &[
     "vector_slice",
 ];
 
-/// Upper bounds of how deep the parser has to descend.
+/// Upper bounds for the recursion depth of the parser.
 ///
-/// The engine's parser and planner call themselves for every level, and a thread's stack ends at some level. A level is an
-/// operator that the ones before it may be operands of; pairs of brackets are counted by themselves. AND and OR begin anew with their next operand, and a comma
-/// with the next element of a list: a long list is not deep.
+/// The engine's parser and planner recurse for every level, and would eventually overflow the stack. A level is an
+/// operator whose operands may contain the preceding operators; parentheses are counted separately. The count restarts
+/// with the next operand of AND or OR and with the next element of a list, so a long list is not deep.
 #[derive(Debug, Default)]
 pub(super) struct Nesting {
     pub(super) levels: usize,
     pub(super) parentheses: usize,
     pub(super) queries: usize,
     pub(super) compound: usize,
-    /// A query is missing at the end of the first statement.
+    /// The first statement ends with a compound operator that has no right-hand query.
     pub(super) ends_early: bool,
     /// A vector function is called.
     pub(super) vectors: bool,
     pub(super) marks: Marks,
-    /// Where the statement stands, with its semicolon.
+    /// The statement's byte range, including its semicolon.
     pub(super) place: Range<usize>,
 }
 
-/// How deep it is in a pair of brackets. What is called `done` is the deepest so far that stands beside the present one.
+/// The depth within one pair of parentheses. A field ending in `done` is the greatest depth among the completed
+/// siblings.
 #[derive(Debug, Default)]
 struct Depth {
-    /// The brackets hold a query, or tables that are joined.
+    /// The parentheses contain a query or a join.
     is_query: bool,
-    /// It is a CASE, and no pair of brackets.
+    /// The level is a CASE expression, not a pair of parentheses.
     is_case: bool,
-    /// The next words name tables.
+    /// The next tokens name tables.
     in_from: bool,
     element_done: usize,
     ors: usize,
@@ -58,7 +59,7 @@ struct Depth {
     ands: usize,
     operand_done: usize,
     operators: usize,
-    /// In the brackets of the present operand.
+    /// The depth inside the parentheses of the current operand.
     inner: usize,
 }
 
@@ -98,28 +99,28 @@ impl Depth {
     }
 }
 
-/// What a word says of the depth.
+/// The effect of a keyword on the depth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Keyword {
     And,
     Or,
-    /// It nests like an operator does.
+    /// Nests like an operator.
     Nesting,
-    /// A CASE begins.
+    /// Begins a CASE expression.
     Case,
-    /// The next part of a CASE begins, which is no deeper than the one before.
+    /// Begins the next part of a CASE expression, which is no deeper than the previous part.
     Branch,
-    /// A CASE ends.
+    /// Ends a CASE expression.
     End,
-    /// It puts queries together.
+    /// A compound operator.
     Compound,
-    /// A query begins with it.
+    /// Begins a query.
     Query,
-    /// Tables are named behind it.
+    /// Table names follow.
     Tables,
-    /// No tables are named behind it any more.
+    /// Ends a list of tables.
     NoTables,
-    /// As well, and what follows is no part of what stands before.
+    /// Ends a list of tables and begins a clause that is independent of the preceding expression.
     Clause,
     None,
 }
@@ -151,7 +152,7 @@ impl Keyword {
 }
 
 impl Nesting {
-    /// Of the first statement of a text, which may be the first of very many: no more than that is read.
+    /// Analyses the first statement of `sql`. It reads no further, because very many statements may follow.
     pub(super) fn of(sql: &str) -> Self {
         let mut found = Self::default();
         let statement = skip_empty_statements(sql);
@@ -168,7 +169,8 @@ impl Nesting {
         found
     }
 
-    /// Answers whether the statement ends where UNION or its like has announced another query.
+    /// Analyses the tokens up to the next semicolon. Returns whether they end with a compound operator that has no
+    /// right-hand query.
     fn add_statement(&mut self, tokens: &mut Scanner<'_>) -> bool {
         let mut open = vec![Depth::default()];
         let (mut queries, mut compound) = (0_usize, 0_usize);
@@ -288,7 +290,7 @@ fn begins_trigger(text: &str) -> bool {
     }
 }
 
-/// Leaves the innermost brackets.
+/// Closes the innermost level.
 fn close(open: &mut Vec<Depth>) {
     let inner = open.pop().map_or(0, |inner| inner.element());
     if let Some(around) = open.last_mut() {

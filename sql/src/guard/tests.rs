@@ -1,7 +1,8 @@
+//! Tests of the statement guard.
 #![allow(clippy::unwrap_used)]
 use super::*;
 
-/// What must never reach the engine, in the disguises that SQL allows.
+/// These statements never reach the engine, however they are written.
 #[test]
 fn refuses_what_leaves_the_replicated_world() {
     for sql in [
@@ -20,7 +21,7 @@ fn refuses_what_leaves_the_replicated_world() {
     }
 }
 
-/// Depth is what a parser must descend, not length.
+/// The limits apply to nesting depth, not to length.
 #[test]
 fn too_deep() {
     let deep = |n: usize| {
@@ -94,7 +95,7 @@ fn kind(sql: &str) -> Kind {
     inspect(sql).unwrap().kind
 }
 
-/// Reading a fixed setting, and everything ordinary, is allowed.
+/// Reading a fixed setting and all ordinary statements are allowed.
 #[test]
 fn allows_the_rest() {
     for sql in [
@@ -120,7 +121,7 @@ fn allows_the_rest() {
     assert_eq!(kind("EXPLAIN VACUUM"), Kind::Query);
 }
 
-/// What makes a statement depend on its session is found wherever it stands, and however it is written.
+/// Anything that makes a statement depend on its session is found in any position and spelling.
 #[test]
 fn marks() {
     let marks = |sql: &str| inspect(sql).unwrap().marks;
@@ -139,8 +140,7 @@ fn marks() {
     assert!(marks("CREATE TEMPORARY TABLE t(a)").temporary);
 }
 
-/// Protects: on a big-endian machine no wrong vector is computed or stored; elsewhere, and where a name only looks like
-/// a vector function, nothing is refused.
+/// Vector functions are refused on big-endian machines only. Names that merely resemble them are never refused.
 #[test]
 fn vector_functions() {
     for sql in [
@@ -159,7 +159,7 @@ fn vector_functions() {
     }
 }
 
-/// What ends a transaction for good, whatever stands around it.
+/// A commit is recognized regardless of the surrounding text.
 #[test]
 fn commits() {
     for (sql, end) in [
@@ -174,7 +174,7 @@ fn commits() {
     }
 }
 
-/// Protects: updates of many rows at once, as Django writes them.
+/// Django writes bulk updates in this way.
 #[test]
 fn branches_of_a_case_stand_beside_each_other() {
     let branches = " WHEN id = 1 AND 2 THEN (3 + 4)".repeat(5000);
@@ -182,7 +182,7 @@ fn branches_of_a_case_stand_beside_each_other() {
     assert!(inspect(&sql).is_ok());
 }
 
-/// Protects: scripts of very many statements, each of which is looked at by itself, from work that grows with the square of their number.
+/// Inspecting a script statement by statement takes linear time.
 #[test]
 fn no_statement_is_read_twice() {
     let one = "INSERT INTO t VALUES (';', 1, \"a;b\", [c;d]); -- one; more\n";
@@ -202,14 +202,14 @@ fn no_statement_is_read_twice() {
     }
     assert_eq!(statements, 2000);
     assert!(read <= script.len());
-    // What follows would be refused, if it was read.
+    // The second statement would be refused if it were read.
     for one in [one, trigger] {
         let deep = format!("{one}SELECT {}", "(".repeat(MAX_DEPTH + 1));
         assert!(inspect(&deep).is_ok(), "{one}");
     }
 }
 
-/// Protects: that a parameter hides nothing of what follows.
+/// A parameter cannot hide the text that follows it.
 #[test]
 fn parameters_with_brackets() {
     for parameter in ["$a(')", ":a::b(;)", "@a(\")", "$::a([)"] {

@@ -1,7 +1,8 @@
-//! Statements of a schema that the engine must not read.
+//! Detection of schema statements that are unsafe for the engine to parse.
 //!
-//! SQLite lets no client nest a statement so deep that a stack would end. A file may still hold one, and every node that opened the
-//! database would end with it. So the texts are looked at as those of clients are, before the engine sees them.
+//! SQLite does not let a client nest a statement deeply enough to overflow the stack. A file may still contain such a
+//! statement, and it would crash every node that opens the database. Stored definitions are therefore checked like
+//! client statements, before the engine sees them.
 
 use ferrolite_pager::validate::SchemaEntry;
 
@@ -9,7 +10,7 @@ use super::{AUTOMATIC, Unsupported, unsupported};
 use crate::error::Error;
 use crate::{dialect, guard};
 
-/// The first object with such a statement.
+/// Returns the first object with such a statement.
 pub(crate) fn find_unsafe_definition<'e>(
     entries: impl IntoIterator<Item = &'e SchemaEntry>,
 ) -> Option<Unsupported> {
@@ -25,7 +26,7 @@ pub(crate) fn find_unsafe_definition<'e>(
     alone.or_else(|| expands_too_far(&entries))
 }
 
-/// The first view that expands to more than can be compiled.
+/// Returns the first view whose expansion is too large to compile.
 fn expands_too_far(entries: &[&SchemaEntry]) -> Option<Unsupported> {
     let objects = entries
         .iter()
@@ -39,7 +40,7 @@ fn expands_too_far(entries: &[&SchemaEntry]) -> Option<Unsupported> {
     Some(unsupported(entry, Error::from(error).to_string()))
 }
 
-/// Why a statement must not be read.
+/// Returns the reason why a statement must not be parsed, if there is one.
 fn reason(sql: &str) -> Option<String> {
     let looked_at = guard::inspect(sql).and_then(|_| dialect::with_quotes(sql));
     match looked_at {
@@ -56,7 +57,7 @@ fn reason(sql: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// Protects: nodes from a file whose schema the engine would read until its stack ends, each time it opens the database.
+    /// Such a schema would overflow the engine's stack each time the database is opened.
     #[test]
     fn what_is_nested_too_deep() {
         let deep = "(SELECT * FROM ".repeat(200);
@@ -89,7 +90,7 @@ mod tests {
         assert!(dialect::check_stored_views(&objects).is_none());
     }
 
-    /// Protects: databases that came from Access or SQL Server.
+    /// Databases that came from Access or SQL Server are accepted.
     #[test]
     fn what_sqlite_keeps_is_read() {
         for sql in [

@@ -1,13 +1,13 @@
-//! Databases that other programs have made, and what in them this engine cannot do.
+//! Import check: finds what the engine does not support in a database written by another program.
 //!
-//! SQLite's files may hold what only SQLite, or only one application, understands: virtual tables, collations, functions. An
-//! engine that reads such a schema in part is worse than one that refuses it: it does not keep the indexes that it does not
-//! know. So [`examine`] opens a file as the node would, and compares what the engine knows afterwards with what stands in the
-//! file. Then it has the engine compile a change of every table, for what fails only there: an index whose expression makes no
-//! sense to the engine lets a table be read, and takes no row any more.
+//! An SQLite file may contain objects that only SQLite or a particular application understands: virtual tables,
+//! collations, functions. Loading only part of such a schema is worse than refusing it, because the engine does not
+//! maintain indexes that it does not know. [`examine`] therefore opens a file as a node would, and compares the
+//! engine's schema with the file's. It then compiles a write to every table, to find errors that appear only there: an
+//! index with an unsupported expression leaves its table readable but not writable.
 //!
-//! The engine says what it does not like, and seldom where. That is found by giving it the statements of the schema one by one,
-//! in an empty database in memory: the first that fails is the one.
+//! The engine's errors seldom name the object. It is found by executing the schema's statements one by one in an empty
+//! in-memory database, until the first one fails.
 
 mod depth_check;
 
@@ -31,22 +31,22 @@ pub use self::Unsupported as Obstacle;
 
 pub(crate) use depth_check::find_unsafe_definition;
 
-/// How names of indexes begin that a constraint has made.
+/// The name prefix of indexes that a constraint creates.
 const AUTOMATIC: &str = "sqlite_autoindex_";
-/// Schema format from which on a descending index is one; in older files the word has no effect.
+/// The first schema format that supports descending indexes. Older formats ignore DESC.
 /// <https://www.sqlite.org/fileformat2.html#schema_format>
 const DESCENDING_FORMAT: u32 = 4;
-/// Nothing is written while a file is examined.
+/// The transaction size limit while a file is examined. Nothing is written.
 pub(crate) const NO_LOG_BYTES: u64 = 1 << 20;
 
-/// Something in a database's schema with which this engine cannot work.
+/// A schema object that the engine does not support.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unsupported {
-    /// What it is, with its name.
+    /// The type and name of the object.
     pub object: String,
-    /// What is wrong with it.
+    /// Why it is unsupported.
     pub reason: String,
-    /// What to do in a copy of the file.
+    /// How to resolve the problem, usually in a copy of the file.
     pub remedy: String,
 }
 
@@ -61,11 +61,11 @@ impl fmt::Display for Unsupported {
     }
 }
 
-/// Opens the database file at `path`, which is in WAL mode and sound, and looks for what the engine cannot do with it.
-/// `schema_format` is the one with which it was written.
+/// Opens the database file at `path`, which must be valid and in WAL mode, and returns the first object that the engine
+/// does not support. `schema_format` is the format with which the file was written.
 ///
 /// # Errors
-/// When the file cannot be read.
+/// Returns an I/O error if the file cannot be read.
 pub fn examine(
     path: &Path,
     page_size: u32,
@@ -84,19 +84,19 @@ pub fn examine(
         Err(error) => return Ok(Some(explain(&entries, &error))),
     };
     let connection = connect(database.engine()?)?;
-    // A file may have keys that name nothing useful; who switches them off can go on working with it.
+    // A file may have invalid foreign keys. It remains usable with foreign keys off.
     connection.set_foreign_keys_enabled(false);
     Ok(unknown(&entries, &connection)
         .or_else(|| descending(&entries, &connection, schema_format))
         .or_else(|| unwritable(&entries, &connection)))
 }
 
-/// Whether opening a database has failed for a reason that does not lie in what it holds.
+/// Returns whether opening a database has failed for a reason that is unrelated to its content.
 pub(crate) fn is_unrelated_to_schema(error: &Error) -> bool {
     error.is_io() || error.is_full() || error.is_busy() || error.is_closed()
 }
 
-/// Why the engine cannot open the database in `file`, when it has said `error`, and what to do.
+/// Turns the `error` from opening the database in `file` into one that gives the cause and a remedy.
 pub(crate) fn unusable(file: &PageFile, error: &Error) -> Error {
     let unsupported = match validate::schema(file) {
         Ok(entries) => explain(&entries, error).to_string(),
@@ -120,13 +120,13 @@ fn explain(entries: &[SchemaEntry], error: &Error) -> Unsupported {
     })
 }
 
-/// The first object whose statement the engine does not take.
+/// Returns the first object whose statement the engine rejects.
 fn first_rejected<'e>(
     entries: impl IntoIterator<Item = &'e SchemaEntry> + Clone,
 ) -> Option<Unsupported> {
     let scratch = open_engine(Arc::new(MemoryIO::new()), ":memory:").ok()?;
     let connection = connect(&scratch).ok()?;
-    // Objects may stand before those that they need.
+    // Objects may precede those that they depend on.
     for kind in ["table", "index", "view", "trigger"] {
         for entry in entries.clone() {
             if entry.kind != kind || is_internal(entry) {
@@ -144,7 +144,7 @@ fn first_rejected<'e>(
     None
 }
 
-/// SQLite's own tables, and the engine's.
+/// Returns whether the object is internal to SQLite or to the engine.
 pub(crate) fn is_internal(entry: &SchemaEntry) -> bool {
     ["sqlite_", "__turso_internal"]
         .iter()
@@ -163,7 +163,7 @@ fn virtual_table(entry: &SchemaEntry) -> Option<Unsupported> {
     })
 }
 
-/// How to import a file without these, or with what is done to a copy of it.
+/// Returns the first part of a remedy: import the file without these objects, or change a copy of it.
 pub(crate) fn exclusion_remedy<'n>(names: impl IntoIterator<Item = &'n str>) -> String {
     let options = names.into_iter().map(|name| {
         let is_plain = name.chars().all(|c| c.is_alphanumeric() || c == '_');
@@ -206,7 +206,7 @@ fn without_index(name: &str) -> String {
     )
 }
 
-/// An index that cannot be had, and why.
+/// Describes an unsupported index.
 pub(crate) fn unsupported_index(name: &str, reason: &str) -> Unsupported {
     Unsupported {
         object: format!("index {name}"),
@@ -215,7 +215,7 @@ pub(crate) fn unsupported_index(name: &str, reason: &str) -> Unsupported {
     }
 }
 
-/// What may be changed in a table's statement, so that the engine takes it.
+/// Suggests an edit after which the engine may accept a table's statement.
 fn suggested_edit(sql: &str) -> &'static str {
     let sql = sql.to_ascii_uppercase();
     let has = |word| {
@@ -239,7 +239,7 @@ pub(crate) fn dump_remedy(what: &str) -> String {
     )
 }
 
-/// What the engine says, without the kind of error in front.
+/// Returns the engine's message without the prefix for the kind of error.
 pub(crate) fn plain(error: limbo_core::LimboError) -> String {
     let text = Error::from(error).to_string();
     let text = text.strip_prefix("Parse error: ").unwrap_or(&text);
@@ -248,7 +248,7 @@ pub(crate) fn plain(error: limbo_core::LimboError) -> String {
         .replace('\n', " ")
 }
 
-/// The first object that stands in the file, and that the engine does not know.
+/// Returns the first object that is in the file but not in the engine's schema.
 fn unknown(entries: &[SchemaEntry], connection: &Connection) -> Option<Unsupported> {
     let schema = connection.current_schema();
     let root = NamespaceId::ROOT;
@@ -258,7 +258,7 @@ fn unknown(entries: &[SchemaEntry], connection: &Connection) -> Option<Unsupport
     let views = schema.views(root).map(|(name, _)| ("view", name));
     let triggers = schema.triggers(root);
     let triggers = triggers.map(|trigger| ("trigger", trigger.name.as_str()));
-    // A file may name very many.
+    // A file may have very many objects.
     let known: HashSet<(&str, String)> = tables
         .chain(indexes)
         .chain(views)
@@ -275,7 +275,7 @@ fn unknown(entries: &[SchemaEntry], connection: &Connection) -> Option<Unsupport
     )
 }
 
-/// The first index of an old file that is descending by its words, and ascending in fact.
+/// Returns the first index of an old-format file that is declared descending but stored ascending.
 fn descending(
     entries: &[SchemaEntry],
     connection: &Arc<Connection>,
@@ -291,7 +291,7 @@ fn descending(
                 literal::identifier(&entry.name)
             ))
             .and_then(|mut statement| statement.run_collect_rows());
-        // Of each column: number, place in the table, name, whether it descends.
+        // Each row has the column's rank, its position in the table, its name, and whether it is descending.
         let is_one = |column: &Vec<Value>| {
             matches!(column.get(3), Some(Value::Numeric(Numeric::Integer(1))))
         };
@@ -308,7 +308,7 @@ fn descending(
     })
 }
 
-/// The first table that the engine reads, and cannot change.
+/// Returns the first table that the engine can read but not write.
 fn unwritable(entries: &[SchemaEntry], connection: &Arc<Connection>) -> Option<Unsupported> {
     let tables = entries.iter().filter(|entry| entry.kind == "table");
     for table in tables.filter(|table| !is_internal(table)) {
@@ -317,7 +317,7 @@ fn unwritable(entries: &[SchemaEntry], connection: &Arc<Connection>) -> Option<U
             continue;
         };
         let reason = plain(error);
-        // A trigger may name tables that are gone. SQLite does not like that either.
+        // A trigger may name dropped tables. That fails in SQLite too.
         if reason.contains("no such table") {
             continue;
         }
@@ -327,14 +327,14 @@ fn unwritable(entries: &[SchemaEntry], connection: &Arc<Connection>) -> Option<U
             .filter(belongs)
             .filter(|entry| entry.kind != "trigger")
             .collect();
-        // What is said of a row is plainer than what is said of the whole statement.
+        // The error for writing a row is clearer than the error for the object's definition.
         if let Some(first_rejected) = first_rejected(its_own) {
             return Some(Unsupported {
                 reason,
                 ..first_rejected
             });
         }
-        // The last word is what is missing.
+        // The last word of the message names the missing item.
         let missing = reason.rsplit(' ').next().unwrap_or_default();
         let names = |entry: &&SchemaEntry| {
             let sql = entry.sql.as_deref().unwrap_or_default();
@@ -355,20 +355,21 @@ impl Database {
         Ok(page)
     }
 
-    /// Whether the database's file still has a pointer map, which it will [give up](Self::give_up_pointer_map). A
-    /// [copy](Self::copy) has pages without any use then.
+    /// Returns whether the database file still has a pointer map that is to be [removed](Self::remove_pointer_map). A
+    /// [copy](Self::copy) then contains unused pages.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Returns [`Error::Closed`] if the database is closed, or an I/O error if the file cannot be read.
     pub fn has_pointer_map(&self) -> Result<bool, Error> {
         Ok(auto_vacuum::has_pointer_map(&self.first_page_of_file()?))
     }
 
-    /// Has a database that keeps a pointer map, of which the engine knows nothing, give it up. What has to be replicated for that is
-    /// returned, with the write lock that nobody else may have before it is on its way. The database has just been opened.
+    /// Removes the pointer map, which the engine does not maintain, from a database that has just been opened. Returns
+    /// the transaction to replicate, and the write lock, which the caller must hold until it has submitted the
+    /// transaction.
     ///
     /// # Errors
-    /// When it cannot be read, or what the engine says. The database is not to be used then.
+    /// Returns an I/O error if the file cannot be read, or the engine's error. The database must not be used then.
     pub fn remove_pointer_map(
         self: &Arc<Self>,
     ) -> Result<Option<(crate::WriteLock, ferrolite_wal::view::TakenTransaction)>, Error> {

@@ -1,4 +1,4 @@
-//! What each PRAGMA means here, and what the engine is asked in its place.
+//! The catalog of PRAGMAs: the meaning of each, and the statement that the engine runs in its place.
 
 use std::borrow::Cow;
 
@@ -28,17 +28,17 @@ const WAL_CHECKPOINT: &str = "wal_checkpoint";
 /// A kind of setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// On or off, and statements do something else for it.
+    /// A boolean that changes the behaviour of statements.
     Behavioral,
-    /// On or off, and about files, memory or speed alone.
+    /// A boolean that concerns only files, memory or speed.
     Hint,
-    /// A number, which is told when it is set. It is no less than this.
+    /// A number with this minimum. Setting it returns the new value.
     Number(i64),
     /// A hint that is one of these names, or its position among them.
     Choice(&'static [&'static str]),
 }
 
-/// What a client can set for itself: the name, what a new session has, and what kind it is of.
+/// The per-session settings: name, default and kind.
 const SETTINGS: &[(&str, i64, Kind)] = &[
     ("analysis_limit", 0, Kind::Number(0)),
     ("automatic_index", 1, Kind::Hint),
@@ -71,21 +71,21 @@ const SETTINGS: &[(&str, i64, Kind)] = &[
     (WAL_AUTOCHECKPOINT, 1000, Kind::Number(0)),
 ];
 
-/// What is the same for everybody, always.
+/// A PRAGMA whose value is fixed for all sessions.
 #[derive(Debug, Clone, Copy)]
 struct Fixed {
     name: &'static str,
-    /// What it answers.
+    /// The value that it returns.
     is: FixedValue,
-    /// What it may be set to, because that is so. If there is nothing here, whatever is asked for is so.
+    /// The spellings of that value, to which it may be set. If the list is empty, any value is accepted and ignored.
     accepts: &'static [&'static str],
-    /// Whether it answers when it is set, too.
+    /// Whether setting it also returns a row.
     reports: bool,
-    /// Why it cannot be another.
+    /// Why it cannot be changed.
     why: &'static str,
 }
 
-/// The answer of one that is always the same.
+/// The value of a fixed PRAGMA.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FixedValue {
     Number(i64),
@@ -103,7 +103,7 @@ impl FixedValue {
         }
     }
 
-    /// A query that answers so.
+    /// Returns a query that yields this value.
     fn select(self, name: &str) -> String {
         match self {
             Self::Number(number) => format!("SELECT {number} AS {name}"),
@@ -188,7 +188,7 @@ const FIXED: &[Fixed] = &[
     },
 ];
 
-/// What the engine answers by itself.
+/// The PRAGMAs that are passed to the engine.
 const ENGINE_PRAGMAS: &[&str] = &[
     "application_id",
     "cache_size",
@@ -209,7 +209,7 @@ const ENGINE_PRAGMAS: &[&str] = &[
     "user_version",
 ];
 
-/// Those of them that have statements answer otherwise when they are set.
+/// The engine's PRAGMAs that change the results of statements when they are set.
 const SESSION_PRAGMAS: &[&str] = &[
     "count_changes",
     "full_column_names",
@@ -218,27 +218,28 @@ const SESSION_PRAGMAS: &[&str] = &[
     "short_column_names",
 ];
 
-/// Numbers that an application keeps in the file.
+/// Numbers that an application stores in the database header.
 const IN_HEADER: [&str; 2] = ["application_id", "user_version"];
 
-/// To the engine this is a PRAGMA that it does not know: it tells nothing, and does nothing.
+/// A PRAGMA that the engine does not know, so it returns nothing and has no effect.
 pub(crate) const NOTHING: &str = "PRAGMA silence";
 
-/// What is to be done for a PRAGMA.
+/// How a PRAGMA is executed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Plan<'a> {
-    /// What the engine is to compile.
+    /// The statement that the engine compiles.
     pub(crate) text: Cow<'a, str>,
-    /// What is to be set when the statement runs.
+    /// The setting to change when the statement runs.
     pub(crate) change: Option<Change>,
-    /// It only tells something, which takes little.
+    /// The statement only reports a value, which is cheap.
     pub(crate) reports: bool,
-    /// It makes the session another than those that know nothing of it.
+    /// The statement makes its session behave differently from a new one.
     pub(crate) is_session_specific: bool,
 }
 
 impl<'a> Plan<'a> {
-    /// For the PRAGMA that `sql` begins with. `data_version` says how often others have changed the database.
+    /// Plans the PRAGMA that `sql` begins with. `data_version` returns the session's counter of commits by other
+    /// sessions.
     pub(crate) fn new(
         sql: &'a str,
         pragma: &Pragma<'_>,
@@ -301,7 +302,7 @@ impl<'a> Plan<'a> {
             return Ok(report(format!("SELECT {} AS {name}", data_version())));
         }
         if name == WAL_CHECKPOINT {
-            // Nothing is left that a client would have to wait for.
+            // A client never has to wait for a checkpoint.
             return Ok(report(
                 "SELECT 0 AS busy, 0 AS log, 0 AS checkpointed".to_owned(),
             ));
@@ -338,7 +339,7 @@ impl Fixed {
     }
 }
 
-/// All that are known here, but for those that are table functions.
+/// Returns the names of all PRAGMAs in the catalog, which excludes the schema functions.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     let settings = SETTINGS.iter().map(|(name, ..)| *name);
     let fixed = FIXED.iter().map(|fixed| fixed.name);
@@ -349,7 +350,8 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
     settings.chain(fixed).chain(others)
 }
 
-/// Those that are table functions as well: the name, that of the column, and what they always are. As in SQLite, some are not.
+/// Returns the PRAGMAs that are also table-valued functions, each with its column name and its fixed value, if any. As
+/// in SQLite, some have no such function.
 pub(super) fn shown() -> impl Iterator<Item = (&'static str, &'static str, Option<FixedValue>)> {
     let settings = SETTINGS.iter().map(|(name, ..)| (*name, None));
     let fixed = FIXED.iter().map(|fixed| (fixed.name, Some(fixed.is)));
@@ -367,7 +369,7 @@ pub(super) fn shown() -> impl Iterator<Item = (&'static str, &'static str, Optio
     })
 }
 
-/// What the column is called that tells of a setting.
+/// Returns the name of the column that reports a setting.
 fn column(name: &'static str) -> &'static str {
     if name == BUSY_TIMEOUT {
         "timeout"
@@ -376,27 +378,27 @@ fn column(name: &'static str) -> &'static str {
     }
 }
 
-/// What a new session has.
+/// Returns the value of a setting in a new session.
 pub(super) fn default(name: &str) -> i64 {
     let mut settings = SETTINGS.iter();
     let known = settings.find(|(known, ..)| *known == name);
     known.map_or(0, |(_, default, _)| *default)
 }
 
-/// Whether statements do something else for a setting.
+/// Returns whether a setting changes the behaviour of statements.
 pub(super) fn affects_statements(name: &str) -> bool {
     let mut settings = SETTINGS.iter();
     settings.any(|(known, _, kind)| *known == name && *kind == Kind::Behavioral)
 }
 
-/// What SQLite takes for on.
+/// Parses a boolean as SQLite does.
 fn is_on(value: &str) -> bool {
     let words = ["on", "yes", "true"];
     value.starts_with(|first: char| first.is_ascii_digit()) && number(value) & 0xff != 0
         || words.iter().any(|word| value.eq_ignore_ascii_case(word))
 }
 
-/// The whole number that a text begins with, as SQLite reads one.
+/// Parses the integer at the start of a string as SQLite does.
 fn number(value: &str) -> i64 {
     let digits = value.strip_prefix(['-', '+']).unwrap_or(value);
     let end = digits.find(|c: char| !c.is_ascii_digit());
@@ -409,7 +411,7 @@ fn number(value: &str) -> i64 {
     }
 }
 
-/// A number of 32 bits as SQLite reads one: what is too large is 0.
+/// Parses a 32-bit integer as SQLite does: a value out of range is 0.
 fn number_i32(value: &str) -> i32 {
     let digits = value
         .strip_prefix("0x")

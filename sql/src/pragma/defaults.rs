@@ -1,7 +1,7 @@
-//! The defaults of a table's columns, as they were written.
+//! Column defaults as they were written, for `PRAGMA table_info`.
 //!
-//! `DEFAULT (1 + 1)` is `1 + 1`, `DEFAULT -1.50` is `-1.50`. The engine keeps what an expression means, and has its own way to write
-//! that down.
+//! `DEFAULT (1 + 1)` is reported as `1 + 1`, and `DEFAULT -1.50` as `-1.50`. The engine keeps only the AST and prints
+//! it in its own format.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
 use ferrolite_sql_text::literal;
 use limbo_core::{Connection, LimboError, Value};
 
-/// Names of columns with the texts of their defaults.
+/// Returns the names of a table's columns that have a default, each with the default's text.
 pub(super) fn written(
     connection: &Arc<Connection>,
     table: &str,
@@ -30,7 +30,7 @@ pub(super) fn written(
     })
 }
 
-/// Those of a CREATE TABLE.
+/// Extracts the defaults from a CREATE TABLE statement.
 fn read(sql: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut tokens = Scanner::new(sql);
@@ -97,7 +97,7 @@ fn default_value<'a>(sql: &'a str, tokens: &mut Scanner<'a>) -> Option<&'a str> 
 mod tests {
     use super::*;
 
-    /// What stands behind DEFAULT, and nothing else that looks like it.
+    /// Only the values after DEFAULT are found, and not similar text elsewhere.
     #[test]
     fn defaults() {
         let sql = "CREATE TABLE \"a(b\" (id INTEGER, a TEXT DEFAULT 'it''s, (', \"b\"\"c\" DEFAULT ( 1+1 ) NOT NULL,

@@ -1,6 +1,6 @@
-//! Rows whose parents are missing: `PRAGMA foreign_key_check`.
+//! `PRAGMA foreign_key_check`: finds orphans, the rows whose parent is missing.
 //!
-//! For each foreign key that is one query, which the engine runs when its rows are wanted:
+//! Each foreign key is checked by one query, which the engine runs when its rows are requested:
 //!
 //! ```sql
 //! SELECT rowid FROM child WHERE key IS NOT NULL AND NOT EXISTS (SELECT 1 FROM parent WHERE parent.id = child.key)
@@ -22,7 +22,7 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 
 type Result<T> = std::result::Result<T, LimboError>;
 
-/// The rows of all tables, or of the one that is asked for.
+/// Returns the orphans of all tables, or of the requested one.
 pub(super) fn find(connection: &Arc<Connection>, requested: &Arguments) -> Result<Orphans> {
     let queries = match of_temporary(connection, requested)? {
         Some(queries) => queries,
@@ -35,14 +35,14 @@ pub(super) fn find(connection: &Arc<Connection>, requested: &Arguments) -> Resul
     })
 }
 
-/// The foreign keys of a table with their numbers. SQLite numbers them from the last one.
+/// Returns the foreign keys of a table with their numbers. SQLite numbers them from the last one.
 fn numbered(child: &BTreeTable) -> impl Iterator<Item = (&Arc<ForeignKey>, u32)> {
     let mut keys: Vec<_> = child.foreign_keys.iter().collect();
     keys.sort_by_key(|key| std::cmp::Reverse(key.decl_order));
     keys.into_iter().zip(0..)
 }
 
-/// The queries for the temporary schema, if it or one of its tables is asked for.
+/// Returns the queries for the temporary schema, if that schema or one of its tables is requested.
 fn of_temporary(connection: &Arc<Connection>, requested: &Arguments) -> Result<Option<Vec<Query>>> {
     let is_named = match &requested.schema {
         Some(schema) if schema.eq_ignore_ascii_case("temp") => true,
@@ -111,7 +111,8 @@ fn of_main(connection: &Arc<Connection>, requested: &Arguments) -> Result<Vec<Qu
     Ok(queries)
 }
 
-/// How many rows have no parent by those foreign keys of tables that are asked for. A key that leads to none is none.
+/// Counts the orphans of the foreign keys that the predicate selects. Keys that do not refer to a valid parent key are
+/// ignored.
 pub(crate) fn count(
     connection: &Arc<Connection>,
     is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
@@ -140,7 +141,7 @@ pub(crate) fn count(
     Ok(count)
 }
 
-/// The query for the rows that have no parent by a key.
+/// Returns the query for the orphans of a foreign key.
 pub(crate) fn orphans_of(schema: &Schema, child: &BTreeTable, key: &ForeignKey) -> Result<String> {
     match schema.get_btree_table(key.parent_namespace, &key.parent_table) {
         Some(parent) if !leads_to_key(schema, &parent, key) => Err(mismatch(child, &parent)),
@@ -197,7 +198,7 @@ fn query(
         return Err(mismatch(child, parent));
     }
     let pairs = columns.iter().zip(key.child_columns.iter());
-    // What a function gives has no type, so that only the parent's counts.
+    // A function result has no affinity, so only the parent's affinity applies.
     let same: Vec<String> = pairs
         .map(|(column, child)| {
             format!(
@@ -223,7 +224,7 @@ struct Query {
     number: i64,
 }
 
-/// Rows without a parent, found one after the other.
+/// A cursor over orphans.
 pub(super) struct Orphans {
     connection: Arc<Connection>,
     queries: std::vec::IntoIter<Query>,

@@ -1,11 +1,11 @@
-//! PRAGMA: what a client asks about its database and its session, and what it sets.
+//! PRAGMA statements: introspection of the database and the session, and settings.
 //!
-//! A replicated database is always in WAL mode, commits are always durable, checkpoints are made by the node. Programs written for a
-//! file of their own ask for just that, so what [is so already](catalog) is answered as SQLite answers it. What asks for something
-//! else is refused, with the reason. What a client sets for itself is kept with its [`Settings`]. Whatever SQLite does not know, it
-//! passes over in silence, and so is it here.
+//! A replicated database is always in WAL mode, commits are always durable, and the node runs the checkpoints.
+//! Applications written for a local file request exactly that, so a request for a [fixed value](catalog) gets SQLite's
+//! response. A request for a different value is refused with the reason. Per-session values are kept in the client's
+//! [`Settings`]. Unknown PRAGMAs are silently ignored, as in SQLite.
 //!
-//! The engine finds out what a PRAGMA answers when it compiles it. So a statement that is run again is [compiled](Plan) again.
+//! The engine evaluates a PRAGMA at compile time, so the statement is [compiled](Plan) again for each run.
 
 pub(crate) mod catalog;
 mod defaults;
@@ -24,20 +24,21 @@ pub(crate) use names::References;
 pub(crate) use settings::Change;
 pub use settings::Settings;
 
-/// A PRAGMA statement, for whoever has settings of its own to offer in this form.
+/// A parsed PRAGMA statement, for callers that implement their own PRAGMAs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pragma<'a> {
-    /// The database before the name, if there is one.
+    /// The schema name before the PRAGMA's name, if any.
     pub schema: Option<&'a str>,
     /// The name of the setting.
     pub name: &'a str,
-    /// What it is set to, if it is: a word without its quotes, or what else stands behind the `=` or in the brackets.
+    /// The value, if any: a single token without its quotes, or otherwise the text after the `=` or between the
+    /// parentheses.
     pub value: Option<&'a str>,
-    /// Where the statement ends in the text.
+    /// The byte offset of the end of the statement.
     pub tail: usize,
 }
 
-/// Reads the first statement of `sql`, if it is a PRAGMA.
+/// Parses the first statement of `sql` if it is a PRAGMA.
 #[must_use]
 pub fn pragma(sql: &str) -> Option<Pragma<'_>> {
     let mut scanner = Scanner::new(sql);
@@ -75,7 +76,7 @@ pub fn pragma(sql: &str) -> Option<Pragma<'_>> {
 }
 
 impl Pragma<'_> {
-    /// The value without quotes, also if these hold quotes.
+    /// Returns the value without quotes, and with doubled quotes unescaped.
     fn plain_value(&self) -> Option<Cow<'_, str>> {
         let value = self.value?;
         let quote = value.chars().next().filter(|first| "\"'`".contains(*first));

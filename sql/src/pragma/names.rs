@@ -1,6 +1,7 @@
-//! What tables, indexes and columns are called, as it was written.
+//! The original spelling of table, index and column names in PRAGMA results.
 //!
-//! The engine finds them by names in small letters, and tells these. Tools compare what a PRAGMA tells with what they have asked for.
+//! The engine looks names up in lower case and reports them that way. Tools compare the results of a PRAGMA with the
+//! names that they created.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Index,
-    /// Or a view.
+    /// A table or a view.
     Table,
 }
 
@@ -45,7 +46,7 @@ fn schema_of(database: &str, connection: &Connection) -> Arc<Schema> {
     temporary.unwrap_or_else(|| connection.current_schema())
 }
 
-/// The names of all tables or indexes, in the order in which these were made.
+/// The names of all tables or indexes, in creation order.
 pub(super) struct Names(Vec<String>);
 
 impl Names {
@@ -57,7 +58,7 @@ impl Names {
         let sql =
             format!("SELECT name, sql FROM {database}.sqlite_schema WHERE {types} ORDER BY rowid");
         let rows = connection.prepare_internal(sql)?.run_collect_rows()?;
-        // Nodes of older releases have written names in small letters, and the text as it was.
+        // Older releases stored the name in lower case, but the definition as written.
         let names = rows.iter().map(|row| match row.as_slice() {
             [_, Value::Text(sql)] => schema_text::name(sql.as_str()),
             _ => None,
@@ -77,7 +78,7 @@ impl Names {
         self.0.get(self.place(name)?).map(String::as_str)
     }
 
-    /// Puts the name as it was written in the place of the engine's.
+    /// Replaces the engine's name with the name as written.
     pub(super) fn put(&self, name: &mut Value) {
         if let Some(own) = self.get(&name.to_string()) {
             *name = Value::from_text(own.to_owned());
@@ -85,7 +86,7 @@ impl Names {
     }
 }
 
-/// Has the rows of `table_list` say what SQLite does.
+/// Adjusts the rows of `table_list` to match SQLite's.
 pub(super) fn show_tables(rows: &mut [Vec<Value>], connection: &Arc<Connection>) -> Result<()> {
     let temporary = running().and_then(|client| client.temporary.schema());
     for schema in [connection.current_schema()].into_iter().chain(temporary) {
@@ -106,7 +107,7 @@ pub(super) fn show_tables(rows: &mut [Vec<Value>], connection: &Arc<Connection>)
     Ok(())
 }
 
-/// Has the rows of `table_info` call the columns of a view what they are called in its rows.
+/// Gives a view's columns in the rows of `table_info` the names that they have in query results.
 pub(super) fn show_columns_of_view(
     rows: &mut [Vec<Value>],
     database: &str,
@@ -125,7 +126,7 @@ pub(super) fn show_columns_of_view(
     }
 }
 
-/// Has the rows of `index_info` call the columns what they are called.
+/// Gives the columns in the rows of `index_info` their names as written.
 pub(super) fn show_indexed(rows: &mut [Vec<Value>], index: &str, connection: &Arc<Connection>) {
     let table = ["temp", "main"].into_iter().find_map(|database| {
         let schema = schema_of(database, connection);
@@ -148,7 +149,7 @@ pub(super) fn show_indexed(rows: &mut [Vec<Value>], index: &str, connection: &Ar
     }
 }
 
-/// Has the rows of `foreign_key_list` say what stands behind REFERENCES, and what the column is called.
+/// Adjusts the rows of `foreign_key_list` to show the REFERENCES clause and the child column as written.
 pub(super) fn show_keys(
     rows: &mut [Vec<Value>],
     database: &str,
@@ -182,13 +183,13 @@ pub(super) fn show_keys(
     Ok(())
 }
 
-/// What stands behind a REFERENCES.
+/// A REFERENCES clause.
 pub(super) struct Reference {
     pub(super) table: String,
     columns: Vec<String>,
 }
 
-/// Those of a table. SQLite numbers them from the last one.
+/// The REFERENCES clauses of a table. SQLite numbers them from the last one.
 pub(crate) struct References(Vec<Reference>);
 
 impl References {
@@ -211,7 +212,7 @@ impl References {
         self.0.iter().nth_back(number)
     }
 
-    /// What the first of them to a table calls that.
+    /// Returns the spelling of a parent table in the first clause that refers to it.
     pub(crate) fn parent(&self, table: &str) -> Option<&str> {
         let mut parents = self.0.iter().map(|reference| reference.table.as_str());
         parents.find(|parent| parent.eq_ignore_ascii_case(table))

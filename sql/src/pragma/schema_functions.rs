@@ -1,7 +1,8 @@
-//! Table functions that tell of the schema: `pragma_table_info('t')`, and what `PRAGMA table_info(t)` answers.
+//! Table-valued functions for schema introspection: `pragma_table_info('t')`, which also implements
+//! `PRAGMA table_info(t)`.
 //!
-//! The engine has most of them, and they find their rows through it. Their rows are SQLite's: a default is shown as it was written, a
-//! foreign key that names no columns names none, and the name of a database may be given as well.
+//! The engine has most of these, and supplies their rows. The rows are adjusted to match SQLite's: a default is shown
+//! as written, and a foreign key without parent columns shows none. A schema name may be passed as a second argument.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,12 +22,12 @@ use crate::transaction::Nested;
 
 type Result<T> = std::result::Result<T, LimboError>;
 
-/// Rows that are found one after the other.
+/// A cursor over result rows.
 pub(super) trait Rows: Send + Sync {
     fn next(&mut self) -> Result<Option<Vec<Value>>>;
 }
 
-/// Which table or index is asked for, and in which database.
+/// The requested table or index, and its schema.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Arguments {
     pub(super) about: Option<String>,
@@ -34,10 +35,10 @@ pub(super) struct Arguments {
 }
 
 struct Function {
-    /// That of the PRAGMA.
+    /// The name of the PRAGMA.
     name: &'static str,
     columns: &'static [&'static str],
-    /// It says nothing without being told of what.
+    /// The function returns no rows without an argument.
     needs_argument: bool,
 }
 
@@ -123,7 +124,8 @@ const FUNCTIONS: &[Function] = &[
     },
 ];
 
-/// These evaluate the expressions of the schema, which the engine's own table functions do without limits. As PRAGMAs they are the engine's.
+/// These functions evaluate the schema's expressions, which the engine's own table-valued functions do without limits.
+/// The PRAGMA forms are passed to the engine.
 const CHECKS: &[Function] = &[
     Function {
         name: "integrity_check",
@@ -137,7 +139,7 @@ const CHECKS: &[Function] = &[
     },
 ];
 
-/// What is so of SQLite's options, in its words.
+/// The SQLite compile options that describe this engine.
 const OPTIONS: [&str; 4] = [
     "ENABLE_MATH_FUNCTIONS",
     "OMIT_LOAD_EXTENSION",
@@ -145,10 +147,10 @@ const OPTIONS: [&str; 4] = [
     "THREADSAFE=1",
 ];
 
-/// Types that SQLite shows in capitals, however they were written.
+/// Types that SQLite shows in upper case, however they were written.
 const STANDARD_TYPES: [&str; 6] = ["ANY", "BLOB", "INT", "INTEGER", "REAL", "TEXT"];
 
-/// What to select for a PRAGMA, if it is one of these.
+/// Returns the query that implements a PRAGMA, if it is one of these functions.
 pub(super) fn select(name: &str, value: Option<&str>, schema: Option<&str>) -> Option<String> {
     let function = FUNCTIONS.iter().find(|function| function.name == name)?;
     if function.needs_argument && value.is_none() {
@@ -168,7 +170,7 @@ pub(super) fn select(name: &str, value: Option<&str>, schema: Option<&str>) -> O
     Some(sql)
 }
 
-/// Puts the functions into a schema, in the place of the engine's own.
+/// Registers the functions in a schema, in place of the engine's own.
 pub(crate) fn register(schema: &mut Schema) -> Result<()> {
     for function in FUNCTIONS.iter().chain(CHECKS) {
         schema.register_internal_vtab(Table(function))?;
@@ -184,7 +186,7 @@ impl fmt::Debug for Table {
     }
 }
 
-/// Bits of a scan's number: which of the hidden columns are given.
+/// Bits of a scan's index number that record which hidden columns are constrained.
 const ABOUT: i32 = 1;
 const SCHEMA: i32 = 2;
 
@@ -197,7 +199,7 @@ impl InternalVirtualTable for Table {
         let columns = self.0.columns.iter();
         let columns: Vec<String> = columns.map(|name| format!("\"{name}\"")).collect();
         let columns = columns.join(", ");
-        // That which lists the tables of all databases shows their schema.
+        // `table_list` covers all schemas and has a visible `schema` column.
         let schema = if self.0.name == TABLE_LIST {
             ""
         } else {
@@ -320,7 +322,7 @@ impl InternalVirtualTableCursor for Cursor {
     }
 }
 
-/// Rows that are there already.
+/// Materialized rows.
 struct Listed(std::vec::IntoIter<Vec<Value>>);
 
 impl Rows for Listed {
@@ -349,7 +351,7 @@ impl Listed {
         Self(rows.collect::<Vec<_>>().into_iter())
     }
 
-    /// What the engine says, in SQLite's words.
+    /// Returns the engine's rows, adjusted to match SQLite's.
     fn of(
         function: &Function,
         connection: &Arc<Connection>,
@@ -393,7 +395,7 @@ impl Listed {
     }
 }
 
-/// What the engine answers to a PRAGMA.
+/// Runs a PRAGMA in the engine and returns its rows.
 pub(super) fn run_pragma(
     connection: &Arc<Connection>,
     name: &str,
@@ -412,7 +414,7 @@ pub(super) fn run_pragma(
     statement.run_collect_rows()
 }
 
-/// Puts the rows of `index_list` in SQLite's order: the last index comes first, and those of constraints behind all others.
+/// Sorts the rows of `index_list` in SQLite's order: the newest index first, and the indexes of constraints last.
 fn newest_first(rows: &mut [Vec<Value>], names: &Names) {
     let is_made = |origin: &Value| matches!(origin, Value::Text(text) if text.as_str() == "c");
     rows.sort_by_cached_key(|row| {
@@ -428,7 +430,7 @@ fn newest_first(rows: &mut [Vec<Value>], names: &Names) {
     }
 }
 
-/// Has a row of `table_info` say type and default as SQLite does.
+/// Adjusts the type and the default in a row of `table_info` to match SQLite's.
 fn show_column(row: &mut [Value], written: &[(String, String)]) {
     let [_, name, declared, _, default, ..] = row else {
         return;

@@ -1,4 +1,4 @@
-//! Table functions that tell of settings: `SELECT foreign_keys FROM pragma_foreign_keys`.
+//! Table-valued functions for settings: `SELECT foreign_keys FROM pragma_foreign_keys`.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::dialect;
 
 type Result<T> = std::result::Result<T, LimboError>;
 
-/// Puts the functions into a schema, in the place of the engine's own, which knows nothing of these settings.
+/// Registers the functions in a schema, in place of the engine's own, which do not know these settings.
 pub(super) fn register(schema: &mut Schema) -> Result<()> {
     for (name, column, is) in catalog::shown() {
         schema.register_internal_vtab(SettingTable { name, column, is })?;
@@ -24,7 +24,7 @@ pub(super) fn register(schema: &mut Schema) -> Result<()> {
 struct SettingTable {
     name: &'static str,
     column: &'static str,
-    /// What is so for everybody. Without it, it is what the client has set.
+    /// The fixed value, or `None` for a per-session setting.
     is: Option<FixedValue>,
 }
 

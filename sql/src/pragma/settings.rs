@@ -1,20 +1,21 @@
-//! What a client has set for its session.
+//! Per-session PRAGMA settings.
 
 use std::time::Duration;
 
 use super::catalog;
 
-/// What a client has set for its session with PRAGMA, as far as it differs from what a new session has.
+/// The PRAGMA settings of a client that differ from those of a new session.
 ///
-/// It belongs to the client. Where that gets another session, it [goes along](crate::Session::adopt).
+/// They belong to the client, and are [applied](crate::Session::apply_settings) to its new session when the session is
+/// replaced.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
     changed: Vec<(&'static str, i64)>,
-    /// The last `data_version` that the client may have been told.
+    /// The last `data_version` that the client may have seen.
     pub(crate) data_version: Option<i64>,
 }
 
-/// A setting that is to be changed.
+/// A change of one setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Change {
     pub(crate) name: &'static str,
@@ -22,14 +23,14 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// Whether it sets what a new session has.
+    /// Returns whether the change sets the default value.
     pub(crate) fn is_default(&self) -> bool {
         catalog::default(self.name) == self.value
     }
 }
 
 impl Settings {
-    /// How long the client's statements are to wait for others, if it has said so.
+    /// Returns the busy timeout, if the client has set one.
     #[must_use]
     pub fn busy_timeout(&self) -> Option<Duration> {
         let found = self
@@ -40,7 +41,7 @@ impl Settings {
         Some(Duration::from_millis(milliseconds))
     }
 
-    /// Whether statements do something else for what was set.
+    /// Returns whether any of the settings changes the behaviour of statements.
     #[must_use]
     pub fn affect_statements(&self) -> bool {
         self.changed
@@ -60,13 +61,13 @@ impl Settings {
 
     pub(crate) fn set(&mut self, Change { name, value }: Change) {
         self.changed.retain(|(known, _)| *known != name);
-        // To set no waiting at all is not to leave it to the node.
+        // A busy timeout of zero differs from none, which leaves the timeout to the node.
         if value != catalog::default(name) || name == catalog::BUSY_TIMEOUT {
             self.changed.push((name, value));
         }
     }
 
-    /// What was set, in order.
+    /// Returns the changes, in order.
     pub(crate) fn changes(&self) -> impl Iterator<Item = Change> + '_ {
         let changed = self.changed.iter();
         changed.map(|(name, value)| Change {

@@ -1,8 +1,9 @@
+//! Tests of PRAGMA parsing and planning.
 #![allow(clippy::unwrap_used)]
 use super::*;
 use crate::error::code;
 
-/// A setting is found in all the forms that SQL has for it, and nothing else is taken for one.
+/// A PRAGMA is recognized in all its forms, and no other statement is mistaken for one.
 #[test]
 fn pragmas() {
     for (sql, name, value, rest) in [
@@ -40,7 +41,8 @@ fn pragmas() {
 
 type Planned = (String, Option<(&'static str, i64)>, bool);
 
-/// What is done for a PRAGMA of a new session: the text for the engine, what is set, and whether that makes the session another.
+/// Plans a PRAGMA for a new session. Returns the engine's statement, the change, and whether the change is
+/// session-specific.
 fn plan(sql: &str) -> Result<Planned, crate::Error> {
     let pragma = pragma(sql).unwrap();
     let plan = Plan::new(sql, &pragma, &Settings::default(), || 7)?;
@@ -48,7 +50,7 @@ fn plan(sql: &str) -> Result<Planned, crate::Error> {
     Ok((plan.text.into_owned(), change, plan.is_session_specific))
 }
 
-/// Protects: programs that ask for what is so already, as most do when they start.
+/// Most applications set PRAGMAs to their fixed values at startup.
 #[test]
 fn what_is_so_already() {
     for (sql, text) in [
@@ -102,7 +104,7 @@ fn what_is_so_already() {
     }
 }
 
-/// Protects: that a setting is read as SQLite reads it, and that only one that matters keeps a session from sharing.
+/// Values are parsed as in SQLite, and only a setting that changes behaviour excludes a session from group commit.
 #[test]
 fn settings() {
     for (sql, set, is_session_specific) in [

@@ -1,7 +1,7 @@
-//! The values of a record, as the columns of its table show them.
+//! Decoding a record into the column values of its table.
 //!
-//! They are not all there: an INTEGER PRIMARY KEY is the row id, a generated column is worked out, and a column that was added later has its
-//! default in rows from before. A REAL column may keep whole numbers as integers.
+//! A record does not store every value. An INTEGER PRIMARY KEY is the rowid, a generated column is computed, and a
+//! column that was added later has its default in older rows. A REAL column may store whole numbers as integers.
 
 use std::borrow::Cow;
 use std::sync::OnceLock;
@@ -17,17 +17,17 @@ use crate::dialect;
 use crate::error::{Error, code};
 use crate::value::ValueRef;
 
-/// A table, as far as its rows are told.
+/// The description of a table in row events.
 #[derive(Debug)]
 pub struct Table {
-    /// Its name, as it was written.
+    /// The table's name as it was written.
     pub name: String,
-    /// Its columns, in their order.
+    /// The table's columns, in order.
     pub columns: Vec<Column>,
     pub(super) has_row_ids: bool,
     sources: Vec<Source>,
     sql: String,
-    /// What columns have that were added after the row.
+    /// The values of columns that were added after a row was written.
     defaults: OnceLock<Vec<Value>>,
     model: Mutex<Option<ScratchTable>>,
 }
@@ -35,17 +35,17 @@ pub struct Table {
 /// A column of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Column {
-    /// Its name, as it was written.
+    /// The column's name as it was written.
     pub name: String,
-    /// Its place in the primary key, from 0, if it belongs to that.
+    /// The column's position in the primary key, counted from 0, if it is part of the key.
     pub key: Option<usize>,
-    /// Whether it is another name of the row id.
+    /// Whether the column is an alias of the rowid.
     pub is_row_id: bool,
-    /// Whether its value is worked out of others, so that nothing can be written to it.
+    /// Whether the column is generated, and therefore cannot be written.
     pub is_generated: bool,
 }
 
-/// Whence the value of a column comes.
+/// The source of a column's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Source {
     RowId,
@@ -56,7 +56,7 @@ enum Source {
 /// The values of a row.
 pub(super) struct Values<'r> {
     known: Vec<ValueRef<'r>>,
-    /// Those of generated columns, with their places.
+    /// The values of generated columns, with their positions.
     generated: Vec<(usize, Value)>,
 }
 
@@ -115,7 +115,7 @@ impl Table {
         })
     }
 
-    /// The key of a row, as bytes that only the same key has.
+    /// Encodes the primary key of a row. Different keys have different encodings.
     pub(super) fn key_of(&self, row: &[ValueRef<'_>]) -> Vec<u8> {
         let columns = self.columns.iter().zip(row);
         let key = columns.filter(|(column, _)| column.key.is_some());
@@ -125,7 +125,7 @@ impl Table {
         bytes
     }
 
-    /// Does something with the table's model, in which the engine works out values.
+    /// Runs `act` on the scratch table, in which the engine computes values.
     fn with_model<T>(
         &self,
         act: impl FnOnce(&mut ScratchTable) -> Result<T, Error>,
@@ -138,11 +138,11 @@ impl Table {
         act(model)
     }
 
-    /// What a row has in a column that was added after it.
+    /// Returns the value of a column in a row that predates the column.
     pub(super) fn default(&self, column: usize) -> Result<ValueRef<'_>, Error> {
         if self.defaults.get().is_none() {
             let defaults = self.with_model(ScratchTable::defaults)?;
-            // Whoever came first has the same.
+            // If another thread was first, it has stored the same values.
             let _ = self.defaults.set(defaults);
         }
         let defaults = self.defaults.get();
@@ -150,12 +150,12 @@ impl Table {
         Ok(value.map_or(ValueRef::Null, ValueRef::from))
     }
 
-    /// The values of a row with this record.
+    /// Returns all values of the row with this record.
     pub(super) fn values<'r>(&'r self, record: &'r [u8], row_id: i64) -> Result<Values<'r>, Error> {
         self.complete(self.stored(record, row_id)?)
     }
 
-    /// Those that do not have to be worked out.
+    /// Returns the values that need not be computed. Generated columns are NULL.
     pub(super) fn stored<'r>(
         &'r self,
         record: &'r [u8],
@@ -177,7 +177,7 @@ impl Table {
         Ok(known)
     }
 
-    /// Works out the generated columns of a row.
+    /// Computes the generated columns of a row.
     pub(super) fn complete<'r>(&self, known: Vec<ValueRef<'r>>) -> Result<Values<'r>, Error> {
         let generated = match self.sources.contains(&Source::Generated) {
             true => self.with_model(|model| model.generated(&known))?,
@@ -190,7 +190,7 @@ impl Table {
 fn shown(value: content::Value<'_>, is_real: bool) -> ValueRef<'_> {
     match value {
         content::Value::Null => ValueRef::Null,
-        #[allow(clippy::cast_precision_loss)] // Only what loses nothing is kept so.
+        #[allow(clippy::cast_precision_loss)] // Only exactly representable values are stored as integers.
         content::Value::Integer(integer) if is_real => ValueRef::Real(integer as f64),
         content::Value::Integer(integer) => ValueRef::Integer(integer),
         content::Value::Real(real) => ValueRef::Real(real),

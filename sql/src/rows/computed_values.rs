@@ -1,5 +1,6 @@
-//! A table in memory with the same columns and no constraints, in which the engine works out what rows do not hold: the values of generated
-//! columns, and defaults.
+//! Computation of the values that records do not store: generated columns and defaults.
+//!
+//! The engine evaluates them in an in-memory scratch table with the same columns and no constraints.
 
 use std::fmt;
 use std::num::NonZero;
@@ -21,7 +22,7 @@ pub(super) struct ScratchTable {
     insert: Statement,
     select: Statement,
     delete: Statement,
-    /// The places of the columns that are written, and of those that are worked out.
+    /// The positions of the ordinary columns. `generated` has those of the generated ones.
     written: Vec<usize>,
     generated: Vec<usize>,
 }
@@ -33,7 +34,7 @@ impl fmt::Debug for ScratchTable {
 }
 
 impl ScratchTable {
-    /// Makes the model of the table with this text.
+    /// Creates the scratch table for this CREATE TABLE statement.
     pub(super) fn new(sql: &str) -> Result<Self, Error> {
         let none = || LimboError::Corrupt(format!("this makes no table: {sql}"));
         let Some(Cmd::Stmt(mut stmt)) = SqliteDialect.parse(sql)?.0 else {
@@ -94,7 +95,7 @@ impl ScratchTable {
         })
     }
 
-    /// The defaults of all columns.
+    /// Returns the defaults of all columns.
     pub(super) fn defaults(&mut self) -> Result<Vec<Value>, Error> {
         let insert = self
             .connection
@@ -103,7 +104,7 @@ impl ScratchTable {
         self.only_row()
     }
 
-    /// The only row there is, which goes then.
+    /// Returns and deletes the only row.
     fn only_row(&mut self) -> Result<Vec<Value>, Error> {
         let rows = self.select.run_collect_rows();
         self.select.reset()?;
@@ -112,7 +113,7 @@ impl ScratchTable {
         Ok(rows?.pop().unwrap_or_default())
     }
 
-    /// The values of the generated columns with their places, in a row that has these others.
+    /// Returns the values of the generated columns, with their positions, for a row with these other values.
     pub(super) fn generated(&mut self, row: &[ValueRef<'_>]) -> Result<Vec<(usize, Value)>, Error> {
         for (index, place) in (1..).zip(&self.written) {
             let value = row.get(*place).copied().unwrap_or(ValueRef::Null);
@@ -123,7 +124,7 @@ impl ScratchTable {
         let inserted = self.insert.run_ignore_rows();
         self.insert.reset()?;
         let row = inserted.map_err(Error::from).and_then(|()| self.only_row());
-        // A query that shows the column fails, for text that is no JSON for instance. The row is there all the same.
+        // A query for the column would fail, for example on malformed JSON. The row still exists.
         let mut row = row.unwrap_or_else(|error| {
             log::debug!(error:%; "the generated columns of a row cannot be worked out");
             Vec::new()

@@ -1,7 +1,8 @@
-//! How ALTER TABLE makes one table of another.
+//! Inference of the ALTER TABLE statements that transform one table into another.
 //!
-//! Only the schema before and after a transaction is known. So the steps are guessed by the names of the columns, and proved: the old text with
-//! these steps carried out has to mean the same as the new one. Whatever is not explained in this way is another table.
+//! Only the schemas before and after a transaction are known. The steps are guessed from the column names and then
+//! verified: applying them to the old definition must give one that is equivalent to the new definition. A table that
+//! cannot be explained in this way is treated as a different table.
 
 use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_sql_text::literal;
@@ -10,18 +11,18 @@ use super::columns::Table;
 use crate::ddl::is_equivalent_renamed;
 use crate::parser::schema_text::Columns;
 
-/// What has happened to the columns of a table.
+/// The changes to the columns of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Steps {
-    /// Which of the old columns each new one was; none for one that was added.
+    /// For each new column, the position of the old column, or `None` if it was added.
     pub(super) columns: Vec<Option<usize>>,
     dropped: Vec<String>,
-    /// From what to what.
+    /// Pairs of old and new names.
     pub(super) renamed: Vec<(String, String)>,
 }
 
 impl Steps {
-    /// What the names of the columns say.
+    /// Guesses the steps from the column names.
     pub(super) fn between(old: &Table, new: &Table) -> Option<Self> {
         let is_in = |table: &Table, name: &str| {
             let mut columns = table.columns.iter();
@@ -66,7 +67,7 @@ impl Steps {
         Some(steps)
     }
 
-    /// The same, but for columns that were dropped and others that were added, in place of others with new names.
+    /// Returns the same steps, with each rename replaced by a drop and an add.
     pub(super) fn without_names(mut self, old: &Table) -> Self {
         let renamed = std::mem::take(&mut self.renamed);
         for (from, _) in renamed {
@@ -82,8 +83,8 @@ impl Steps {
         self
     }
 
-    /// The statements that make the new table of the old one, if they do so. `is_renamed` knows all names that have become others, those
-    /// of other tables as well.
+    /// Returns the statements that transform the old table into the new one, or `None` if the steps do not.
+    /// `is_renamed` recognizes all renames, including those in other tables.
     pub(super) fn prove(
         &self,
         old: &SchemaEntry,

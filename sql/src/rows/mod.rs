@@ -1,4 +1,4 @@
-//! What a transaction has changed, as SQL has it: rows of tables by name, with their values, and what became of the schema.
+//! Logical decoding of a transaction's pages into row changes and schema changes.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -50,28 +50,31 @@
 //! # }
 //! ```
 //!
-//! # What is told
+//! # Events
 //!
-//! **Events are net**: one for each row that is another one after the transaction than before it, however often it was changed. A row is known
-//! by its row id, in a table WITHOUT ROWID by its key; one that has got another is one row less and one row more. Nothing is told of rows
-//! that stayed what they are, though all pages were written, as by VACUUM.
+//! **Events are net changes**: there is one for each row that differs after the transaction, however often it was
+//! changed. A row is identified by its rowid, or by its primary key in a WITHOUT ROWID table. A change of that identity
+//! is a delete and an insert. Unchanged rows are not reported even if all pages were rewritten, as by VACUUM.
 //!
-//! **Their order** is made for those who keep a copy, in which they delete the old row and then put the new one, in place of any that is in its way:
+//! **Their order** suits a replica that deletes the old row and then inserts the new one, replacing any conflicting
+//! row:
 //!
-//! 1. what is dropped, and changes and new tables
-//! 2. rows that are gone, of all tables; then those that have changed; then the new ones
-//! 3. new indexes, which may only be possible with these rows, views, and triggers, which must not run for them
+//! 1. dropped objects, altered tables and new tables;
+//! 2. deleted rows of all tables, then updated rows, then inserted rows;
+//! 3. new indexes, which may be valid only with these rows, then views, and triggers, which must not fire for these
+//!    rows.
 //!
-//! The copy has no triggers then, and its foreign keys are not enforced, or deferred. All values and names are those after the
-//! transaction: the row before is told with the columns that the table has now.
+//! The replica is assumed to have no triggers at that time, and its foreign keys to be off or deferred. All values and
+//! names are those after the transaction: an old row is reported with the table's new columns.
 //!
-//! **The schema** is told as statements that do the same to a copy. A change of a table that no ALTER TABLE explains is told as a new table
-//! with all its rows. DROP TABLE speaks for the rows of the table, and for its indexes and triggers.
+//! **Schema changes** are reported as statements that have the same effect on a replica. A change to a table that no
+//! ALTER TABLE explains is reported as a new table with all its rows. DROP TABLE implies the deletion of the table's
+//! rows, indexes and triggers.
 //!
-//! **An import** is compared with what there was, so what is the same is not told. Where so much has changed that it is no use to tell it row
-//! by row, there is one event, [`Event::Replaced`].
+//! **An import** is compared with the previous content, so unchanged data is not reported. If too much has changed to
+//! report row by row, there is a single event, [`Event::Replaced`].
 //!
-//! Tables of SQLite and of the engine, as `sqlite_sequence`, do not appear.
+//! The internal tables of SQLite and of the engine, such as `sqlite_sequence`, are not reported.
 
 mod columns;
 mod computed_values;
@@ -95,18 +98,18 @@ use plan::{Compared, Plan, Tables};
 #[doc(hidden)]
 pub use self::Operation as Deed;
 
-/// What has happened to a row, or to a part of the schema.
+/// The operation on a row or a schema object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
-    /// It is new.
+    /// It was created.
     Insert,
-    /// It is another one.
+    /// It was modified.
     Update,
-    /// It is gone.
+    /// It was removed.
     Delete,
 }
 
-/// A part of the schema.
+/// The type of a schema object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     /// A table.
@@ -141,48 +144,49 @@ impl fmt::Display for Kind {
     }
 }
 
-/// One of the things that a transaction has done.
+/// One change that a transaction has made.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Event<'e> {
-    /// It has changed the schema.
+    /// A schema change.
     Definition(&'e Definition),
-    /// It has changed a row.
+    /// A row change.
     Row(Change<'e>),
-    /// It has changed more than is told row by row: the database is to be read anew. There is no other event then.
+    /// Too much has changed to report row by row, and the consumer must read the whole database again. The transaction
+    /// has no other event.
     Replaced,
 }
 
-/// A change of the schema.
+/// A schema change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Definition {
-    /// What has happened to it.
+    /// The operation on the object.
     pub deed: Operation,
-    /// What it is.
+    /// The type of the object.
     pub kind: Kind,
-    /// Its name, after the change.
+    /// The object's name after the change.
     pub name: String,
-    /// The table that it belongs to; a table's own name.
+    /// The table that the object belongs to, or a table's own name.
     pub table: String,
-    /// The statement that does the same to a copy: CREATE, ALTER TABLE or DROP.
+    /// The statement that has the same effect on a replica: CREATE, ALTER TABLE or DROP.
     pub statement: String,
-    /// What `sqlite_schema` says of it after the transaction, if it is still there.
+    /// The object's definition in `sqlite_schema` after the transaction, unless it was dropped.
     pub text: Option<String>,
 }
 
-/// A change of a row.
+/// A row change.
 #[derive(Debug, Clone, Copy)]
 pub struct Change<'e> {
-    /// Its table.
+    /// The row's table.
     pub table: &'e Arc<Table>,
-    /// The row before the transaction, unless it is new.
+    /// The row before the transaction, unless it was inserted.
     pub before: Option<Row<'e>>,
-    /// The row after the transaction, unless it is gone.
+    /// The row after the transaction, unless it was deleted.
     pub after: Option<Row<'e>>,
 }
 
 impl Change<'_> {
-    /// What has happened to the row.
+    /// Returns the operation on the row.
     #[must_use]
     pub fn operation(&self) -> Operation {
         match (self.before, self.after) {
@@ -196,16 +200,16 @@ impl Change<'_> {
 /// A row of a table.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Row<'e> {
-    /// Its row id; a table WITHOUT ROWID has none.
+    /// The rowid, or `None` in a WITHOUT ROWID table.
     pub row_id: Option<i64>,
-    /// The values of all columns, as a query would show them. What is stored as a text and is not UTF-8 is a blob. Where the value of a generated
-    /// column cannot be worked out, so that a query fails, it is NULL.
+    /// The values of all columns, as a query would return them. Stored text that is not UTF-8 is reported as a blob. A
+    /// generated column whose evaluation fails is NULL.
     pub values: &'e [ValueRef<'e>],
 }
 
-/// Reads transactions of one database, each of them once and in their order; see the [module](self).
+/// Decodes the transactions of one database, each once and in order; see the [module documentation](self).
 ///
-/// It keeps what it knows of the schema, and some 64 KB more.
+/// It caches the schema and uses about 64 KB in addition.
 #[derive(Debug)]
 pub struct Reader {
     known: Known,
@@ -224,17 +228,19 @@ impl Default for Reader {
 }
 
 impl Reader {
-    /// How many places with changed rows are told unless [something else](Self::with_max_places) is said. Rows that lie side by side take one.
-    /// Each needs 16 bytes of memory.
+    /// The default for the [maximum number](Self::with_max_ranges) of ranges of changed rows in a transaction. Adjacent
+    /// rows form one range, and each range needs 16 bytes of memory.
     pub const MAX_RANGES: usize = 8 << 20;
 
-    /// Begins anywhere. A new one is needed after an error, and when a transaction was left out.
+    /// Creates a reader that can start at any transaction. A new reader is needed after an error, and after a
+    /// transaction was skipped.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The same for transactions with up to so many places with changed rows. Of larger ones it says [`Event::Replaced`].
+    /// Sets the maximum number of ranges of changed rows in a transaction. Larger transactions are reported as
+    /// [`Event::Replaced`].
     #[must_use]
     pub fn with_max_ranges(self, max_ranges: usize) -> Self {
         Self { max_ranges, ..self }
@@ -243,7 +249,8 @@ impl Reader {
     /// Calls `each` with every event of a transaction.
     ///
     /// # Errors
-    /// Those of `each`, and when a page cannot be read or the database is damaged.
+    /// Returns the first error of `each`, an I/O error if a page cannot be read, or `SQLITE_CORRUPT` if the database is
+    /// corrupt.
     pub fn read<E: From<Error>>(
         &mut self,
         transaction: &Transaction<'_>,
@@ -284,7 +291,7 @@ impl Reader {
     }
 }
 
-/// What the crate below says is wrong.
+/// Converts an error of the pager.
 fn failed(error: PagerError) -> Error {
     match error.is_io() {
         true => Error::io(&error.to_string()),
@@ -294,7 +301,7 @@ fn failed(error: PagerError) -> Error {
 
 struct Emitter<'t, E> {
     changes: &'t Changes<'t>,
-    /// Of the row before and after.
+    /// Buffers for the old and the new record.
     records: [Vec<u8>; 2],
     each: &'t mut dyn FnMut(Event<'_>) -> Result<(), E>,
 }
@@ -322,7 +329,7 @@ impl<E: From<Error>> Emitter<'_, E> {
             before.as_ref().map(|values| values.all()),
             after.as_ref().map(|values| values.all()),
         );
-        // Written anew with the same values, or only in a column that is no more.
+        // The row was rewritten with the same values, or changed only in a dropped column.
         if before.is_some() && before == after {
             return Ok(());
         }

@@ -1,6 +1,6 @@
-//! What is to be told of a transaction: which tables are compared with which, and what became of the schema.
+//! The decoding plan for a transaction: the pairs of tables to compare, and the schema changes.
 //!
-//! Where the schema was not written, a table is the one with the same root. What else there may be is found by [`Schemas`].
+//! If the schema was not written, tables are matched by root page. Otherwise [`Schemas`] matches them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::{Definition, failed};
 use crate::error::Error;
 use crate::import_check::is_internal;
 
-/// The tables of a schema that were needed so far, by their roots; none for those that are not told.
+/// A cache of a schema's tables by root page. Tables that are not reported map to `None`.
 #[derive(Debug, Default)]
 pub(super) struct Tables(HashMap<u32, Option<Arc<Table>>>);
 
@@ -33,20 +33,20 @@ impl Tables {
     }
 }
 
-/// Whether it is a table with rows that are told.
+/// Returns whether the entry is a table whose rows are reported.
 pub(super) fn is_reported(entry: &SchemaEntry) -> bool {
     entry.kind == "table" && entry.root > 0 && !is_internal(entry)
 }
 
-/// A table with its root.
+/// A table with its root page.
 pub(super) type Rooted = (u32, Arc<Table>);
 
-/// A table after the transaction, what it was before, and the rows that differ.
+/// A table after the transaction, its previous version, and the rows that differ.
 #[derive(Debug)]
 pub(super) struct Compared {
     before: Option<Rooted>,
     after: Rooted,
-    /// Which of the old columns each new one was, if they are not the same.
+    /// For each new column, the position of the old column. `None` if the columns are unchanged.
     columns: Option<Vec<Option<usize>>>,
     pub(super) rows: Rows,
 }
@@ -65,12 +65,12 @@ impl Compared {
         }
     }
 
-    /// The table as it is told.
+    /// Returns the table as it is reported.
     pub(super) fn shown(&self) -> &Arc<Table> {
         &self.after.1
     }
 
-    /// The values of a row before the transaction, in the columns after it.
+    /// Returns the values of an old row, mapped to the new columns.
     pub(super) fn values_before<'r>(
         &'r self,
         record: &'r [u8],
@@ -92,10 +92,10 @@ impl Compared {
 
 #[derive(Debug, Default)]
 pub(super) struct Plan {
-    /// What is told before the rows.
+    /// The schema changes that are reported before the rows.
     pub(super) first: Vec<Definition>,
     pub(super) tables: Vec<Compared>,
-    /// What is told behind them.
+    /// The schema changes that are reported after the rows.
     pub(super) last: Vec<Definition>,
 }
 
@@ -112,13 +112,13 @@ impl Plan {
             }
             return Ok(plan);
         }
-        // What has stayed is parsed again when it is next needed.
+        // Unchanged tables are parsed again when they are next needed.
         *tables = Tables::default();
         Schemas::new(changes).compare(&mut plan)?;
         Ok(plan)
     }
 
-    /// Finds the rows that differ. False if there are more than can be told.
+    /// Finds the rows that differ. Returns `false` if there are too many to report.
     pub(super) fn find_rows(
         &mut self,
         changes: &Changes<'_>,
@@ -141,7 +141,7 @@ impl Plan {
     }
 }
 
-/// The same rows, known by their keys and not by the row ids that are kept for them: REPLACE gives the row another one.
+/// Matches the changed rows by primary key instead of by their hidden rowid, which REPLACE changes.
 fn by_key(changes: &Changes<'_>, table: &Compared) -> Result<Rows, Error> {
     let mut record = Vec::new();
     let mut key = |when, place| {

@@ -1,7 +1,7 @@
-//! Two schemas compared: which tables are the same, and what was done to them and to all else.
+//! Schema diff: matches the tables of two schemas and derives the changes to all objects.
 //!
-//! A table is the same one after the transaction if it has the same root and an ALTER TABLE explains what is different in its text, or else if
-//! it has the same name. VACUUM and imports leave nothing of the roots.
+//! Two tables match if they have the same root page and an ALTER TABLE explains the difference between their
+//! definitions, or else if they have the same name. VACUUM and imports do not preserve root pages.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ struct Pair<'c> {
     new: &'c SchemaEntry,
 }
 
-/// How a table that has another definition came to it.
+/// A table whose definition has changed, with the candidate explanations.
 struct Altered {
     before: Arc<Table>,
     after: Arc<Table>,
@@ -37,7 +37,7 @@ pub(super) struct Schemas<'c, 't> {
     changes: &'c Changes<'t>,
     old: &'c [SchemaEntry],
     new: &'c [SchemaEntry],
-    /// The roots of the tables whose pages were written.
+    /// The root pages of the tables whose pages were written.
     touched: HashSet<i64>,
 }
 
@@ -60,7 +60,7 @@ impl<'c, 't> Schemas<'c, 't> {
         }
     }
 
-    /// Finds out which tables are the same, and which are gone or new.
+    /// Returns the matched tables, the dropped tables and the new tables.
     fn pairs(&self) -> (Vec<Pair<'c>>, Vec<&'c SchemaEntry>, Vec<&'c SchemaEntry>) {
         let mut pairs = Vec::new();
         let mut old: Vec<_> = self.old.iter().filter(|entry| is_reported(entry)).collect();
@@ -80,7 +80,7 @@ impl<'c, 't> Schemas<'c, 't> {
             old.extend(known.into_values());
         };
         join(&mut old, &mut new, |entry| (folded(entry), entry.root));
-        // Where the names are the same, only roots have changed.
+        // If the names are the same, only root pages have changed.
         let names = |entries: &[&SchemaEntry]| -> BTreeSet<String> {
             entries.iter().map(|entry| folded(entry)).collect()
         };
@@ -92,14 +92,14 @@ impl<'c, 't> Schemas<'c, 't> {
         (pairs, old, new)
     }
 
-    /// What may have made the new table of the old one.
+    /// Guesses how the old table was altered.
     fn altered(&self, pair: Pair<'_>) -> Result<Option<Altered>, Error> {
         let (before, after) = (made(pair.old)?, made(pair.new)?);
         let mut guesses: Vec<Steps> = Steps::between(&before.1, &after.1).into_iter().collect();
         if let Some(steps) = guesses.first().filter(|steps| !steps.renamed.is_empty()) {
             guesses.push(steps.clone().without_names(&before.1));
         }
-        // What releases up to 0.1 have kept by its key has no rows that could be compared.
+        // Releases up to 0.1 stored WITHOUT ROWID tables by key. Their rows cannot be compared.
         let has_rows = self
             .changes
             .has_row_ids(When::Before, before.0)
@@ -115,10 +115,10 @@ impl<'c, 't> Schemas<'c, 't> {
         }))
     }
 
-    /// Adds what is to be told of it.
+    /// Adds the differences between the schemas to the plan.
     pub(super) fn compare(&self, plan: &mut Plan) -> Result<(), Error> {
         let (pairs, gone, mut come) = self.pairs();
-        // The old names of tables that are gone, or are to be made anew.
+        // The old names of the tables that were dropped or must be recreated.
         let mut remade: HashSet<String> = gone.iter().map(|entry| folded(entry)).collect();
         let mut altered = Vec::new();
         let mut renamed = HashSet::new();
@@ -186,7 +186,7 @@ impl<'c, 't> Schemas<'c, 't> {
         Ok(())
     }
 
-    /// The indexes, views and triggers that are gone, and those that are new. What belongs to a table that is made anew goes with it.
+    /// Returns the dropped and the new indexes, views and triggers. Those of a recreated table are dropped with it.
     fn parts(
         &self,
         remade: &HashSet<String>,
@@ -206,7 +206,7 @@ impl<'c, 't> Schemas<'c, 't> {
             .collect();
         let mut kept = HashSet::new();
         let mut gone = Vec::new();
-        // Triggers of a view go with it, and views come before them.
+        // Dropping a view drops its triggers, so views are handled first.
         let mut remade = remade.clone();
         let order = |kind: &Kind| {
             [Kind::View, Kind::Index, Kind::Trigger]
@@ -270,7 +270,7 @@ fn defined(kind: Kind, entry: &SchemaEntry, statement: String) -> Definition {
     }
 }
 
-/// Puts changes of tables into an order in which each new name is free.
+/// Orders table changes so that each new name is free when it is needed.
 fn order_renames<'c>(mut alters: Vec<(Pair<'c>, Vec<String>)>) -> Vec<(Pair<'c>, Vec<String>)> {
     let mut done = Vec::with_capacity(alters.len());
     while !alters.is_empty() {
@@ -280,7 +280,7 @@ fn order_renames<'c>(mut alters: Vec<(Pair<'c>, Vec<String>)>) -> Vec<(Pair<'c>,
                 .filter(|(other, _)| !std::ptr::eq(other.old, pair.old));
             !others.any(|(other, _)| other.old.name.eq_ignore_ascii_case(&pair.new.name))
         };
-        // Two tables do not change names in one transaction without being taken for each other.
+        // Two tables that swap names in one transaction are matched with each other, so there is no cycle.
         let next = alters.iter().position(is_free).unwrap_or(0);
         done.push(alters.swap_remove(next));
     }

@@ -1,7 +1,7 @@
-//! Whether foreign key actions can recurse.
+//! Cycle detection for foreign key actions.
 //!
-//! The engine runs each level of a cascade in a nested call, without a limit. Along a linked list of rows it would overflow the
-//! stack, so the [budget](crate::budget) watches the stack of statements that can recurse.
+//! The engine runs each level of a cascade in a nested call, without a limit. Along a linked list of rows it would
+//! overflow the stack, so the [budget](crate::budget) monitors the stack of statements that can recurse.
 
 use std::collections::HashSet;
 
@@ -9,7 +9,7 @@ use limbo_core::NamespaceId;
 use limbo_core::schema::Schema;
 use turso_parser::ast::RefAct;
 
-/// Whether a foreign key action can set off itself, directly or through other tables.
+/// Returns whether a foreign key action can trigger itself, directly or through other tables.
 pub(super) fn has_cycle(schema: &Schema) -> bool {
     let acts = |action| {
         matches!(
@@ -28,7 +28,7 @@ pub(super) fn has_cycle(schema: &Schema) -> bool {
             acting.map(|key| [&key.parent_table, &table.name].map(|it| it.to_ascii_lowercase())),
         );
     }
-    // An edge whose parent is no child is not part of a cycle.
+    // An edge whose parent is not also a child cannot be part of a cycle.
     loop {
         let children: HashSet<String> = edges.iter().map(|[_, child]| child.clone()).collect();
         let before = edges.len();

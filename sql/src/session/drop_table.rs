@@ -1,9 +1,10 @@
-//! DROP TABLE deletes the rows first, as far as foreign keys are concerned.
+//! DROP TABLE with the implicit DELETE that foreign keys require.
 //!
-//! So SQLite says, and means it: what happens to children when their parents are deleted happens then, too. The engine sees to the
-//! children itself, but finds [only some of them](crate::dialect), and gives nobody time for those whose keys are deferred.
-//! Where that makes a difference, the rows are really deleted first, without setting off the table's triggers. So it is where a foreign
-//! key leads to the table and to none of its keys, for which the engine would refuse to drop it.
+//! In SQLite, dropping a table applies the same foreign key actions and checks as deleting its rows. The engine handles
+//! the children itself, but finds [only some of them](crate::dialect) and does not defer the check of deferred keys.
+//! Where that matters, the rows are really deleted first, without firing the table's triggers. The same is done if a
+//! foreign key refers to columns of the table that are not a key, because the engine would then refuse to drop the
+//! table.
 
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
@@ -18,7 +19,7 @@ use crate::pragma::catalog;
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
 impl Session {
-    /// The table whose rows have to be deleted before the statement drops it, and whether it is temporary.
+    /// Returns the table whose rows must be deleted before the statement drops it, and whether that table is temporary.
     pub(super) fn to_be_emptied(&self, statement: &Statement) -> Option<(String, bool)> {
         if statement.kind != Kind::Other || !self.connection.foreign_keys_enabled() {
             return None;
@@ -79,7 +80,7 @@ impl Session {
         if !self.connection.get_auto_commit()
             && let Err(error) = run("RELEASE ferrolite_drop")
         {
-            // Children whose keys are deferred are left, and it is the end of a transaction.
+            // The release would commit the transaction, and orphans of deferred keys remain.
             if is_autocommit {
                 run("ROLLBACK")?;
             }
@@ -88,7 +89,7 @@ impl Session {
         dropped
     }
 
-    /// Takes the triggers of a permanent table out of the session's schema, and the foreign keys that would be in the way.
+    /// Removes the triggers of a permanent table, and the foreign keys that would interfere, from the session's schema.
     fn before_emptying(&self, table: &str) -> Result<(), Error> {
         dialect::drop_own_foreign_keys(&self.client, table)?;
         dialect::hide_foreign_keys(&self.client, table)?;
@@ -102,7 +103,7 @@ impl Session {
     }
 }
 
-/// The table that a statement drops, if it does, and whether it is temporary.
+/// If the statement is a DROP TABLE, returns the table and whether it is temporary.
 fn dropped(sql: &str, client: &dialect::SessionContext) -> Option<(String, bool)> {
     let mut tokens = Scanner::new(sql);
     if !tokens.next()?.is("drop") || !tokens.next()?.is("table") {

@@ -1,4 +1,4 @@
-//! How a session runs its statements under a [budget](crate::budget), and what remains of a statement that was stopped.
+//! Running statements under a [budget](crate::budget), and cleaning up after a stopped statement.
 
 use std::sync::atomic::Ordering;
 
@@ -8,9 +8,9 @@ use super::{Session, Statement};
 use crate::budget::{self, Limits, Stoppable};
 use crate::error::Error;
 
-/// A text of this size is counted before it is compiled.
+/// The tokens of a statement of at least this size are counted before it is compiled.
 const LARGE_TEXT_BYTES: usize = 64 << 10;
-/// Memory that the syntax trees and the program need for each token of a statement.
+/// The memory that the ASTs and the program need for each token of a statement.
 const BYTES_PER_TOKEN: u64 = 256;
 
 /// The session's counters at the start of a statement.
@@ -49,14 +49,15 @@ impl Session {
         self.budget.set_allowance(instructions);
     }
 
-    /// Approximate number of instructions of the last statement, including its triggers and foreign key actions.
+    /// Returns the approximate number of instructions of the last statement, including its triggers and foreign key
+    /// actions.
     #[must_use]
     pub fn last_instructions(&self) -> u64 {
         self.budget.instructions()
     }
 
-    /// Whether the last statement has handled large values. The engine keeps those until the statement is dropped. Known only with
-    /// [`Limits::resources`].
+    /// Returns whether the last statement has handled large values, which the engine retains until the statement is
+    /// dropped. Requires [`Limits::resources`].
     #[must_use]
     pub fn had_large_values(&self) -> bool {
         self.budget.had_large_values()
@@ -118,7 +119,8 @@ impl Session {
         };
         let may_restart = kind != Stoppable::Never && self.budget.has_allowance();
         let is_temporary = statement.writes_temporary();
-        // The last rowid cannot be restored, and the deletion from a tree is compiled again without a statement journal.
+        // The last rowid cannot be restored, and a deletion from a self-referencing table is recompiled without a
+        // statement journal.
         let cannot_restart = statement.marks.observes
             || statement.findings.tree.is_some()
             || in_transaction && is_temporary;
@@ -165,8 +167,8 @@ impl Session {
         })
     }
 
-    /// The engine does not release the statement journal of the temporary database when it interrupts a write to it, and reports
-    /// `Busy` to each later statement that wants that journal. Those run without one.
+    /// The engine does not release the statement journal of the temporary database when it interrupts a write to it,
+    /// and reports `Busy` to each later statement that needs that journal. Those statements run without one.
     fn lacks_temporary_journal(&self) -> bool {
         self.temporary_journal_lost.load(Ordering::Relaxed)
     }

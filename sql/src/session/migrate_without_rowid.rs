@@ -1,10 +1,11 @@
-//! Tables that were made WITHOUT ROWID in fact become ordinary ones, which [behave](crate::dialect) like those.
+//! Migration of a database on opening, mainly of native WITHOUT ROWID tables to [emulated](crate::dialect) ones.
 //!
-//! Releases up to 0.1 kept the rows of such a table by their key, as SQLite does. The engine can insert into it and read it, and no
-//! more. So when a database is opened to be written, each of these tables is made anew, with its rows and its triggers, before anybody
-//! uses it. That is one transaction like any other: nodes of those releases take it, and can go on with what it leaves.
+//! Releases up to 0.1 stored the rows of such a table by their key, as SQLite does. The engine can only insert into and
+//! read such a table. When a database is opened for writing, each of these tables is therefore rebuilt with its rows
+//! and triggers before any client uses it. The rebuild is an ordinary transaction: nodes of those releases can apply it
+//! and use the result.
 //!
-//! Where it does not succeed, because there is no room for instance, all stays as it was, and the next opening tries again.
+//! If the rebuild fails, for example because the disk is full, nothing changes and the next opening tries again.
 
 use std::sync::Arc;
 
@@ -22,16 +23,17 @@ use crate::error::Error;
 use crate::schema::sqlite_sequence;
 use crate::value::ValueRef;
 
-/// What the table is called until the old one is gone.
+/// The name of the new table until the old one is dropped.
 const INTERIM_NAME: &str = "ferrolite_rebuilt";
 
 impl Database {
-    /// Has a database that has just been opened become one with which the engine can do everything: it gives up its
-    /// [pointer map](Self::give_up_pointer_map) and tables of the engine's own, [names](crate#names) become those that were
-    /// written, and its tables WITHOUT ROWID are made anew. What has to be replicated for that is returned, in this order, with the write lock that nobody else may have before it is on its way.
+    /// Migrates a database that has just been opened, so that the engine fully supports it. This removes its
+    /// [pointer map](Self::remove_pointer_map) and the engine's internal tables, restores the original
+    /// [names](crate#names), and rebuilds native WITHOUT ROWID tables. Returns the transactions to replicate, in order,
+    /// and the write lock, which the caller must hold until it has submitted them.
     ///
     /// # Errors
-    /// When it cannot be read, or what the engine says. The database is not to be used then.
+    /// Returns an I/O error if the database cannot be read, or the engine's error. The database must not be used then.
     pub fn migrate(self: &Arc<Self>) -> Result<Option<(WriteLock, Vec<TakenTransaction>)>, Error> {
         let (lock, mut transactions) = match self.remove_pointer_map()? {
             Some((lock, transaction)) => (Some(lock), vec![transaction]),
@@ -94,7 +96,7 @@ impl Database {
     }
 }
 
-/// The tables whose rows are kept by their key.
+/// Returns the native WITHOUT ROWID tables.
 fn native_without_rowid(connection: &Connection) -> Vec<Arc<BTreeTable>> {
     let schema = connection.current_schema();
     let names = schema.table_names(NamespaceId::ROOT);
@@ -103,7 +105,7 @@ fn native_without_rowid(connection: &Connection) -> Vec<Arc<BTreeTable>> {
 }
 
 fn rebuild(session: &Session, tables: &[Arc<BTreeTable>]) -> Result<(), Error> {
-    // It does not concern the rows of other tables that one of these is gone for a moment.
+    // The temporary absence of a table must not affect the rows of other tables.
     session.connection().set_foreign_keys_enabled(false);
     run(session, "BEGIN IMMEDIATE")?;
     let mut tables = tables.iter();
@@ -125,7 +127,7 @@ fn rebuild_one(session: &Session, table: &BTreeTable) -> Result<(), Error> {
         ),
     )?;
     let (name, text) = written.into_iter().next().unwrap_or_default();
-    // No trigger may name a table that is not there while another takes its name.
+    // No trigger may refer to the dropped table while the new one is renamed.
     let triggers = run(
         session,
         &format!(
@@ -161,7 +163,7 @@ fn rebuild_one(session: &Session, table: &BTreeTable) -> Result<(), Error> {
     Ok(())
 }
 
-/// Runs a statement. Of its rows the first two values are returned, which are texts.
+/// Runs a statement. Returns the first two values of each row, which are strings.
 fn run(session: &Session, sql: &str) -> Result<Vec<(String, String)>, Error> {
     let mut rows = Vec::new();
     let Some(mut statement) = session.prepare(sql)? else {

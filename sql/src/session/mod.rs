@@ -1,10 +1,10 @@
-//! A client's session with a database: statements, a transaction, and the write lock that goes with it.
+//! Sessions: a client's statements, its transaction, and the write lock for that transaction.
 //!
-//! The session enforces one rule: *whoever writes has the write lock*. A statement says whether it
-//! [needs it](Statement::needs_write_lock); [`Session::step`] refuses to run it without. The write lock stays with
-//! the session for as long as its transaction is open. When the transaction has ended,
-//! [`Session::settle`] hands out what it committed, and only then gives the write lock on, so that
-//! transactions reach the log in the order in which the engine committed them.
+//! The session enforces one rule: *every write holds the write lock*. A statement reports whether it
+//! [needs the lock](Statement::needs_write_lock), and [`Session::step`] refuses to run it without. The session keeps
+//! the lock while its transaction is open. When the transaction has ended, [`Session::settle`] hands out what it
+//! committed and only then releases the lock, so transactions reach the log in the order in which the engine committed
+//! them.
 
 mod cascades;
 mod drop_table;
@@ -41,7 +41,7 @@ use settings::Versions;
 
 pub use statement::{Columns, Statement};
 
-/// A client's session with a database. It rolls back and gives up its write lock when it is dropped.
+/// A client's session with a database. Dropping it rolls back its transaction and releases its write lock.
 pub struct Session {
     database: Arc<Database>,
     connection: Arc<Connection>,
@@ -55,7 +55,7 @@ pub struct Session {
     transaction: Transaction,
     savepoints: Savepoints,
     versions: Versions,
-    /// The engine is not to be asked for anything more.
+    /// The engine must not be called again.
     abandoned: bool,
 }
 
@@ -67,7 +67,7 @@ impl fmt::Debug for Session {
     }
 }
 
-/// What a step of a statement brought.
+/// The result of one step of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// A row, to be read with [`Statement::row`].
@@ -96,24 +96,26 @@ impl Session {
         session
     }
 
-    /// The database.
+    /// Returns the database.
     #[must_use]
     pub fn database(&self) -> &Arc<Database> {
         &self.database
     }
 
-    /// Prepares the first statement of `sql`; `None` if there is none but blanks and comments.
+    /// Prepares the first statement of `sql`. Returns `None` if `sql` has only whitespace and comments.
     ///
     /// # Errors
-    /// When it does not parse, names what does not exist, or is refused.
+    /// Returns an error if the statement does not parse, names an object that does not exist, or is refused, and
+    /// [`Error::Closed`] if the database is closed.
     pub fn prepare(&self, sql: &str) -> Result<Option<Statement>, Error> {
         self.prepare_within(sql, None)
     }
 
-    /// [`prepare`](Self::prepare) in about the time that `allowance` instructions take.
+    /// Like [`prepare`](Self::prepare), limited to about the time that `allowance` instructions take.
     ///
     /// # Errors
-    /// As there, or [`Error::AllowanceExceeded`].
+    /// Returns the errors of [`prepare`](Self::prepare), and [`Error::AllowanceExceeded`] if compilation would take
+    /// longer.
     pub fn prepare_within(
         &self,
         sql: &str,
@@ -180,7 +182,7 @@ impl Session {
         }
     }
 
-    /// The error of a statement as SQLite gives it.
+    /// Returns the error of a statement as SQLite reports it.
     fn refine_error(&self, sql: &str, error: Error) -> Error {
         let error = unique::refine(&self.connection, error);
         error_messages::refine(&self.connection, sql, error)
@@ -203,20 +205,20 @@ impl Session {
         &self.connection
     }
 
-    /// Whether the session has the write lock.
+    /// Returns whether the session holds the write lock.
     #[must_use]
     pub fn has_write_lock(&self) -> bool {
         self.lock.is_some()
     }
 
-    /// Whether an explicit transaction is open: the client has begun it, and not ended it. The engine may have, because of an
-    /// error; then nothing but ROLLBACK is taken for it.
+    /// Returns whether the client has begun an explicit transaction and not ended it. If an error has rolled the
+    /// transaction back, it still counts as open and accepts only ROLLBACK.
     #[must_use]
     pub fn in_transaction(&self) -> bool {
         self.transaction.is_lost() || !self.connection.get_auto_commit()
     }
 
-    /// Whether the session has to be given the write lock before it can run the statement.
+    /// Returns whether the session must be given the write lock before it can run the statement.
     #[must_use]
     pub fn lacks_write_lock(&self, statement: &Statement) -> bool {
         let refused = self.transaction.is_lost()
@@ -225,13 +227,14 @@ impl Session {
         self.lock.is_none() && !refused && statement.needs_write_lock()
     }
 
-    /// Whether the client has to end a transaction before it can write by itself, or has to show that it knows of its end.
+    /// Returns whether the client must end a transaction, or acknowledge that its snapshot has expired, before it can
+    /// write in autocommit mode.
     #[must_use]
     pub fn is_bound(&self) -> bool {
         self.in_transaction() || self.transaction.is_outdated()
     }
 
-    /// Whether the open transaction has read, and so has its snapshot.
+    /// Returns whether the open transaction has read, and therefore has a snapshot.
     #[must_use]
     pub fn has_snapshot(&self) -> bool {
         self.connection.get_pager().holds_read_lock()
@@ -240,10 +243,10 @@ impl Session {
     /// Runs `statement` to its next row or its end.
     ///
     /// # Errors
-    /// [`Error::Busy`] without running anything when the statement needs the write lock and the session does
-    /// not have it; [`Error::Interrupted`]; [`Error::Closed`]; or what the statement failed with. After
-    /// an error the statement is reset, and has changed nothing. Its transaction is as it was before, or
-    /// [lost](Self::lose).
+    /// Returns [`Error::Busy`], without running anything, if the statement needs the write lock and the session does
+    /// not hold it. Otherwise returns [`Error::Interrupted`], [`Error::Closed`] or the statement's own error. After an
+    /// error the statement is reset and has changed nothing. Its transaction is either unchanged or
+    /// [aborted](Self::abort_transaction).
     pub fn step(&self, statement: &mut Statement) -> Result<Step, Error> {
         let needs_lock = statement.needs_write_lock();
         let admitted = self.transaction.admit(statement.kind, needs_lock)?;
@@ -285,7 +288,7 @@ impl Session {
         if statement.kind == Kind::Vacuum {
             vacuum::check(&self.connection, self.database.view())?;
         }
-        // Only a statement that controls a transaction looks at the savepoints, or begins one.
+        // Only transaction control statements read or create savepoints.
         if !was_open && statement.is_transaction_control() {
             self.savepoints.forget();
         }
@@ -354,7 +357,7 @@ impl Session {
         }
     }
 
-    /// Of an upsert the engine's last rowid alone says whether it has inserted, so that has to be right before.
+    /// Only the engine's last rowid shows whether an upsert has inserted, so that value must be correct beforehand.
     fn keep_last_rowid(&self, statement: &Statement) -> Result<(), Error> {
         let last_rowid = &self.client.last_rowid;
         let may_update = statement.kind == Kind::Insert && statement.marks.conflict;
@@ -398,7 +401,7 @@ impl Session {
 
     fn run(&self, statement: &mut Statement) -> Result<Step, Error> {
         if statement.kind == Kind::Commit {
-            // All sessions get the schema that is committed.
+            // All sessions receive the committed schema.
             dialect::after_change(&self.client)?;
             return self.commit(statement);
         }
@@ -417,7 +420,7 @@ impl Session {
                 // The statement may be committed already.
                 budget::unstoppable(|| self.update_sequences(statement))?;
             }
-            // Where keys act, all children without parents are noted.
+            // With deferred actions, all orphans are recorded. Otherwise the recorded keys may now be incomplete.
             if statement.findings.acts
                 && (statement.writes_temporary()
                     || !dialect::has_deferred_actions(&self.connection.current_schema()))
@@ -454,15 +457,15 @@ impl Session {
                 Ok(StepResult::Done) => return Ok(Step::Done),
                 Ok(StepResult::Interrupt) => return Err(self.explain_write(LimboError::Interrupt)),
                 Ok(StepResult::Busy) => return Err(self.explain_write(LimboError::Busy)),
-                // All of our I/O is complete when it returns; what is left are the engine's own pauses.
+                // Ferrolite's I/O is synchronous, so these results are only the engine's own pauses.
                 Ok(StepResult::IO | StepResult::Yield | StepResult::Sleep { .. }) => {
                     if let Err(error) = statement.inner._io().step() {
                         return Err(self.explain_write(error));
                     }
                 }
                 Err(error) if statement.kind == Kind::Vacuum && Gate::refused(&error) => {
-                    // VACUUM commits, and then wants to checkpoint by itself. The gate keeps it from
-                    // that; the commit stands.
+                    // VACUUM commits and then attempts its own checkpoint. The gate refuses that, and the commit
+                    // remains valid.
                     statement.inner.reset_best_effort();
                     return Ok(Step::Done);
                 }
@@ -475,7 +478,7 @@ impl Session {
         if statement.inner.row().is_some() && !statement.marks.observes {
             return statement.inner.step();
         }
-        // The engine compiles a statement anew where it begins, if the schema has changed.
+        // The engine recompiles a statement at its start if the schema has changed.
         let (stepped, findings) = dialect::step_guarded(&self.client, &mut statement.inner);
         statement.findings = findings.unwrap_or_else(|| std::mem::take(&mut statement.findings));
         stepped
@@ -496,21 +499,21 @@ impl Session {
         self.database.explain(error)
     }
 
-    /// Reads a page of the snapshot that the session holds; false if there is none of that number.
+    /// Reads a page of the session's snapshot. Returns `false` if there is no such page.
     pub(crate) fn read_page(&self, page_no: u32, page: &mut [u8]) -> Result<bool, Error> {
         self.connection
             .try_wal_watermark_read_page(page_no, page, None)
             .map_err(|error| self.database.explain(error))
     }
 
-    /// Makes the session answer `last_insert_rowid()`, `changes()` and `total_changes()` as if it had done what other
-    /// sessions did for it: in all `total` changes since it was connected, `changes` by the last statement, and an insert of
-    /// this rowid.
+    /// Sets the values of `last_insert_rowid()`, `changes()` and `total_changes()`, after other sessions have run
+    /// statements on this session's behalf. `rowid` is the last inserted rowid, `changes` the count of the last
+    /// statement, and `total` the count since the client connected.
     ///
     /// # Errors
-    /// What the engine says.
+    /// Returns the engine's error if the rowid cannot be set.
     pub fn restore_counters(&self, rowid: i64, changes: i64, total: i64) -> Result<(), Error> {
-        // The engine has no other way to set the last rowid than to insert a row.
+        // Inserting a row is the only way to set the engine's last rowid.
         for sql in [
             "CREATE TEMP TABLE IF NOT EXISTS ferrolite_taken_over(rowid INTEGER PRIMARY KEY)",
             &format!("INSERT OR REPLACE INTO temp.ferrolite_taken_over VALUES ({rowid})"),
@@ -529,19 +532,19 @@ impl Session {
         self.client.total_changes.set(&self.connection, total);
     }
 
-    /// Rowid of the session's last successful insert.
+    /// Returns the rowid of the session's last successful insert.
     #[must_use]
     pub fn last_insert_rowid(&self) -> i64 {
         self.client.last_rowid.get(&self.connection)
     }
 
-    /// Rows that all INSERTs, UPDATEs and DELETEs of the session changed.
+    /// Returns the number of rows that all INSERT, UPDATE and DELETE statements of the session have changed.
     #[must_use]
     pub fn total_changes(&self) -> i64 {
         self.client.total_changes.get(&self.connection)
     }
 
-    /// Rows that the last INSERT, UPDATE or DELETE changed.
+    /// Returns the number of rows that the last INSERT, UPDATE or DELETE changed.
     #[must_use]
     pub fn changes(&self) -> i64 {
         self.connection.changes()
@@ -551,7 +554,7 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         if self.abandoned || std::thread::panicking() {
-            // The engine failed in the middle of something: it must not be asked for more.
+            // The engine failed in the middle of an operation and must not be called again.
             self.lock = None;
             return;
         }

@@ -1,4 +1,4 @@
-//! Rows are deleted from a large [tree](crate::dialect), or get other keys, without a look through all of it for each.
+//! Deleting or rekeying rows of a large [self-referencing table](crate::dialect) without a table scan for each row.
 
 use ferrolite_sql_text::literal;
 
@@ -7,11 +7,11 @@ use crate::dialect::Orphans;
 use crate::error::{Error, code};
 use crate::pragma::catalog;
 
-/// Up to so many rows are looked through sooner than a statement is compiled anew.
+/// Up to this number of rows, scanning is faster than recompiling the statement.
 const SCAN_THRESHOLD_ROWS: usize = 1000;
 
 impl Session {
-    /// Runs such a statement. None, and nothing is done, if the engine has to see to it by itself.
+    /// Runs such a statement. Returns `None`, with no effect, if the engine must run it in the ordinary way.
     pub(super) fn run_self_referencing(
         &self,
         statement: &mut Statement,
@@ -42,7 +42,7 @@ impl Session {
             done
         });
         let changes = self.connection.changes();
-        // It was compiled for a table that is no tree.
+        // The statement was recompiled for a table without the self-reference.
         statement.findings.tree = Some(tree.clone());
         let mut left = match done {
             Ok(Ok(_)) => tree.orphans(&self.client).map_err(Error::from),
@@ -80,7 +80,7 @@ impl Session {
                 code::CONSTRAINT_FOREIGNKEY,
                 "FOREIGN KEY constraint failed",
             )),
-            // Others may have hurt another key, and mended it.
+            // Other rows may have violated another key and then satisfied it again.
             Err(error) if error.code() != code::CONSTRAINT_FOREIGNKEY => Err(error),
             Ok(Orphans::Left(_) | Orphans::Unknown) | Err(_) => {
                 statement.inner.reset()?;

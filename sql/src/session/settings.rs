@@ -1,4 +1,4 @@
-//! PRAGMA statements of a session, and what they set.
+//! Execution of PRAGMA statements, and the session state that they set.
 
 use ferrolite_sql_text::lexer::Scanner;
 
@@ -8,14 +8,14 @@ use crate::error::{Error, code};
 use crate::guard::{self, Kind, Marks};
 use crate::pragma::{self, Change, Plan, Settings, catalog};
 
-/// How often others have changed the database.
+/// The counter of other sessions' commits, for `PRAGMA data_version`.
 #[derive(Debug)]
 pub(super) struct Versions {
-    /// What `data_version` began with.
+    /// The initial value of `data_version`.
     first: i64,
-    /// Commits before the session began, and commits of its own.
+    /// The number of commits before the session began, plus its own commits.
     not_others: u64,
-    /// All commits when it was given the write lock.
+    /// The total number of commits when the session received the write lock.
     at_lock: u64,
 }
 
@@ -28,18 +28,18 @@ impl Versions {
         }
     }
 
-    /// The session gets the write lock, after so many commits.
+    /// Records that the session receives the write lock. `commits` is the total number of commits.
     pub(super) fn take_write_lock(&mut self, commits: u64) {
         self.at_lock = commits;
     }
 
-    /// It gives it up.
+    /// Records that the session releases the write lock.
     pub(super) fn give_write_lock(&mut self, commits: u64) {
         self.not_others += commits.saturating_sub(self.at_lock);
     }
 }
 
-/// What a statement has that begins with PRAGMA.
+/// The additional state of a PRAGMA statement.
 #[derive(Debug)]
 pub(super) struct Pragma {
     /// The statement as it was written.
@@ -49,14 +49,15 @@ pub(super) struct Pragma {
 }
 
 impl Pragma {
-    /// Whether the session is another than before, once it has run.
+    /// Returns whether running the statement makes its session behave differently from a new one.
     pub(super) fn is_session_specific(&self) -> bool {
         self.is_session_specific
     }
 }
 
 impl Session {
-    /// What the client has set, for [another session](Self::adopt) of the same client.
+    /// Returns the client's settings, which can be [applied](Self::apply_settings) to another session of the same
+    /// client.
     #[must_use]
     pub fn settings(&self) -> Settings {
         let mut settings = self.client.settings().clone();
@@ -64,13 +65,13 @@ impl Session {
         settings
     }
 
-    /// Has the session go on with what its client has set in another one.
+    /// Applies the settings that the client has made in another session.
     pub fn apply_settings(&mut self, settings: &Settings) {
         for change in settings.changes() {
             self.change(change);
         }
         if let Some(told) = settings.data_version {
-            // Nobody knows what has happened in between.
+            // The database may have changed in between.
             self.versions.first = told + 1;
         }
     }
@@ -115,7 +116,7 @@ impl Session {
         }))
     }
 
-    /// EXPLAIN of a PRAGMA says how little the engine has to do for it. Nothing is set by that.
+    /// Prepares EXPLAIN of a PRAGMA, which shows a trivial program and changes no setting.
     fn explain_pragma(&self, sql: &str, marks: Marks) -> Result<Option<Statement>, Error> {
         let mut tokens = Scanner::new(sql);
         if !tokens.next().is_some_and(|token| token.is("explain")) {
@@ -132,7 +133,7 @@ impl Session {
         if statement.kind == Kind::Commit && self.client.is_on(catalog::DEFER_FOREIGN_KEYS) {
             dialect::restore_foreign_keys(&self.client)?;
         }
-        // What a PRAGMA tells is found out when it is compiled, so that is done for each run.
+        // A PRAGMA is evaluated at compile time, so it is compiled again for each run.
         if let Some(pragma) = &statement.pragma {
             if let Some(change) = pragma.change {
                 self.change(change);
@@ -152,13 +153,13 @@ impl Session {
         if ended {
             self.client.owed.forget();
         }
-        // A table that was not dropped has its keys again.
+        // A table that was not dropped gets its keys back.
         if statement.kind == Kind::Other
             && let Err(error) = dialect::show_foreign_keys(&self.client)
         {
             log::warn!(error:%; "a foreign key may stay out of sight in a session");
         }
-        // Foreign keys are deferred for one transaction. A PRAGMA is none.
+        // Foreign keys are deferred for one transaction. A PRAGMA does not count as a transaction.
         if ended && statement.pragma.is_none() && self.client.is_on(catalog::DEFER_FOREIGN_KEYS) {
             if let Err(error) = dialect::restore_foreign_keys(&self.client) {
                 log::warn!(error:%; "foreign keys may stay deferred in a session");
@@ -174,13 +175,14 @@ impl Session {
         let Change { name, value } = change;
         let is_on = value != 0;
         match name {
-            // As in SQLite, nothing happens in a transaction.
+            // As in SQLite, this has no effect in a transaction.
             catalog::FOREIGN_KEYS if self.in_transaction() => return,
             catalog::FOREIGN_KEYS => self.connection.set_foreign_keys_enabled(is_on),
             catalog::IGNORE_CHECK_CONSTRAINTS => {
                 self.connection.set_check_constraints_ignored(is_on);
             }
-            // What was prepared may mean something else now. It is compiled anew when the engine is told of a setting.
+            // Prepared statements may have a different meaning now. The engine recompiles them when one of its settings
+            // changes.
             catalog::CASE_SENSITIVE_LIKE
             | catalog::DEFER_FOREIGN_KEYS
             | catalog::LEGACY_ALTER_TABLE

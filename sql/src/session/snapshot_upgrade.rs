@@ -1,8 +1,9 @@
-//! Lets a transaction write although a checkpoint has run since its first read.
+//! Upgrade of a read transaction to a write transaction after a checkpoint.
 //!
-//! The engine upgrades a read transaction only if the state of its WAL is unchanged, and that state includes the checkpoint's position.
-//! It therefore reports `SQLITE_BUSY_SNAPSHOT` after a checkpoint, as if another session had committed. If no session has, the current
-//! snapshot has the same content as the transaction's, so the session switches to it and runs the statement again.
+//! The engine upgrades a read transaction only if the state of its WAL is unchanged, and that state includes the
+//! checkpoint's position. It therefore reports `SQLITE_BUSY_SNAPSHOT` after a checkpoint, as if another session had
+//! committed. If no session has, the current snapshot has the same content as the transaction's, so the session
+//! switches to it and runs the statement again.
 
 use super::{Session, Statement, Step};
 use crate::error::Error;

@@ -1,4 +1,4 @@
-//! A prepared statement: what it is, what it needs to run, and what it brings.
+//! Prepared statements: their properties, parameters and result rows.
 
 use std::fmt;
 use std::num::NonZero;
@@ -37,7 +37,7 @@ pub(super) struct Shape {
     program: Arc<PreparedProgram>,
     /// It has a loop, a trigger or a foreign key action, so its duration depends on the data.
     repeats: bool,
-    /// It may set off a foreign key action that sets off itself.
+    /// It may trigger a recursive foreign key action.
     may_recurse: bool,
     needs_journal: bool,
 }
@@ -45,11 +45,11 @@ pub(super) struct Shape {
 /// The columns of a statement's result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Columns {
-    /// Their names.
+    /// The column names.
     pub names: Vec<String>,
-    /// The types that the schema declares, of those that are columns of a table.
+    /// The declared type of each result column that is a table column.
     pub declared: Vec<Option<String>>,
-    /// The tables of those.
+    /// The table of each result column that is a table column.
     pub tables: Vec<Option<String>>,
 }
 
@@ -118,7 +118,7 @@ impl Statement {
         !self.is_transaction_control() && written.get(TEMP_DB_ID)
     }
 
-    /// Whether running this statement needs the write lock.
+    /// Returns whether running this statement needs the write lock.
     #[must_use]
     pub fn needs_write_lock(&self) -> bool {
         let program = self.inner.get_program();
@@ -127,13 +127,13 @@ impl Statement {
             Kind::BeginWrite => true,
             _ if self.findings.triggers.is_some() => true,
             _ if definition.is_some_and(|definition| definition.is_in_steps()) => true,
-            // A query is not "read-only" to the engine when it fills a table of its own on the way.
+            // The engine does not consider a query read-only if it fills an ephemeral table.
             Kind::Query => program.prepared().write_databases.get(MAIN_DB_ID),
             _ => !program.is_readonly(),
         }
     }
 
-    /// Whether the statement changes rows, also behind a WITH.
+    /// Returns whether the statement changes rows, also after a WITH clause.
     pub(super) fn changes_rows(&self) -> bool {
         match self.kind {
             Kind::Insert | Kind::Change => true,
@@ -142,7 +142,7 @@ impl Statement {
         }
     }
 
-    /// Whether the statement only begins, marks or ends a transaction, and so shows nobody's data.
+    /// Returns whether the statement only controls a transaction or a savepoint, and therefore exposes no data.
     #[must_use]
     pub fn is_transaction_control(&self) -> bool {
         matches!(
@@ -151,29 +151,31 @@ impl Statement {
         )
     }
 
-    /// Whether the statement queries or changes rows, or controls a transaction: what runs for long only because it has
-    /// much to do, which shows in [instructions](Self::instructions), and can be interrupted at any of them.
+    /// Returns whether the statement queries or changes rows, or controls a transaction. The running time of such a
+    /// statement is reflected in its [instructions](Self::instructions), and it can be interrupted at any of them.
     #[must_use]
     pub fn is_ordinary(&self) -> bool {
         !matches!(self.kind, Kind::Vacuum | Kind::Pragma | Kind::Other)
     }
 
-    /// Whether the statement changes rows of tables that all sessions have, and neither tells more than how many nor asks
-    /// what its session did before: then another session may as well run it, together with others in one transaction.
+    /// Returns whether the statement is eligible for group commit: it changes rows of permanent tables, returns only a
+    /// change count, and does not depend on its session's history. Another session may then run it in one transaction
+    /// with other statements.
     #[must_use]
     pub fn is_shareable(&self) -> bool {
         matches!(self.kind, Kind::Insert | Kind::Change) && self.marks == Marks::default()
     }
 
-    /// Whether the statement is an INSERT (or REPLACE), which sets the session's last rowid if it inserts into a table
-    /// that has rowids.
+    /// Returns whether the statement is an INSERT or REPLACE into a table with rowids, and may therefore set the
+    /// session's last rowid.
     #[must_use]
     pub fn inserts(&self) -> bool {
         self.kind == Kind::Insert && !self.findings.keeps_rowid
     }
 
-    /// Whether the statement may depend on what its session did before, or change what later ones do: it asks for the last
-    /// rowid or for numbers of changes, is about temporary tables or a setting, or does not say whether it has inserted.
+    /// Returns whether the statement may depend on its session's history or affect later statements: it reads the last
+    /// rowid or the change counters, involves temporary tables or a setting, or does not report whether it has
+    /// inserted.
     #[must_use]
     pub fn is_session_specific(&self) -> bool {
         let Marks {
@@ -182,7 +184,7 @@ impl Statement {
         observes || conflict || self.has_session_state()
     }
 
-    /// Whether the statement involves temporary objects or a setting, which would be lost with its session.
+    /// Returns whether the statement involves temporary objects or a setting, which would be lost with its session.
     #[must_use]
     pub fn has_session_state(&self) -> bool {
         self.marks.temporary
@@ -192,26 +194,25 @@ impl Statement {
                 .is_some_and(Pragma::is_session_specific)
     }
 
-    /// Whether the statement is one that makes room: DELETE, DROP or VACUUM.
+    /// Returns whether the statement frees disk space: DELETE, DROP or VACUUM.
     #[must_use]
     pub fn frees_space(&self) -> bool {
         guard::frees_space(self.inner.get_sql())
     }
 
-    /// Whether the statement may change the schema.
+    /// Returns whether the statement may change the schema.
     #[must_use]
     pub fn may_change_schema(&self) -> bool {
         matches!(self.kind, Kind::Other | Kind::Vacuum)
     }
 
-    /// How many instructions the engine has carried out for the statement in all its runs.
+    /// Returns the number of instructions that the engine has executed in all runs of the statement.
     #[must_use]
     pub fn instructions(&self) -> u64 {
         self.inner.stmt_status(StatementStatusCounter::VmStep)
     }
 
-    /// The columns of the result. They are those of the last run: a statement is compiled anew when it is run after the
-    /// schema has changed.
+    /// Returns the result columns as of the last run. A statement is recompiled when it runs after a schema change.
     pub fn columns(&mut self) -> Arc<Columns> {
         let program = self.inner.get_program().prepared();
         if let Some((known, columns)) = &self.columns
@@ -244,23 +245,23 @@ impl Statement {
         found.or_else(|| Some(self.inner.get_column_table_name(nth)?.into_owned()))
     }
 
-    /// Length in bytes of the statement in the text that it was prepared from; what follows is the
-    /// next.
+    /// Returns the byte offset of the end of the statement in the text that it was prepared from. The next statement
+    /// starts there.
     #[must_use]
     pub fn tail(&self) -> usize {
         self.tail
     }
 
-    /// Number of parameters, which is the highest index.
+    /// Returns the number of parameters, which is the highest index.
     #[must_use]
     pub fn parameter_count(&self) -> usize {
         self.parameter_count
     }
 
-    /// Gives the parameters new values; those beyond `values` become NULL.
+    /// Binds `values` to the parameters in order. The remaining parameters become NULL.
     ///
     /// # Errors
-    /// When there are more values than parameters.
+    /// Returns `SQLITE_RANGE` if there are more values than parameters.
     pub fn bind<'a>(
         &mut self,
         values: impl ExactSizeIterator<Item = ValueRef<'a>>,
@@ -277,18 +278,18 @@ impl Statement {
         Ok(())
     }
 
-    /// Gives a parameter, counted from 0, a large text without copying it.
+    /// Binds a large string to a parameter, counted from 0, without copying it.
     ///
     /// # Errors
-    /// What the engine says.
+    /// Returns the engine's error if the value cannot be bound.
     pub fn bind_text(&mut self, nth: usize, text: String) -> Result<(), Error> {
         self.bind_value(nth, limbo_core::Value::build_text(text))
     }
 
-    /// Gives a parameter, counted from 0, a large blob without copying it.
+    /// Binds a large blob to a parameter, counted from 0, without copying it.
     ///
     /// # Errors
-    /// What the engine says.
+    /// Returns the engine's error if the value cannot be bound.
     pub fn bind_blob(&mut self, nth: usize, blob: Vec<u8>) -> Result<(), Error> {
         self.bind_value(nth, limbo_core::Value::Blob(blob))
     }
@@ -306,15 +307,15 @@ impl Statement {
         Ok(())
     }
 
-    /// Makes the statement ready to run again.
+    /// Resets the statement so that it can run again.
     ///
     /// # Errors
-    /// What the engine says while it ends the previous run.
+    /// Returns the engine's error if ending the previous run fails.
     pub fn reset(&mut self) -> Result<(), Error> {
         Ok(self.inner.reset()?)
     }
 
-    /// The values of the row that the last step brought, in order.
+    /// Returns the values of the current row, in order.
     pub fn row(&self) -> impl Iterator<Item = ValueRef<'_>> + Clone {
         let row = self.inner.row();
         let count = row.map_or(0, limbo_core::Row::len);

@@ -1,16 +1,18 @@
-//! A statement may hurt a foreign key, as long as that is whole when the statement ends.
+//! End-of-statement foreign key checks: a statement may violate a key temporarily.
 //!
 //! ```sql
 //! CREATE TABLE tree(id INTEGER PRIMARY KEY, parent REFERENCES tree(id));
 //! DELETE FROM tree;                           -- parents go before their children do
 //! ```
 //!
-//! SQLite counts what hurts a key and what mends it, up to the end of the statement. The engine does so for deferred keys alone; by
-//! others such a statement fails. So where one row may have mended what another has hurt, a statement that has failed by its foreign keys
-//! is run again with all keys deferred. It stands if there are no more rows without parents than before it.
+//! SQLite counts violations and their resolutions until the end of the statement. The engine does so only for deferred
+//! keys, and fails at once for the others. If a statement fails on a foreign key and a later row might have resolved
+//! the violation, it is therefore run again with all keys deferred. It succeeds if the number of orphans has not
+//! increased.
 //!
-//! For deferred keys the engine counts up to the COMMIT, and by an index one child only, however many there are. So before a COMMIT the
-//! parents that [have left some](dialect) are looked up, and after one that fails for its children these are counted.
+//! For deferred keys the engine counts until COMMIT, but through an index it counts only one child per parent. Before a
+//! COMMIT, the parent keys that [may have orphans](dialect) are therefore looked up, and after a COMMIT that fails on a
+//! foreign key the orphans are counted.
 
 use limbo_core::schema::{BTreeTable, ForeignKey};
 
@@ -21,7 +23,7 @@ use crate::guard::Kind;
 use crate::pragma::{Change, catalog, foreign_key_check};
 
 impl Session {
-    /// Commits the open transaction, if no children are left without parents.
+    /// Commits the open transaction unless it would leave orphans.
     pub(super) fn commit(&self, statement: &mut Statement) -> Result<Step, Error> {
         self.check_pending_keys()?;
         match self.advance(statement) {
@@ -32,14 +34,14 @@ impl Session {
         }
     }
 
-    /// Fails if the open transaction would leave children without parents, which the engine may not have counted.
+    /// Fails if the open transaction would leave orphans, which the engine may not have counted.
     pub(super) fn check_pending_keys(&self) -> Result<(), Error> {
         if !self.connection.foreign_keys_enabled() {
             return Ok(());
         }
         let owed = self.client.owed.has_orphans(&self.connection);
         let owed = owed.map_err(|error| self.explain_write(error))?;
-        // Those that are found may have been there before.
+        // The orphans may predate the transaction.
         if owed == Some(false) || !self.has_new_orphans()? {
             return Ok(());
         }
@@ -49,7 +51,7 @@ impl Session {
         ))
     }
 
-    /// Commits what the engine has refused to commit, if it has counted too many children.
+    /// Commits a transaction that the engine has refused to commit, if the engine has overcounted the violations.
     fn commit_anyway(&self, statement: &mut Statement, error: Error) -> Result<Step, Error> {
         if self.connection.get_auto_commit() || self.has_new_orphans()? {
             return Err(error);
@@ -59,7 +61,7 @@ impl Session {
         Ok(Step::Done)
     }
 
-    /// Whether the open transaction leaves more children without parents than there were, by keys that are deferred.
+    /// Returns whether the open transaction has increased the number of orphans of deferred keys.
     fn has_new_orphans(&self) -> Result<bool, Error> {
         let are_all = self.client.is_on(catalog::DEFER_FOREIGN_KEYS);
         let count = |session: &Self| {
@@ -68,12 +70,12 @@ impl Session {
             counted.map_err(|error| self.explain_write(error))
         };
         let left = count(self)?;
-        // Others see what was committed.
+        // A new session sees the committed state.
         Ok(left > 0 && left > count(&self.database.connect()?)?)
     }
 
-    /// A child whose deferred key is a word cannot have a parent whose key is a number. The engine fails when it looks for that, because the
-    /// child is deleted. So it is not to look.
+    /// Retries a DELETE without the deferred keys. The engine fails when it looks up the numeric parent of a deleted
+    /// child whose deferred key is text. Such a child cannot have a parent, so the lookup is unnecessary.
     fn delete(&self, statement: &mut Statement, error: Error) -> Result<Step, Error> {
         let deleted = dialect::deleted_from(&self.client, statement.inner.get_sql());
         let has_deferred = |table: &BTreeTable| table.foreign_keys.iter().any(|key| key.deferred);
@@ -93,7 +95,8 @@ impl Session {
         dialect::without_temporary_keys(&self.client, is_hidden, || self.advance(statement))
     }
 
-    /// What becomes of a statement that has failed with `error`, and is undone.
+    /// Retries a statement that has failed with `error` and was rolled back, if the error may be spurious. Otherwise
+    /// returns the error.
     pub(super) fn retry_failed(
         &self,
         statement: &mut Statement,
@@ -103,13 +106,13 @@ impl Session {
             return self.delete(statement, error);
         }
         if statement.kind == Kind::Control && error.code() == code::CONSTRAINT_FOREIGNKEY {
-            // RELEASE of the savepoint that has begun the transaction.
+            // This is the RELEASE of the savepoint that began the transaction.
             return self.commit_anyway(statement, error);
         }
         if !statement.changes_rows()
             || error.code() != code::CONSTRAINT_FOREIGNKEY
             || self.client.is_on(catalog::DEFER_FOREIGN_KEYS)
-            // Its rows would be given away before it is known whether it stands.
+            // Its rows would be returned before its success is known.
             || statement.inner.num_columns() > 0
         {
             return Err(error);
@@ -145,8 +148,8 @@ impl Session {
         Ok(Step::Done)
     }
 
-    /// Runs a statement in a transaction with all keys deferred, and undoes it if it leaves more children without parents by the keys
-    /// that are asked for. Then `error` is the result.
+    /// Runs a statement in a transaction with all keys deferred. If it increases the number of orphans of the selected
+    /// keys, rolls it back and returns `error`.
     fn run_counted(
         &self,
         statement: &mut Statement,
@@ -166,7 +169,7 @@ impl Session {
             self.run_deferred(statement, &is_asked)?;
             let left = orphans()?;
             if left > 0 {
-                // There may have been some before: nobody has asked for them while keys were not enforced.
+                // The orphans may date from a time when keys were not enforced.
                 run("ROLLBACK TO ferrolite_mend")?;
                 if left > orphans()? {
                     return Err(error);
@@ -219,7 +222,7 @@ impl Session {
         Ok(restored?)
     }
 
-    /// Ends a transaction in which foreign keys were counted, so that the engine need not.
+    /// Ends a transaction whose foreign keys were checked here, bypassing the engine's check.
     fn end_counted(&self, keeps_changes: bool) -> Result<(), Error> {
         if self.connection.get_auto_commit() {
             return Ok(());

@@ -1,12 +1,13 @@
-//! Statements of which the engine would keep something that SQLite undoes.
+//! Statement rollback for the cases in which the engine would keep changes that SQLite undoes.
 //!
-//! - OR FAIL keeps the rows before the one that fails by a constraint. A rowid that is no number hurts none: there SQLite undoes the whole
-//!   statement, and the engine keeps those rows as well. It also keeps them where they have hurt a foreign key, for which SQLite undoes them.
-//! - Where a deferred foreign key acts, the engine [counts children wrong](crate::dialect), and commits a statement that leaves some without
-//!   parents.
+//! - OR FAIL keeps the rows before the one that violates a constraint. A non-numeric rowid is not a constraint
+//!   violation, so SQLite undoes the whole statement, whereas the engine keeps those rows. The engine also keeps rows
+//!   that have violated a foreign key, which SQLite undoes.
+//! - With actions of a deferred foreign key, the engine [miscounts children](crate::dialect) and commits a statement
+//!   that leaves orphans.
 //!
-//! So such a statement runs behind a savepoint. One that gives rows does so for a trial, and then once more: they are for its client only
-//! when it stands.
+//! Such a statement therefore runs inside a savepoint. If it returns rows, it runs once as a trial and then again, so
+//! that the client receives rows only if it succeeds.
 
 use turso_parser::ast::ResolveType;
 
@@ -34,9 +35,9 @@ impl Session {
         let may_keep = is_fail
             && (may_mismatch
                 || violable.is_some()
-                // The engine sees to those itself.
+                // The engine handles these cases itself.
                 || !transaction::counts_children(program) && !gives_rows);
-        // In a transaction, COMMIT looks for them.
+        // In a transaction, COMMIT checks for orphans.
         let has_pending_keys =
             is_autocommit && statement.findings.acts && self.connection.foreign_keys_enabled();
         if !may_keep && !has_pending_keys {
@@ -84,7 +85,7 @@ impl Session {
         done
     }
 
-    /// Undoes what a statement has kept when it failed, if there are children without parents in it.
+    /// Rolls back the rows that a failed statement has kept if they include new orphans.
     fn undo_if_orphaned(
         &self,
         statement: &mut Statement,
@@ -110,7 +111,7 @@ impl Session {
                 "FOREIGN KEY constraint failed",
             )));
         }
-        // They were there before.
+        // The orphans predate the statement.
         statement.inner.reset()?;
         let mut again = self.advance(statement);
         while let Ok(Step::Row) = again {

@@ -1,5 +1,5 @@
-//! How a session's transaction ends: by its client, by an error, or because it cannot go on; and what then becomes of what it
-//! committed and of the write lock.
+//! The end of a transaction, whether by the client, by an error or by the node, and the handover of its pages and the
+//! write lock.
 
 use ferrolite_wal::view::TakenTransaction;
 use limbo_core::LimboError;
@@ -10,7 +10,7 @@ use crate::guard::Kind;
 use crate::transaction::ErrorEffect;
 
 impl Session {
-    /// After an error in a transaction: has it open, or [loses](Self::lose) it.
+    /// Keeps the transaction open after an error, or [aborts](Self::abort_transaction) it.
     pub(super) fn keep_transaction(&self, error: &Error, kind: Kind) {
         let is_open = !self.connection.get_auto_commit();
         let error_effect = match self.transaction.error_effect(kind, error, is_open) {
@@ -32,8 +32,8 @@ impl Session {
         }
     }
 
-    /// A change of the schema that fails in the middle can leave the engine with a wrong idea of it. Going back to the beginning
-    /// of the transaction puts that right.
+    /// A schema change that fails midway can leave the engine with a stale schema. Rolling back the whole transaction
+    /// resolves that.
     fn has_lost_schema(&self) -> bool {
         let look = || {
             let mut look = self.connection.prepare("SELECT 1 FROM sqlite_schema")?;
@@ -42,8 +42,8 @@ impl Session {
         look().is_err_and(|error: LimboError| Error::from(error).is_schema())
     }
 
-    /// Rolls an open transaction back that cannot go on. To the client it stays open: nothing is taken for it but ROLLBACK, and
-    /// COMMIT, which fails. The write lock is given up with the next [`settle`](Self::settle).
+    /// Rolls back an open transaction that cannot continue. For the client it stays open and accepts only ROLLBACK, or
+    /// COMMIT, which fails. The next [`settle`](Self::settle) releases the write lock.
     pub fn abort_transaction(&self) {
         if !self.connection.get_auto_commit() {
             self.end_in_engine();
@@ -51,8 +51,9 @@ impl Session {
         }
     }
 
-    /// Rolls an open transaction back that has only read, because its snapshot is given up. It is over; the next statement says
-    /// so, unless the client [is told](Error::SnapshotTooOld) already. Before it writes, the client has to begin again.
+    /// Rolls back a read-only transaction because its snapshot has expired. The next statement reports
+    /// [`Error::SnapshotTooOld`], unless `is_notified` indicates that the client has already received that error. The
+    /// client must begin again before it can write.
     pub fn expire_snapshot(&self, is_notified: bool) {
         if !self.connection.get_auto_commit() {
             self.end_in_engine();
@@ -73,12 +74,12 @@ impl Session {
         }
     }
 
-    /// To be called whenever a statement has ended, well or badly. When no transaction is open any
-    /// more, `submit` gets what the last one committed, if it changed anything, and the write lock goes on.
+    /// Must be called whenever a statement has ended, successfully or not. If no transaction is open any more, passes
+    /// the pages of the last one to `submit`, if it changed any, and releases the write lock.
     pub fn settle(&mut self, submit: impl FnOnce(TakenTransaction)) {
         self.budget.end_run();
         if self.transaction.is_lost() {
-            // Nothing is left of it that another writer could disturb.
+            // The transaction has no state left that another writer could disturb.
             self.lock = None;
         }
         if self.in_transaction() {
@@ -96,30 +97,30 @@ impl Session {
         self.cache.fit(&self.connection, false);
     }
 
-    /// Gives back what the session remembers of the database, which it reads again when it needs it. To be called when nobody has
-    /// asked it for anything for a while; it does nothing in a transaction.
+    /// Releases the session's page cache; pages are read again on demand. Call this when the session has been idle for
+    /// a while. It has no effect in a transaction.
     pub fn release_cache(&mut self) {
         if !self.in_transaction() && self.lock.is_none() {
             self.cache.release(&self.connection);
         }
     }
 
-    /// Rolls an open transaction back, and gives up the write lock.
+    /// Rolls back an open transaction and releases the write lock.
     pub fn roll_back(&mut self) {
         self.end_in_engine();
         self.transaction.end();
-        // Whatever the engine staged for a transaction that did not commit is overwritten by the next.
+        // The next transaction overwrites the frames that the engine staged for this one.
         self.lock = None;
     }
 
-    /// Rolls an open transaction back, and keeps the write lock.
+    /// Rolls back an open transaction and keeps the write lock.
     pub fn undo(&mut self) {
         let lock = self.lock.take();
         self.roll_back();
         self.lock = lock;
     }
 
-    /// Drops a session whose engine has panicked, without asking it to roll back.
+    /// Drops a session whose engine has panicked, without calling the engine to roll back.
     pub fn abandon(mut self) {
         self.abandoned = true;
     }

@@ -1,3 +1,4 @@
+//! Tests of the migration of native WITHOUT ROWID tables.
 #![allow(clippy::unwrap_used)]
 
 use std::path::Path;
@@ -16,7 +17,7 @@ fn open(path: &Path) -> Arc<Database> {
     Database::open("a", file, view).unwrap()
 }
 
-/// A database with tables such as releases made that left WITHOUT ROWID to the engine.
+/// Creates a database with native WITHOUT ROWID tables, as older releases did.
 fn old(path: &Path, script: &[&str]) {
     let database = open(path);
     let connection = connect(database.engine().unwrap()).unwrap();
@@ -27,7 +28,7 @@ fn old(path: &Path, script: &[&str]) {
     close(&database);
 }
 
-/// Has all that was committed written into the file.
+/// Checkpoints all commits and closes the database.
 fn close(database: &Database) {
     let view = database.view();
     let frames = view.frame_count();
@@ -44,7 +45,7 @@ fn rows(connection: &Arc<Connection>, sql: &str) -> String {
     rows.collect::<Vec<_>>().join(" ")
 }
 
-/// Protects: the rows of tables that a released version has made, and all that hangs on them.
+/// The rows and the dependent objects of tables from an older release are preserved.
 #[test]
 fn tables_that_were_kept_by_their_key_become_ordinary_ones() {
     let directory = tempfile::tempdir().unwrap();
@@ -103,7 +104,7 @@ fn tables_that_were_kept_by_their_key_become_ordinary_ones() {
     assert!(connection.execute("INSERT INTO t(n) VALUES (1)").is_err());
 }
 
-/// Protects: a database whose tables cannot be made anew, which is to stay readable.
+/// A database whose tables cannot be rebuilt remains readable.
 #[test]
 fn what_cannot_be_made_anew_stays() {
     let directory = tempfile::tempdir().unwrap();

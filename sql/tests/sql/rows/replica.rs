@@ -266,7 +266,7 @@ impl Replicated {
         events(Reader::new(), &Pages::default(), &self.pages)
     }
 
-    /// Returns the same events from a reader that is limited to `max_places` ranges of rows.
+    /// Returns the same events from a reader that is limited to `max_ranges` ranges of rows.
     pub fn up_to(&self, max_ranges: usize) -> Vec<String> {
         let reader = Reader::new().with_max_ranges(max_ranges);
         events(reader, &Pages::default(), &self.pages)
