@@ -8,13 +8,13 @@ use std::fs::File;
 use std::io::{ErrorKind, Read, Seek};
 use std::path::{Path, PathBuf};
 
+use ferrolite_pager::format::{self, RawHeader};
+
 use super::file_type::{self, ExpectedType, FileType};
 use crate::error::{Error, Result};
 
 /// The length of the database header in bytes.
-pub const HEADER_BYTES: usize = 100;
-
-const MAGIC: &[u8; 16] = b"SQLite format 3\0";
+pub const HEADER_BYTES: usize = format::HEADER_BYTES;
 
 /// The page geometry from an SQLite file's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,35 +38,25 @@ impl DatabaseHeader {
     /// # Errors
     /// Returns the reason if the header is invalid or does not match the length.
     pub fn parse(bytes: &[u8; HEADER_BYTES], file_bytes: u64) -> Result<Self, HeaderError> {
-        let number = |at: usize| {
-            let field = bytes.get(at..).and_then(|rest| rest.first_chunk::<4>());
-            field.map_or(0, |field| u32::from_be_bytes(*field))
-        };
-        let byte = |at: usize| bytes.get(at).copied().unwrap_or(0);
-        if bytes.get(..MAGIC.len()) != Some(MAGIC) {
+        let header = RawHeader::new(bytes);
+        if !header.has_magic() {
             return Err(HeaderError::NotADatabase);
         }
-        // The field is 16 bits wide, so the largest size, 65,536, is stored as 1.
-        let page_size = match u32::from(byte(16)) << 8 | u32::from(byte(17)) {
-            1 => 65_536,
-            size => size,
-        };
-        if !page_size.is_power_of_two() || !(512..=65_536).contains(&page_size) {
+        let page_size = header.page_size();
+        if !format::is_page_size(page_size) {
             return Err(HeaderError::PageSize(page_size));
         }
-        if byte(18) > 2 || byte(19) > 2 {
+        if header.write_version() > 2 || header.read_version() > 2 {
             return Err(HeaderError::NewerFormat);
         }
-        if (byte(21), byte(22), byte(23)) != (64, 32, 32) {
+        if !header.has_valid_payload_fractions() {
             return Err(HeaderError::NotADatabase);
         }
-        let change_counter = number(24);
+        let change_counter = header.change_counter();
         let file_pages = file_bytes / u64::from(page_size);
-        // The page count is valid only if it was written together with the change counter. Very old versions of SQLite
-        // did not update it.
-        let pages = match number(28) {
-            pages if pages != 0 && change_counter == number(92) => pages,
-            _ => u32::try_from(file_pages).map_err(|_| HeaderError::TooLarge)?,
+        let pages = match header.valid_database_pages() {
+            Some(pages) => pages,
+            None => u32::try_from(file_pages).map_err(|_| HeaderError::TooLarge)?,
         };
         if u64::from(pages) > file_pages {
             return Err(HeaderError::Truncated { pages, file_pages });
@@ -230,7 +220,7 @@ mod tests {
 
     fn valid() -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
-        bytes[..16].copy_from_slice(MAGIC);
+        bytes[..16].copy_from_slice(format::MAGIC);
         bytes[16..24].copy_from_slice(&[0x10, 0, 1, 1, 0, 64, 32, 32]);
         bytes[24..28].copy_from_slice(&7u32.to_be_bytes());
         bytes[28..32].copy_from_slice(&3u32.to_be_bytes());
