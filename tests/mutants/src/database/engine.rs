@@ -33,7 +33,11 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "failed-read-unreported",
         defect: "the engine is not told that a read has failed",
-        edits: &[statements("sql/src/engine/io.rs", "read.error(*error);", "")],
+        edits: &[statements(
+            "sql/src/engine/io.rs",
+            "read.error(*error);",
+            "",
+        )],
     },
     Mutant {
         name: "view-never-closes",
