@@ -200,7 +200,7 @@ fn seeds_with_tiny_thresholds() {
 
 /// Runs the seeds that have found bugs before.
 #[test]
-fn regressions() {
+fn regression_seeds() {
     let list = include_str!("../../regressions");
     let plans = list
         .lines()
