@@ -6,8 +6,8 @@
 
 use crate::action::State;
 use crate::entry::{Index, NodeId, Term};
-use crate::progress::Progress;
 use crate::raft::Raft;
+use crate::replication::progress::Progress;
 
 /// The values that an event may raise and never lowers.
 #[derive(Clone, Copy, Debug)]

@@ -20,9 +20,9 @@ use crate::configuration::{Change, Configuration, Member, Role};
 use crate::entry::{Entry, EntryKind, Index, NodeId, Position};
 use crate::error::Error;
 use crate::message::Body;
-use crate::progress::Progress;
 use crate::raft::Raft;
 use crate::recovery::Recovered;
+use crate::replication::progress::Progress;
 
 /// The configurations from the log's boundary on.
 #[derive(Debug)]

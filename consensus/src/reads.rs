@@ -22,8 +22,8 @@ use alloc::collections::VecDeque;
 use crate::action::{Action, ReadError, State};
 use crate::entry::{Index, NodeId};
 use crate::message::Body;
-use crate::progress::Mode;
 use crate::raft::Raft;
+use crate::replication::progress::Mode;
 
 /// The most rounds whose start is remembered. A leader that no quorum answers steps down long before it reaches this;
 /// an older one that is forgotten can still confirm its reads, it only extends no lease.

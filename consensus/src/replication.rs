@@ -1,6 +1,6 @@
 //! Log replication (paper §5.3, §5.4.2), both sides of it.
 //!
-//! **Leader.** Each peer is sent what it lacks, as its [`Progress`](crate::progress) allows. Entries that have left
+//! **Leader.** Each peer is sent what it lacks, as its [`Progress`] allows. Entries that have left
 //! memory are asked for from the log and sent when they come. An index is committed once a quorum holds it on disk
 //! *and* its entry is of the leader's own term; what is below it is committed with it.
 //!
@@ -13,6 +13,9 @@
 //! that were asked for; the leader goes to the last position of its own log that is at most that. Each exchange skips a
 //! whole term on one side, so the search takes as many round trips as there are terms that differ.
 
+mod divergence;
+pub(crate) mod progress;
+
 use alloc::vec::Vec;
 use bytes::Bytes;
 
@@ -20,9 +23,9 @@ use crate::action::{Action, State};
 use crate::entry::{Entry, EntryKind, Index, NodeId, Position, Term};
 use crate::error::Error;
 use crate::message::{AppendOutcome, Body};
-use crate::progress::{Mode, Progress};
 use crate::raft::Raft;
 use crate::recovery::is_boundless;
+use crate::replication::progress::{Mode, Progress};
 
 /// The entries that one call of [`Raft::propose`] made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use crate::entry::{ClusterId, Entry, HardState, Index, NodeId, Term};
 use crate::message::SnapshotMeta;
 use crate::metrics::Metrics;
 use crate::options::Options;
-use crate::progress::{Mode, PeerStatus, Progress};
 use crate::raft::Raft;
+use crate::replication::progress::{Mode, PeerStatus, Progress};
 
 impl Raft {
     /// Bytes of entries that were proposed here and are not committed.

@@ -9,8 +9,8 @@ use crate::action::{Action, State, TransferOutcome};
 use crate::entry::{Index, NodeId};
 use crate::error::Error;
 use crate::message::Body;
-use crate::progress::Progress;
 use crate::raft::Raft;
+use crate::replication::progress::Progress;
 
 /// A transfer under way. It outlives the leadership, until it is known who leads next.
 #[derive(Debug)]

@@ -77,7 +77,7 @@
 //! ```
 
 mod assembly;
-mod difference;
+mod delta;
 mod page;
 mod part;
 mod read;
@@ -86,7 +86,7 @@ mod tests;
 mod writer;
 
 pub use assembly::{Assembler, Committed};
-pub use difference::{Difference, MAX_DEPTH};
+pub use delta::{Difference, MAX_DEPTH};
 use page::decode_page;
 pub use part::{Frame, Part, PartHeader};
 pub use read::{page_at, resolve};

@@ -45,20 +45,20 @@ use crate::slot::SlotFile;
 
 mod append;
 mod assemble;
-mod begin;
 mod encode;
-mod files;
-mod headers;
+mod file_cache;
+mod header_repair;
 mod inspect;
 mod map;
 mod marks;
 mod read;
 mod recovery;
 mod retention;
+mod rotate;
 mod scan;
 
 use append::Writer;
-use files::Files;
+use file_cache::Files;
 pub(crate) use inspect::inspect;
 use map::Map;
 

@@ -8,8 +8,8 @@ use crate::action::Action;
 use crate::entry::{Index, NodeId};
 use crate::message::{Body, SnapshotMeta};
 use crate::options::Options;
-use crate::progress::{Mode, Progress};
 use crate::raft::Raft;
+use crate::replication::progress::{Mode, Progress};
 
 /// How long a peer may be silent before its stream is closed, in longest election timeouts. What a stream is of is kept for
 /// as long as it is open.

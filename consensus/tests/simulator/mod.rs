@@ -18,7 +18,7 @@
     reason = "the test, the example and the fuzz target each use a part of it"
 )]
 
-pub mod ambush;
+pub mod adversary;
 pub mod chaos;
 pub mod disk;
 pub mod driver;

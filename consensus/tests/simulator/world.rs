@@ -11,10 +11,10 @@ use ferrolite_consensus::{
 };
 
 use super::Violation;
-use super::ambush::{Ambush, Stage};
+use super::adversary::{Ambush, Stage};
 use super::driver::read_log;
 use super::history::History;
-use super::invariants::pre_vote_asks_only::Before;
+use super::invariants::pre_vote_read_only::Before;
 use super::invariants::{Invariants, Observation};
 use super::node::Node;
 use super::profile::{DRIFT_PPM, Profile, draw_options};

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, Bytes};
 
-use super::difference::Difference;
+use super::delta::Difference;
 use super::{
     ENCODING_DIFFERENCE, ENCODING_LZ4, ENCODING_WHOLE, FLAG_ABANDONED, FLAG_LAST, FLAG_LEANS,
     FLAG_USER, FRAME_PREFIX_BYTES, KIND_TRANSACTION, PART_HEADER_BYTES, TransactionId, VERSION,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::difference::Difference;
+use super::delta::Difference;
 use super::page::{Prefix, split};
 use super::{ENCODING_DIFFERENCE, FRAME_PREFIX_BYTES, Frame, decode_page};
 use crate::error::Error;

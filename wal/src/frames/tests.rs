@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::difference::{get_varint, put_varint};
+use super::delta::{get_varint, put_varint};
 use super::*;
 use crate::backend::MemBackend;
 use crate::view::FramePlace;

@@ -2,14 +2,14 @@
 //!
 //! One append is one write per segment that it touches; it touches a second one only every few megabytes. What goes
 //! into the segment that is there already waits for a sync; what begins a new one is durable at once
-//! ([`begin`](super::begin)).
+//! ([`rotate`](super::rotate)).
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard};
 
-use super::begin::{Purpose, at_once};
 use super::encode::{Encoder, Placed};
+use super::rotate::{Purpose, at_once};
 use super::{Log, Record};
 use crate::backend::{BackendFile, read_exact_at};
 use crate::bytes_le::slice;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::DamagedRange;
 use super::append::{Active, Writer};
-use super::headers::{leave_out_unseen, restore_headers};
+use super::header_repair::{leave_out_unseen, restore_headers};
 use super::map::{Map, Slot};
 use super::recovery::{SegmentFile, all_lost};
 use super::scan::{Found, Scan, scan};

@@ -28,7 +28,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock};
 
 use super::assemble::{Reading, assemble};
-use super::files::Files;
+use super::file_cache::Files;
 use super::marks::{Mark, create_hint, create_mark, open_hint, open_mark};
 use super::{Log, LogOptions, Recovery};
 use crate::backend::{Backend, BackendFile};

@@ -12,8 +12,8 @@ use std::sync::{MutexGuard, PoisonError};
 
 use super::Log;
 use super::append::Writer;
-use super::begin::{Batches, Purpose};
 use super::map::Segment;
+use super::rotate::{Batches, Purpose};
 use crate::error::Error;
 use crate::format::{MAX_NUMBER, NUMBER_TOO_HIGH};
 use crate::segment::{RECORDS_AT, Spare};

@@ -2,7 +2,6 @@
 
 pub mod committed_on_quorum;
 pub mod crash_at_any_moment;
-pub mod durable_before_said;
 pub mod election_safety;
 pub mod index_order;
 pub mod leader_append_only;
@@ -11,10 +10,11 @@ pub mod linearizable_reads;
 pub mod log_matching;
 pub mod monotonic;
 pub mod one_change_at_a_time;
-pub mod pre_vote_asks_only;
+pub mod persist_before_send;
+pub mod pre_vote_read_only;
 pub mod snapshots_in_order;
 pub mod state_machine_safety;
-pub mod transfer_to_the_complete;
+pub mod transfer_target_up_to_date;
 
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ pub enum Observation<'a> {
     /// A node has dealt with a message.
     Delivered {
         message: &'a Message,
-        before: pre_vote_asks_only::Before,
+        before: pre_vote_read_only::Before,
     },
     /// A message leaves.
     Sent { node: NodeId, message: &'a Message },
@@ -96,7 +96,7 @@ pub struct Invariants {
     leader_append_only: leader_append_only::LeaderAppendOnly,
     monotonic: monotonic::Monotonic,
     linearizable_reads: linearizable_reads::LinearizableReads,
-    durable_before_said: durable_before_said::DurableBeforeSaid,
+    persist_before_send: persist_before_send::PersistBeforeSend,
 }
 
 impl Invariants {
@@ -138,11 +138,12 @@ impl Invariants {
             .map_err(named("linearizable reads"))?;
         index_order::check(nodes, seen)
             .map_err(named("purged <= snapshot <= applied <= committed <= last"))?;
-        pre_vote_asks_only::check(nodes, seen).map_err(named("a pre-vote asks only"))?;
-        transfer_to_the_complete::check(nodes, seen).map_err(named("transfer to the complete"))?;
+        pre_vote_read_only::check(nodes, seen).map_err(named("a pre-vote asks only"))?;
+        transfer_target_up_to_date::check(nodes, seen)
+            .map_err(named("transfer to the complete"))?;
         snapshots_in_order::check(nodes, seen)
             .map_err(named("snapshots are written in order and end last"))?;
-        self.durable_before_said
+        self.persist_before_send
             .check(nodes, seen)
             .map_err(named("durable before said"))
     }

@@ -311,7 +311,7 @@ pub const BUGS: &[Bug] = &[
             name: "inflight-leaks",
             defect: "in-flight bytes leak until the flow stops",
             edits: &[statements(
-                "consensus/src/progress.rs",
+                "consensus/src/replication/progress.rs",
                 "self.inflight_bytes = self.inflight_bytes.saturating_sub(bytes);",
                 "let _ = bytes;",
             )],

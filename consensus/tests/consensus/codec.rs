@@ -1,7 +1,5 @@
 //! The bytes of messages, configurations and hard states: what is written can be read, and nothing else can do harm.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
-
 use bytes::Bytes;
 use ferrolite_consensus::message::codec::{decode, encode, encode_in_two};
 use ferrolite_consensus::{

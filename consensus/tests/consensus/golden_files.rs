@@ -3,8 +3,6 @@
 //! Nodes on machines of different kinds are one cluster, so no byte between them may depend on the order of a machine's
 //! bytes or on how wide its words are. `UPDATE_GOLDENFILES=1` writes the files anew, for when a format has changed on purpose.
 
-#![allow(clippy::unwrap_used)]
-
 use std::path::Path;
 
 use bytes::Bytes;

@@ -6,9 +6,9 @@ use ferrolite_consensus::{AppendOutcome, Body, NodeId, Position};
 use super::{Check, Nodes, Observation};
 
 #[derive(Default)]
-pub struct DurableBeforeSaid;
+pub struct PersistBeforeSend;
 
-impl DurableBeforeSaid {
+impl PersistBeforeSend {
     pub fn check(&self, nodes: &Nodes, seen: &Observation<'_>) -> Check {
         let Observation::Sent { node: id, message } = seen else {
             return Ok(());

@@ -1,7 +1,5 @@
 //! Quorum arithmetic against a naive twin that enumerates sets of voters.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
-
 use std::collections::BTreeMap;
 
 use ferrolite_consensus::quorum::{joint_reached, joint_vote, majority};

@@ -1,12 +1,5 @@
 //! The simulated disk itself: it must fail exactly as it says, or the tests that stand on it prove nothing.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
 use std::io;
 
 use ferrolite_wal::backend::{Backend, FaultBackend, FaultKind, Operation};

@@ -1,12 +1,5 @@
 //! Votes, kept in a slot file, through crashes: a vote that was acknowledged is never forgotten, whatever a power cut leaves of the next.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation
-)]
-
 use ferrolite_wal::Error;
 use ferrolite_wal::backend::{Backend, FaultBackend, FaultKind, Operation};
 use ferrolite_wal::slot::{SlotFile, SlotKind};

@@ -3,18 +3,8 @@
 //! `cargo run --release -p ferrolite-consensus --example simulate -- --seeds N` runs more of them, and shows and shrinks
 //! one that fails.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss
-)]
-
-mod simulator;
-
-use simulator::{
-    Report, Tape, run_caught,
+use crate::simulator::{
+    self, Report, Tape, run_caught,
     shrink::{essential, shrink, shrink_while},
 };
 

@@ -22,11 +22,9 @@
 //! | `force 1 CLUSTER [others=2+3]` | a node that is down gets a configuration of which it is the only voter; the others have no vote |
 //! | `status`, `logs`, `peers 1`, `limit 1` | shows nodes, logs, what a leader knows, how far the log may be purged |
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
+mod runner;
 
-mod scene;
-
-use scene::Scene;
+use runner::Scene;
 
 #[test]
 fn scenarios() {

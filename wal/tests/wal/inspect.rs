@@ -11,7 +11,7 @@ use ferrolite_wal::inspect::{self, CopyState, LogReport, SegmentState};
 use ferrolite_wal::slot::{SlotFile, SlotKind};
 use ferrolite_wal::{Log, TermRun};
 
-use crate::damage::{bytes_of, small_log};
+use crate::corruption::{bytes_of, small_log};
 use crate::support::{options, record};
 
 /// Looks at the log, and checks that this changed nothing and that opening the log tells the same.

@@ -4,8 +4,6 @@
 //! may depend on the order of a machine's bytes or on how wide its words are. These files were written on one machine, and
 //! this test runs on many. `UPDATE_GOLDENFILES=1` rewrites them, for when a format has changed on purpose.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
-
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,7 +1,5 @@
 //! A node whose log has lost its end, and nobody knows how much it was.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)]
-
 use bytes::Bytes;
 use ferrolite_consensus::{
     Action, Body, Configuration, Entry, EntryKind, Event, HardState, Member, Message, Options,

@@ -10,7 +10,7 @@ use ferrolite_consensus::{
 };
 
 use super::Scene;
-use super::show::members;
+use super::format::members;
 
 /// A node and its disk.
 #[derive(Default)]

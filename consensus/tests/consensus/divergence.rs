@@ -1,7 +1,5 @@
 //! A leader contradicts entries that a follower knows to be committed.
 
-#![allow(clippy::unwrap_used)]
-
 use bytes::Bytes;
 use ferrolite_consensus::{
     Action, Body, Configuration, Entry, EntryKind, Event, Member, Message, Options, Position, Raft,

@@ -1,8 +1,5 @@
 //! The optional `Serialize` and `Deserialize`: `cargo test -p ferrolite-consensus --features serde`.
 
-#![cfg(feature = "serde")]
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
-
 use ferrolite_consensus::{Configuration, HardState, Member, Position, Role};
 
 /// Protects: what is serialised comes back.

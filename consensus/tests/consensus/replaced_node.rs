@@ -1,7 +1,5 @@
 //! A data directory comes back after another has got its number.
 
-#![allow(clippy::unwrap_used)]
-
 use ferrolite_consensus::{
     Body, Configuration, Entry, EntryKind, Event, Member, Message, Options, Position, Raft,
     Recovered, Role, State, bootstrap,

@@ -1,8 +1,6 @@
 //! A node among liars, and under a driver that makes no sense.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
-
-mod storm;
+use crate::storm;
 
 /// SplitMix64, so that a storm is known by its number.
 fn bytes(seed: u64, length: usize) -> Vec<u8> {

@@ -1,7 +1,7 @@
 //! A few nodes, the messages between them, and the commands that a scenario gives.
 
+mod format;
 mod machine;
-mod show;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -14,8 +14,8 @@ use ferrolite_consensus::{
 };
 use goldenscript::{Command, Context, Runner};
 
+use format::show;
 use machine::Machine;
-use show::show;
 
 type Answer = Result<String, Box<dyn Error>>;
 

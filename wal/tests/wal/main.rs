@@ -7,13 +7,16 @@
     clippy::cast_possible_truncation
 )]
 
+mod corruption;
 mod crash;
-mod damage;
 mod descriptors;
 mod erase;
+mod fault_backend;
 mod faults;
 mod forged;
+mod golden;
 mod inspect;
-mod lost_end;
+mod lost_tail;
 mod model;
+mod slots;
 mod support;
