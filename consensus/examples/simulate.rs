@@ -199,7 +199,7 @@ fn search(arguments: &Arguments) -> ExitCode {
     let end = arguments.from.saturating_add(arguments.seeds);
     let failure: Mutex<Option<(u64, Outcome)>> = Mutex::new(None);
     let total = Mutex::new(Report::default());
-    let lively = AtomicU64::new(0);
+    let liveness_runs = AtomicU64::new(0);
     let run = AtomicU64::new(0);
     let interrupted = Arc::new(AtomicBool::new(false));
     if let Err(error) =
@@ -229,7 +229,7 @@ fn search(arguments: &Arguments) -> ExitCode {
                     let outcome = run_caught(Tape::from_seed(seed), arguments.steps, false);
                     mine.add(&outcome.report);
                     run.fetch_add(1, Ordering::Relaxed);
-                    lively.fetch_add(
+                    liveness_runs.fetch_add(
                         u64::from(outcome.report.liveness_checked),
                         Ordering::Relaxed,
                     );
@@ -255,7 +255,7 @@ fn search(arguments: &Arguments) -> ExitCode {
         arguments.seeds,
         report.events,
         report.events as f64 / seconds,
-        lively.into_inner(),
+        liveness_runs.into_inner(),
         match (&failure, run == arguments.seeds) {
             (Some(_), _) => "a violation",
             (None, true) => "no violation",

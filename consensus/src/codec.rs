@@ -126,11 +126,11 @@ impl Reader {
         self.rest.len()
     }
 
-    /// A count of values that take at least `least_bytes` each; more than could be there is refused at once.
-    pub(crate) fn count(&mut self, least_bytes: usize) -> Result<usize, DecodeError> {
+    /// A count of values that take at least `min_bytes` each; more than could be there is refused at once.
+    pub(crate) fn count(&mut self, min_bytes: usize) -> Result<usize, DecodeError> {
         let count = usize::try_from(self.u32()?).map_err(|_| DecodeError::Truncated)?;
-        match count.checked_mul(least_bytes) {
-            Some(least) if least <= self.remaining() => Ok(count),
+        match count.checked_mul(min_bytes) {
+            Some(minimum) if minimum <= self.remaining() => Ok(count),
             _ => Err(DecodeError::Truncated),
         }
     }

@@ -155,7 +155,7 @@ impl Configuration {
     pub const MAX_ADDRESS_BYTES: usize = 1024;
     const VERSION: u8 = 1;
     /// The least bytes that a member takes when encoded; see [`encode`](Self::encode).
-    const LEAST_MEMBER_BYTES: usize = 19;
+    const MIN_MEMBER_BYTES: usize = 19;
 
     /// The plain configuration of these members.
     ///
@@ -303,7 +303,7 @@ impl Configuration {
     ///
     /// # Errors
     /// [`ConfigurationError`] if `members` are no configuration.
-    pub fn towards(&self, members: Vec<Member>) -> Result<Self, ConfigurationError> {
+    pub fn transition_to(&self, members: Vec<Member>) -> Result<Self, ConfigurationError> {
         let target = Self::new(members)?;
         let voters = |c: &Self| -> Vec<(NodeId, Incarnation)> {
             c.members
@@ -326,7 +326,7 @@ impl Configuration {
 
     /// The plain configuration that a joint one leads to.
     #[must_use]
-    pub fn settled(&self) -> Self {
+    pub fn leave_joint(&self) -> Self {
         Self {
             members: self.members.clone(),
             outgoing: Vec::new(),
@@ -373,7 +373,7 @@ impl Configuration {
     }
 
     fn decode_members(reader: &mut Reader) -> Result<Vec<Member>, DecodeError> {
-        let count = reader.count(Self::LEAST_MEMBER_BYTES)?;
+        let count = reader.count(Self::MIN_MEMBER_BYTES)?;
         if count > Self::MAX_MEMBERS {
             return Err(DecodeError::Invalid("members"));
         }

@@ -33,12 +33,12 @@ const MAX_WEIGHT: u32 = 8;
 impl Raft {
     /// Draws how long to wait for a leader from now on.
     pub(crate) fn reset_election_timer(&mut self) {
-        let least = self.options.election_timeout_min_ms;
-        let range = self.options.election_timeout_max_ms.saturating_sub(least);
-        let reluctance = range.saturating_mul(u64::from(self.options.weight.min(MAX_WEIGHT))) / 4;
-        let wait = least
+        let minimum = self.options.election_timeout_min_ms;
+        let range = self.options.election_timeout_max_ms.saturating_sub(minimum);
+        let weight_delay = range.saturating_mul(u64::from(self.options.weight.min(MAX_WEIGHT))) / 4;
+        let wait = minimum
             .saturating_add(self.random.up_to(range))
-            .saturating_add(reluctance);
+            .saturating_add(weight_delay);
         self.election_at = self.now.saturating_add(wait);
     }
 
@@ -54,7 +54,7 @@ impl Raft {
         let is_replaced = current.is_some_and(|member| !member.accepts(self.options.incarnation));
         let is_voter = self
             .configurations
-            .undecided(self.commit)
+            .possibly_active(self.commit)
             .any(|configuration| {
                 configuration.is_voter(id)
                     && configuration
@@ -73,7 +73,7 @@ impl Raft {
 
     pub(crate) fn on_election_timeout(&mut self) {
         self.leader = None;
-        self.heard_at = None;
+        self.leader_seen_at = None;
         self.reset_election_timer();
         if self.can_campaign() {
             self.pre_campaign();
@@ -101,7 +101,7 @@ impl Raft {
         self.saves.mark_dirty();
         self.state = State::Candidate;
         self.leader = None;
-        self.heard_at = None;
+        self.leader_seen_at = None;
         self.metrics.elections = self.metrics.elections.saturating_add(1);
         self.votes.clear();
         self.reset_election_timer();
@@ -132,7 +132,7 @@ impl Raft {
                 transfer,
             };
             if pre {
-                self.send_unheld(voter, term, body);
+                self.send_immediately(voter, term, body);
             } else {
                 self.send(voter, body);
             }
@@ -140,13 +140,13 @@ impl Raft {
     }
 
     /// Whether this node owes a leader its loyalty: it has heard of one so recently that the leader may hold a lease.
-    fn is_loyal(&self) -> bool {
-        let heard_at = if self.state == State::Leader {
+    fn has_recent_leader(&self) -> bool {
+        let leader_seen_at = if self.state == State::Leader {
             Some(self.quorum_contact())
         } else {
-            self.heard_at
+            self.leader_seen_at
         };
-        heard_at
+        leader_seen_at
             .is_some_and(|at| self.now < at.saturating_add(self.options.election_timeout_min_ms))
     }
 
@@ -165,11 +165,12 @@ impl Raft {
         pre: bool,
         transfer: bool,
     ) {
-        let disloyal = self.is_loyal() && !transfer;
+        let leader_is_active = self.has_recent_leader() && !transfer;
         if pre {
-            let granted = term > self.hard.term && !disloyal && last >= self.vote_position();
-            let answer_term = if granted { term } else { self.hard.term };
-            self.send_unheld(from, answer_term, Body::VoteResponse { pre, granted });
+            let granted =
+                term > self.hard.term && !leader_is_active && last >= self.vote_position();
+            let response_term = if granted { term } else { self.hard.term };
+            self.send_immediately(from, response_term, Body::VoteResponse { pre, granted });
             return;
         }
         if term < self.hard.term {
@@ -183,7 +184,7 @@ impl Raft {
             return;
         }
         if term > self.hard.term {
-            if disloyal {
+            if leader_is_active {
                 return;
             }
             self.become_follower(term, None);
@@ -238,7 +239,7 @@ impl Raft {
         self.hard.term = term;
         self.hard.vote = None;
         self.saves.mark_dirty();
-        self.shared = 0;
+        self.leader_match = 0;
         self.seen_seq = 0;
         self.acked = 0;
         self.answered = 0;
@@ -292,7 +293,7 @@ impl Raft {
         }
         self.uncommitted.clear();
         self.uncommitted_bytes = 0;
-        self.heard_at = None;
+        self.leader_seen_at = None;
         self.fail_reads();
     }
 

@@ -11,27 +11,27 @@ use crate::replication::progress::Progress;
 
 /// The values that an event may raise and never lowers.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Before {
+pub(crate) struct PreviousState {
     term: Term,
     vote: Option<NodeId>,
     commit: Index,
     /// The last index of a leader.
-    led_to: Option<Index>,
+    leader_last_index: Option<Index>,
 }
 
 impl Raft {
     /// What [`check`](Self::check) compares with.
-    pub(crate) fn before(&self) -> Before {
-        Before {
+    pub(crate) fn before(&self) -> PreviousState {
+        PreviousState {
             term: self.hard.term,
             vote: self.hard.vote,
             commit: self.commit,
-            led_to: (self.state == State::Leader).then(|| self.log.last().index),
+            leader_last_index: (self.state == State::Leader).then(|| self.log.last().index),
         }
     }
 
     /// Checks the node after something has happened to it.
-    pub(crate) fn check(&self, before: Before) {
+    pub(crate) fn check(&self, before: PreviousState) {
         if cfg!(debug_assertions) {
             self.check_since(before);
             self.check_order();
@@ -39,7 +39,7 @@ impl Raft {
         }
     }
 
-    fn check_since(&self, before: Before) {
+    fn check_since(&self, before: PreviousState) {
         let same_term = self.hard.term == before.term;
         debug_assert!(self.hard.term >= before.term, "the term went back");
         debug_assert!(
@@ -47,11 +47,11 @@ impl Raft {
             "a vote was changed within its term"
         );
         debug_assert!(self.commit >= before.commit, "the commit index went back");
-        let led_to = before
-            .led_to
+        let leader_last_index = before
+            .leader_last_index
             .filter(|_| same_term && self.state == State::Leader);
         debug_assert!(
-            led_to.is_none_or(|last| self.log.last().index >= last),
+            leader_last_index.is_none_or(|last| self.log.last().index >= last),
             "a leader has cut its own log"
         );
     }
@@ -69,7 +69,7 @@ impl Raft {
             "entries were applied that are not committed"
         );
         debug_assert!(
-            self.shared <= last,
+            self.leader_match <= last,
             "more is shared with the leader than the log holds"
         );
     }
@@ -127,7 +127,7 @@ impl Progress {
             "a peer is sent entries that it holds, or that do not exist"
         );
         debug_assert!(
-            self.is_flow_counted(),
+            self.is_inflight_consistent(),
             "what is on its way to a peer is counted wrongly"
         );
     }

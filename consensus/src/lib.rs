@@ -150,6 +150,7 @@ extern crate alloc;
 mod action;
 mod codec;
 mod configuration;
+mod deprecated;
 mod election;
 mod entry;
 mod error;

@@ -106,8 +106,8 @@ impl Log {
     /// The greatest position at or below `limit.index` whose term is at most `limit.term`: the last place where this log
     /// can agree with one that holds `limit` (both sides of a conflict skip whole terms with it, so that a divergence
     /// is found in as many round trips as it has terms, not entries).
-    pub(crate) fn last_agreeable(&self, limit: Position) -> Position {
-        self.terms.last_agreeable(limit)
+    pub(crate) fn find_conflict_by_term(&self, limit: Position) -> Position {
+        self.terms.find_conflict_by_term(limit)
     }
 
     /// Appends entries; the first may replace a suffix, the rest follow it. The caller has checked that they are
@@ -204,7 +204,7 @@ impl Log {
     }
 
     /// Whether everything appended is on disk and nothing is being written.
-    pub(crate) fn is_quiet(&self) -> bool {
+    pub(crate) fn is_fully_persisted(&self) -> bool {
         self.writes.is_empty() && self.unflushed.is_none()
     }
 

@@ -88,7 +88,7 @@ impl Configurations {
     }
 
     /// The configurations that may still decide something: the last committed one, and all after it.
-    pub(crate) fn undecided(&self, commit: Index) -> impl Iterator<Item = &Configuration> {
+    pub(crate) fn possibly_active(&self, commit: Index) -> impl Iterator<Item = &Configuration> {
         let decided = self
             .list
             .partition_point(|(index, _)| *index <= commit)
@@ -156,7 +156,7 @@ impl Raft {
             "a change of the configuration begins before the last one is committed"
         );
         debug_assert!(
-            superseded == 0 || first > self.settled(),
+            superseded == 0 || first > self.confirmed_index(),
             "a committed entry is replaced"
         );
         self.metrics.entries_superseded =
@@ -255,7 +255,7 @@ impl Raft {
         for change in changes {
             self.make_change(&mut members, change)?;
         }
-        let next = current.towards(members)?;
+        let next = current.transition_to(members)?;
         if &next == current {
             return Ok(self.log.position(index).unwrap_or(Position::new(index, 0)));
         }
@@ -263,11 +263,11 @@ impl Raft {
     }
 
     fn make_change(&self, members: &mut Vec<Member>, change: &Change) -> Result<(), Error> {
-        let place =
+        let position_of =
             |members: &Vec<Member>, id: NodeId| members.iter().position(|member| member.id == id);
         match change {
             Change::Add(member) => {
-                if place(members, member.id).is_some() {
+                if position_of(members, member.id).is_some() {
                     return Err(Error::InvalidChange("the member exists already"));
                 }
                 if self.configurations.current().member(member.id).is_some() {
@@ -282,17 +282,17 @@ impl Raft {
                 members.push(member.clone());
             }
             Change::Remove { id } => {
-                let at = place(members, *id).ok_or(Error::UnknownMember(*id))?;
+                let at = position_of(members, *id).ok_or(Error::UnknownMember(*id))?;
                 members.remove(at);
             }
             Change::SetAddress { id, address } => {
-                let at = place(members, *id).ok_or(Error::UnknownMember(*id))?;
+                let at = position_of(members, *id).ok_or(Error::UnknownMember(*id))?;
                 if let Some(member) = members.get_mut(at) {
                     member.address.clone_from(address);
                 }
             }
             Change::SetIncarnation { id, incarnation } => {
-                let at = place(members, *id).ok_or(Error::UnknownMember(*id))?;
+                let at = position_of(members, *id).ok_or(Error::UnknownMember(*id))?;
                 if self.configurations.current().is_voter(*id) {
                     // What it has promised was promised by that directory; as an outgoing voter it would have two.
                     return Err(Error::InvalidChange("a voter keeps its data directory"));
@@ -302,7 +302,7 @@ impl Raft {
                 }
             }
             Change::SetRole { id, role } => {
-                let at = place(members, *id).ok_or(Error::UnknownMember(*id))?;
+                let at = position_of(members, *id).ok_or(Error::UnknownMember(*id))?;
                 let Some(member) = members.get_mut(at) else {
                     return Err(Error::UnknownMember(*id));
                 };
@@ -329,7 +329,7 @@ impl Raft {
                 if progress.matched >= needed
                     && progress.matched > 0
                     && progress.incarnation != 0
-                    && self.is_in_touch(progress) =>
+                    && self.is_recently_active(progress) =>
             {
                 Ok(progress.incarnation)
             }
@@ -356,8 +356,8 @@ impl Raft {
         }
         let current = self.configurations.current();
         if current.is_joint() {
-            let settled = current.settled().encode();
-            self.append_own(EntryKind::Config, settled);
+            let payload = current.leave_joint().encode();
+            self.append_own(EntryKind::Config, payload);
         } else if !current.is_voter(self.options.id) {
             if let Some(successor) = self.best_successor(self.commit) {
                 self.send(successor, Body::TimeoutNow);

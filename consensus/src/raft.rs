@@ -16,11 +16,11 @@ use crate::message::{Body, Message};
 use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::random::Random;
-use crate::reads::Reads;
-use crate::recovery::{Recovered, is_boundless};
+use crate::reads::ReadIndexQueue;
+use crate::recovery::{Recovered, is_unbounded};
 use crate::replication::progress::Progress;
-use crate::snapshot::{ChunkWrite, Incoming};
-use crate::storage::Saves;
+use crate::snapshot::{ChunkWrite, IncomingSnapshot};
+use crate::storage::HardStateWrites;
 use crate::transfer::Transfer;
 
 /// How many distinct refused peers are reported by an action; later ones are only counted.
@@ -28,7 +28,7 @@ const MAX_REPORTED_PEERS: usize = 256;
 
 /// The most by which a message may lead the term. Terms grow by one an election, so that a correct node is never ahead
 /// by so much; a damaged or forged message that is must not use up the terms, after which nobody could be elected.
-const MAX_TERM_LEAP: u64 = 1 << 32;
+const MAX_TERM_JUMP: u64 = 1 << 32;
 
 /// One node of a Raft cluster.
 ///
@@ -48,7 +48,7 @@ pub struct Raft {
 
     // What must survive a crash, and where writing it stands.
     pub(crate) hard: HardState,
-    pub(crate) saves: Saves,
+    pub(crate) saves: HardStateWrites,
     pub(crate) log: Log,
     pub(crate) configurations: Configurations,
 
@@ -59,7 +59,7 @@ pub struct Raft {
     /// When this node stops waiting for a leader.
     pub(crate) election_at: u64,
     /// When a leader was last heard of; votes are refused for the least election timeout from then on.
-    pub(crate) heard_at: Option<u64>,
+    pub(crate) leader_seen_at: Option<u64>,
     pub(crate) votes: BTreeMap<NodeId, bool>,
     /// What was last told to the driver by `StateChanged`.
     announced: (State, Term, Option<NodeId>),
@@ -75,14 +75,14 @@ pub struct Raft {
 
     // Follower.
     /// This log and the current leader's are the same up to here; zero while that is not known in this term.
-    pub(crate) shared: Index,
+    pub(crate) leader_match: Index,
     /// The latest append of this term that was dealt with.
     pub(crate) seen_seq: u64,
     /// The last acknowledgement given in this term.
     pub(crate) acked: Index,
     /// The latest round of this term that was answered.
     pub(crate) answered: u64,
-    pub(crate) incoming: Option<Incoming>,
+    pub(crate) incoming: Option<IncomingSnapshot>,
     /// Chunks of snapshots that were handed out and not answered, in order.
     pub(crate) chunk_writes: VecDeque<ChunkWrite>,
 
@@ -95,12 +95,12 @@ pub struct Raft {
     pub(crate) next_seq: u64,
     pub(crate) serving: bool,
     pub(crate) heartbeat_at: u64,
-    /// Nobody wants anything; see [`Raft::set_at_rest`].
-    pub(crate) at_rest: bool,
+    /// Nobody wants anything; see [`Raft::set_idle`].
+    pub(crate) idle: bool,
     /// Bytes of each proposal that is not committed, by index.
     pub(crate) uncommitted: VecDeque<(Index, u64)>,
     pub(crate) uncommitted_bytes: u64,
-    pub(crate) reads: Reads,
+    pub(crate) reads: ReadIndexQueue,
     pub(crate) transfer: Option<Transfer>,
     pub(crate) next_token: u64,
 
@@ -122,7 +122,7 @@ impl Raft {
         recovered.validate()?;
         let log = Log::new(&recovered, options.tail_cache_bytes);
         let mut hard = recovered.hard_state;
-        let mut saves = Saves::new();
+        let mut saves = HardStateWrites::new();
         if recovered.term() > hard.term {
             // Entries of a later term were on disk before the term itself. No vote was given in that term: votes
             // leave only after the term is saved.
@@ -138,22 +138,23 @@ impl Raft {
             hard.claim = Some(recovered.last_position());
             saves.mark_dirty();
         }
-        let has_lost_end = recovered.damaged_from.is_some() && hard.claim.is_some_and(is_boundless);
-        if has_lost_end {
+        let has_lost_tail =
+            recovered.damaged_from.is_some() && hard.claim.is_some_and(is_unbounded);
+        if has_lost_tail {
             saves.mark_dirty();
         }
         // The hint speaks of entries that may have been in the lost end, in place of those that are left.
-        let hint = if has_lost_end { 0 } else { hard.commit };
+        let hint = if has_lost_tail { 0 } else { hard.commit };
         let commit = recovered.applied.max(hint.min(log.last().index));
         let configurations = Configurations::new(&recovered, log.last().index);
         // A node that elects itself without asking anyone need not wait. But it must be alone in every configuration that
         // may still decide: a leader that is about to leave may hold a lease that rests on this node's loyalty.
         let is_alone = hard.cluster != 0
             && configurations
-                .undecided(commit)
+                .possibly_active(commit)
                 .all(|configuration| configuration.is_only_voter(options.id))
             && configurations.latest().is_some();
-        let heard_at = (hard.cluster != 0 && !is_alone).then_some(now);
+        let leader_seen_at = (hard.cluster != 0 && !is_alone).then_some(now);
         let announced = (State::Follower, hard.term, None);
         let mut raft = Self {
             random: Random::new(seed),
@@ -166,14 +167,14 @@ impl Raft {
             state: State::Follower,
             leader: None,
             election_at: now,
-            heard_at,
+            leader_seen_at,
             votes: BTreeMap::new(),
             announced,
             commit,
             commit_announced: commit,
             apply_sent: recovered.applied,
             applied: recovered.applied,
-            shared: 0,
+            leader_match: 0,
             seen_seq: 0,
             acked: 0,
             answered: 0,
@@ -184,10 +185,10 @@ impl Raft {
             next_seq: 1,
             serving: false,
             heartbeat_at: 0,
-            at_rest: false,
+            idle: false,
             uncommitted: VecDeque::new(),
             uncommitted_bytes: 0,
-            reads: Reads::default(),
+            reads: ReadIndexQueue::default(),
             transfer: None,
             next_token: 1,
             actions: Vec::new(),
@@ -206,11 +207,11 @@ impl Raft {
     /// Takes in one event. What follows from it is found in [`take_actions`](Self::take_actions).
     pub fn step(&mut self, now: u64, event: Event) {
         let before = self.before();
-        self.take_in(now, event);
+        self.dispatch(now, event);
         self.check(before);
     }
 
-    fn take_in(&mut self, now: u64, event: Event) {
+    fn dispatch(&mut self, now: u64, event: Event) {
         self.now = self.now.max(now);
         if self.halted {
             if let Event::Read { token } = event {
@@ -288,10 +289,10 @@ impl Raft {
             self.violation();
             return;
         }
-        if !self.is_welcome(&message) {
+        if !self.accepts_sender(&message) {
             return;
         }
-        if message.term > self.hard.term.saturating_add(MAX_TERM_LEAP) {
+        if message.term > self.hard.term.saturating_add(MAX_TERM_JUMP) {
             self.violation();
             return;
         }
@@ -308,14 +309,14 @@ impl Raft {
             self.on_vote_request(from, term, last, pre, transfer);
             return;
         }
-        let promise = matches!(
+        let is_pre_vote_grant = matches!(
             body,
             Body::VoteResponse {
                 pre: true,
                 granted: true
             }
         );
-        if term > self.hard.term && !promise {
+        if term > self.hard.term && !is_pre_vote_grant {
             self.become_follower(term, None);
         }
         if term < self.hard.term {
@@ -345,7 +346,7 @@ impl Raft {
                 applied,
                 weight,
             } => {
-                let answer = crate::replication::HeartbeatAnswer {
+                let answer = crate::replication::HeartbeatAck {
                     round,
                     seq,
                     received,
@@ -383,7 +384,7 @@ impl Raft {
     /// | of a cluster | an answer of another incarnation | refused |
     ///
     /// Requests are taken from any node of the cluster: the configuration here may be older than the sender's.
-    fn is_welcome(&mut self, message: &Message) -> bool {
+    fn accepts_sender(&mut self, message: &Message) -> bool {
         if self.hard.cluster == 0 {
             if message.cluster != 0 && message.body.is_from_leader() {
                 self.hard.cluster = message.cluster;

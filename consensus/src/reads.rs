@@ -13,7 +13,7 @@
 //! ([`election`](crate::Raft)). A leader that has asked another node to take over by `TimeoutNow` has released them from
 //! that, and uses no lease for the rest of its term.
 //!
-//! A cluster [at rest](Raft::set_at_rest) needs neither reads nor a lease, only followers that know of their leader. Its heartbeats
+//! A cluster [at rest](Raft::set_idle) needs neither reads nor a lease, only followers that know of their leader. Its heartbeats
 //! come somewhat later, and most repeat the number of the last round: who has answered that says nothing. So each node
 //! wakes as seldom as it can without standing for election.
 
@@ -30,19 +30,19 @@ use crate::replication::progress::Mode;
 const MAX_STARTED_ROUNDS: usize = 1024;
 
 /// Heartbeats within the least election timeout, at rest.
-const BEATS_AT_REST: u64 = 3;
+const IDLE_HEARTBEATS_PER_TIMEOUT: u64 = 3;
 /// At rest so many heartbeats repeat the number of a round before the next one begins.
-const REPEATS: u32 = 6;
+const MAX_ROUND_REPEATS: u32 = 6;
 
 /// Reads that wait, and the rounds that they wait for.
 #[derive(Debug, Default)]
-pub(crate) struct Reads {
+pub(crate) struct ReadIndexQueue {
     /// They wait until the leader has committed in its term.
-    unready: VecDeque<u64>,
+    awaiting_commit: VecDeque<u64>,
     /// They wait for the next round: token, and the index that they must see.
-    gathered: VecDeque<(u64, Index)>,
+    queued: VecDeque<(u64, Index)>,
     /// They wait for a round that was started: its number, token, index.
-    asked: VecDeque<(u64, u64, Index)>,
+    inflight: VecDeque<(u64, u64, Index)>,
     /// The latest round.
     round: u64,
     /// How many heartbeats have repeated its number.
@@ -55,13 +55,13 @@ pub(crate) struct Reads {
     lease_forfeited: bool,
 }
 
-impl Reads {
+impl ReadIndexQueue {
     /// How many reads wait.
     pub(crate) fn len(&self) -> usize {
-        self.unready
+        self.awaiting_commit
             .len()
-            .saturating_add(self.gathered.len())
-            .saturating_add(self.asked.len())
+            .saturating_add(self.queued.len())
+            .saturating_add(self.inflight.len())
     }
 
     /// How many rounds were started and not confirmed.
@@ -93,7 +93,7 @@ impl Raft {
         } else if self.has_committed_in_term() {
             self.begin_read(token);
         } else {
-            self.reads.unready.push_back(token);
+            self.reads.awaiting_commit.push_back(token);
         }
     }
 
@@ -105,7 +105,7 @@ impl Raft {
             self.metrics.reads_leased = self.metrics.reads_leased.saturating_add(1);
             self.confirm_read(token, index);
         } else {
-            self.reads.gathered.push_back((token, index));
+            self.reads.queued.push_back((token, index));
         }
     }
 
@@ -131,8 +131,8 @@ impl Raft {
     /// lead, and on one that has not committed in its term yet.
     #[must_use]
     pub fn confirmed_at(&self) -> Option<u64> {
-        let knows_all = self.state == State::Leader && self.has_committed_in_term();
-        self.reads.confirmed_at.filter(|_| knows_all)
+        let is_up_to_date = self.state == State::Leader && self.has_committed_in_term();
+        self.reads.confirmed_at.filter(|_| is_up_to_date)
     }
 
     fn confirm_read(&mut self, token: u64, index: Index) {
@@ -148,9 +148,9 @@ impl Raft {
     /// The leader has ceased to lead.
     pub(crate) fn fail_reads(&mut self) {
         let reads = core::mem::take(&mut self.reads);
-        let gathered = reads.gathered.into_iter().map(|(token, _)| token);
-        let asked = reads.asked.into_iter().map(|(_, token, _)| token);
-        for token in asked.chain(gathered).chain(reads.unready) {
+        let queued = reads.queued.into_iter().map(|(token, _)| token);
+        let inflight = reads.inflight.into_iter().map(|(_, token, _)| token);
+        for token in inflight.chain(queued).chain(reads.awaiting_commit) {
             self.fail_read(token, ReadError::NotLeader);
         }
     }
@@ -158,7 +158,7 @@ impl Raft {
     /// The commit index has moved: if it is the first time in this term, the reads that waited for it begin.
     pub(crate) fn release_reads_of_term(&mut self) {
         if self.state == State::Leader && self.has_committed_in_term() {
-            for token in core::mem::take(&mut self.reads.unready) {
+            for token in core::mem::take(&mut self.reads.awaiting_commit) {
                 self.begin_read(token);
             }
         }
@@ -166,16 +166,16 @@ impl Raft {
 
     /// Says whether nobody wants anything of this node, so that as a leader it need not speak as often; nor be heard, as long as its
     /// peers have all that it has. There is no lease most of the time then: the first read afterwards asks a quorum.
-    pub fn set_at_rest(&mut self, now: u64, at_rest: bool) {
+    pub fn set_idle(&mut self, now: u64, idle: bool) {
         self.now = self.now.max(now);
-        if core::mem::replace(&mut self.at_rest, at_rest) && !at_rest {
+        if core::mem::replace(&mut self.idle, idle) && !idle {
             // The lease is wanted again.
             self.heartbeat_at = self.heartbeat_at.min(self.now);
         }
     }
 
     /// Whether the peers need to know nothing but that this leader lives, and have answered all that it has asked.
-    fn has_nothing_to_say(&self) -> bool {
+    fn is_quiescent(&self) -> bool {
         let last = self.log.last().index;
         self.commit == last
             && self.reads.len() == 0
@@ -188,12 +188,12 @@ impl Raft {
     }
 
     /// The next heartbeat is due.
-    pub(crate) fn beat(&mut self) {
-        if !self.at_rest || !self.has_nothing_to_say() {
+    pub(crate) fn tick_heartbeat(&mut self) {
+        if !self.idle || !self.is_quiescent() {
             self.begin_round();
             return;
         }
-        if self.reads.repeats < REPEATS {
+        if self.reads.repeats < MAX_ROUND_REPEATS {
             self.reads.repeats += 1;
             for progress in &mut self.progress {
                 progress.contact_at = self.now;
@@ -206,7 +206,7 @@ impl Raft {
             self.options.election_timeout_max_ms
         } else {
             let timeout = self.options.election_timeout_min_ms;
-            (timeout / BEATS_AT_REST).max(self.options.heartbeat_ms)
+            (timeout / IDLE_HEARTBEATS_PER_TIMEOUT).max(self.options.heartbeat_ms)
         };
         self.heartbeat_at = self.now.saturating_add(pause);
     }
@@ -214,8 +214,8 @@ impl Raft {
     /// Starts a round for the reads that have gathered, unless one is under way.
     pub(crate) fn flush_reads(&mut self) {
         if self.state == State::Leader
-            && !self.reads.gathered.is_empty()
-            && self.reads.asked.is_empty()
+            && !self.reads.queued.is_empty()
+            && self.reads.inflight.is_empty()
         {
             self.begin_round();
         }
@@ -232,8 +232,8 @@ impl Raft {
             self.reads.started.pop_front();
         }
         self.reads.started.push_back((round, self.now));
-        while let Some((token, index)) = self.reads.gathered.pop_front() {
-            self.reads.asked.push_back((round, token, index));
+        while let Some((token, index)) = self.reads.queued.pop_front() {
+            self.reads.inflight.push_back((round, token, index));
         }
         self.send_heartbeats();
         self.confirm_reads();
@@ -257,7 +257,7 @@ impl Raft {
 
     /// Tells a peer at once how far is committed, which it would otherwise learn with the next message that it is sent. Says
     /// nothing on a node that does not lead, and nothing of what the peer is not known to hold.
-    pub fn tell_commit(&mut self, peer: NodeId) {
+    pub fn send_commit(&mut self, peer: NodeId) {
         if self.state != State::Leader {
             return;
         }
@@ -295,11 +295,11 @@ impl Raft {
         }
         while let Some(&(_, token, index)) = self
             .reads
-            .asked
+            .inflight
             .front()
             .filter(|(number, ..)| *number <= confirmed)
         {
-            self.reads.asked.pop_front();
+            self.reads.inflight.pop_front();
             self.confirm_read(token, index);
         }
     }

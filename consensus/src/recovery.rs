@@ -36,7 +36,7 @@ pub struct Recovered {
     /// The first retained entry that was durable once and cannot be read any more. The log from there on is fetched
     /// again; until that is done the node does not campaign and votes as though it held it. A damaged stretch that
     /// is wholly applied can instead be purged by the driver before it starts the node. If the log's end is gone, see
-    /// [`lose_end`](Self::lose_end).
+    /// [`mark_tail_lost`](Self::mark_tail_lost).
     pub damaged_from: Option<Index>,
     /// Index of the last entry that the application's durable state holds.
     pub applied: Index,
@@ -103,8 +103,8 @@ impl Recovered {
     /// Until it holds an entry of a later term than any it can have lost, the node votes for nobody and does not
     /// campaign: it may have acknowledged anything. It asks for such a term itself, once, by starting in one. And what is
     /// left counts as possibly superseded by what is gone, and is compared with a leader's log from its beginning.
-    pub fn lose_end(&mut self) {
-        if !self.has_lost_end() {
+    pub fn mark_tail_lost(&mut self) {
+        if !self.has_lost_tail() {
             let term = self.term();
             self.hard_state.claim = Some(Position::new(Index::MAX, term));
             self.hard_state.term = term.saturating_add(1);
@@ -115,8 +115,8 @@ impl Recovered {
     }
 
     /// Whether more may be lost than is known.
-    fn has_lost_end(&self) -> bool {
-        self.hard_state.claim.is_some_and(is_boundless)
+    fn has_lost_tail(&self) -> bool {
+        self.hard_state.claim.is_some_and(is_unbounded)
     }
 
     /// The position of the last entry, damaged or not.
@@ -192,7 +192,7 @@ impl Recovered {
             (
                 self.damaged_from.is_none_or(|first| {
                     in_log(first)
-                        || self.has_lost_end() && Some(first) == self.last_index.checked_add(1)
+                        || self.has_lost_tail() && Some(first) == self.last_index.checked_add(1)
                 }),
                 "the damage lies outside the log",
             ),
@@ -213,7 +213,7 @@ impl Recovered {
 }
 
 /// Whether this is the claim to an end of a log of which nobody knows where it was.
-pub(crate) const fn is_boundless(claim: Position) -> bool {
+pub(crate) const fn is_unbounded(claim: Position) -> bool {
     claim.index == Index::MAX
 }
 

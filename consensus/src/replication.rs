@@ -24,7 +24,7 @@ use crate::entry::{Entry, EntryKind, Index, NodeId, Position, Term};
 use crate::error::Error;
 use crate::message::{AppendOutcome, Body};
 use crate::raft::Raft;
-use crate::recovery::is_boundless;
+use crate::recovery::is_unbounded;
 use crate::replication::progress::{Mode, Progress};
 
 /// The entries that one call of [`Raft::propose`] made.
@@ -39,7 +39,7 @@ pub struct Proposed {
 }
 
 /// The contents of a heartbeat's answer.
-pub(crate) struct HeartbeatAnswer {
+pub(crate) struct HeartbeatAck {
     pub(crate) round: u64,
     pub(crate) seq: u64,
     pub(crate) received: Index,
@@ -112,7 +112,7 @@ impl Raft {
     // ---- Leader ----
 
     /// Whether the peer has answered lately.
-    pub(crate) const fn is_in_touch(&self, progress: &Progress) -> bool {
+    pub(crate) const fn is_recently_active(&self, progress: &Progress) -> bool {
         self.now
             <= progress
                 .contact_at
@@ -232,7 +232,7 @@ impl Raft {
             return;
         };
         progress.contact_at = now;
-        if seq < progress.least_seq || seq >= next_seq {
+        if seq < progress.min_seq || seq >= next_seq {
             return;
         }
         match outcome {
@@ -266,7 +266,7 @@ impl Raft {
 
     fn on_rejected(&mut self, from: NodeId, seq: u64, hint: Position) {
         self.metrics.rejections_received = self.metrics.rejections_received.saturating_add(1);
-        let agreeable = self.log.last_agreeable(hint);
+        let possible_match = self.log.find_conflict_by_term(hint);
         let (boundary, next_seq) = (self.log.boundary().index, self.next_seq);
         let Ok(at) = self
             .progress
@@ -290,7 +290,7 @@ impl Raft {
             return;
         }
         // Each rejection must lead further back, whatever the peer says.
-        let next = agreeable
+        let next = possible_match
             .index
             .saturating_add(1)
             .min(progress.next.saturating_sub(1))
@@ -302,7 +302,7 @@ impl Raft {
         }
     }
 
-    pub(crate) fn on_heartbeat_response(&mut self, from: NodeId, answer: HeartbeatAnswer) {
+    pub(crate) fn on_heartbeat_response(&mut self, from: NodeId, answer: HeartbeatAck) {
         let (last, now, next_seq) = (self.log.last().index, self.now, self.next_seq);
         if self.state == State::Leader && answer.round > self.reads.round() {
             // An answer to what was not asked would confirm every read to come.
@@ -316,7 +316,7 @@ impl Raft {
         progress.acked_round = progress.acked_round.max(answer.round);
         progress.applied = answer.applied.min(last);
         progress.weight = answer.weight;
-        let counts = answer.seq >= progress.least_seq && answer.seq < next_seq;
+        let counts = answer.seq >= progress.min_seq && answer.seq < next_seq;
         if counts && answer.matched <= last && answer.matched > progress.matched {
             progress.accepted(answer.matched);
         }
@@ -385,7 +385,7 @@ impl Raft {
             return;
         };
         match &mut progress.mode {
-            Mode::Snapshot(send) => send.doubt(),
+            Mode::Snapshot(send) => send.mark_possibly_lost(),
             Mode::Probe { waiting, .. } => *waiting = false,
             Mode::Replicate => progress.probe(progress.matched.saturating_add(1), next_seq),
         }
@@ -398,8 +398,8 @@ impl Raft {
         }
         self.check_quorum();
         if self.state == State::Leader {
-            self.give_up_snapshots();
-            self.beat();
+            self.close_idle_snapshots();
+            self.tick_heartbeat();
             self.push_transfer();
         }
     }
@@ -407,13 +407,13 @@ impl Raft {
     // ---- Follower ----
 
     /// A message of the current term came from its leader. Returns `false` if that cannot be.
-    pub(crate) fn hear_leader(&mut self, from: NodeId) -> bool {
+    pub(crate) fn record_leader_contact(&mut self, from: NodeId) -> bool {
         if self.state == State::Leader || self.leader.is_some_and(|leader| leader != from) {
             self.violation();
             return false;
         }
         self.become_follower(self.hard.term, Some(from));
-        self.heard_at = Some(self.now);
+        self.leader_seen_at = Some(self.now);
         self.reset_election_timer();
         true
     }
@@ -432,11 +432,11 @@ impl Raft {
         commit: Index,
         mut entries: Vec<Entry>,
     ) {
-        if !self.is_sound(prev, &entries) {
+        if !self.is_valid_append(prev, &entries) {
             self.violation();
             return;
         }
-        if !self.hear_leader(from) || !self.may_write_log() {
+        if !self.record_leader_contact(from) || !self.may_write_log() {
             return;
         }
         if self.rejects_history(prev, &entries, commit) {
@@ -444,21 +444,21 @@ impl Raft {
         }
         self.seen_seq = self.seen_seq.max(seq);
         // What is settled needs no writing, and may be purged.
-        let settled = self.settled();
+        let confirmed_index = self.confirmed_index();
         let mut prev = prev;
-        if prev.index < settled {
+        if prev.index < confirmed_index {
             let skipped = entries
                 .iter()
-                .take_while(|entry| entry.index <= settled)
+                .take_while(|entry| entry.index <= confirmed_index)
                 .count();
             entries.drain(..skipped);
-            prev = match self.log.position(settled) {
+            prev = match self.log.position(confirmed_index) {
                 Some(position) => position,
                 None => return,
             };
         }
         if self.log.term(prev.index) != Some(prev.term) {
-            let hint = self.log.last_agreeable(prev);
+            let hint = self.log.find_conflict_by_term(prev);
             self.metrics.appends_rejected = self.metrics.appends_rejected.saturating_add(1);
             self.send(
                 from,
@@ -477,7 +477,7 @@ impl Raft {
         entries.drain(..known);
         if entries
             .first()
-            .is_some_and(|entry| entry.index <= self.shared)
+            .is_some_and(|entry| entry.index <= self.leader_match)
         {
             // A leader only appends, so it cannot hold another entry where the logs were the same.
             self.violation();
@@ -491,8 +491,8 @@ impl Raft {
             self.violation();
             return;
         }
-        self.shared = self.shared.max(end);
-        self.commit_to(commit.min(self.shared));
+        self.leader_match = self.leader_match.max(end);
+        self.commit_to(commit.min(self.leader_match));
         if end <= self.log.durable() {
             // Said even if it was said before: the leader may be asking again because the answer was lost.
             self.accept();
@@ -501,16 +501,16 @@ impl Raft {
 
     /// Up to where this log is the same as every leader's: what is committed here is in all of them. Where an end is lost
     /// that may have superseded what is left, only what was compared is.
-    pub(crate) fn settled(&self) -> Index {
+    pub(crate) fn confirmed_index(&self) -> Index {
         let known = match self.hard.claim {
-            Some(claim) if is_boundless(claim) => self.shared.max(self.log.boundary().index),
+            Some(claim) if is_unbounded(claim) => self.leader_match.max(self.log.boundary().index),
             _ => self.commit,
         };
         known.min(self.log.last().index)
     }
 
     /// Whether an append is one that a correct leader of this term can have sent.
-    fn is_sound(&self, prev: Position, entries: &[Entry]) -> bool {
+    fn is_valid_append(&self, prev: Position, entries: &[Entry]) -> bool {
         let mut before = prev;
         entries.iter().all(|entry| {
             let follows = Some(entry.index) == before.index.checked_add(1)
@@ -524,14 +524,14 @@ impl Raft {
 
     /// The disk has caught up: acknowledges what is shared with the leader, unless that was said before.
     pub(crate) fn acknowledge(&mut self) {
-        if self.seen_seq > 0 && self.shared.min(self.log.durable()) > self.acked {
+        if self.seen_seq > 0 && self.leader_match.min(self.log.durable()) > self.acked {
             self.accept();
         }
     }
 
     fn accept(&mut self) {
         let Some(leader) = self.leader else { return };
-        let matched = self.shared.min(self.log.durable());
+        let matched = self.leader_match.min(self.log.durable());
         self.acked = matched;
         let outcome = AppendOutcome::Accepted { matched };
         self.send(
@@ -544,18 +544,18 @@ impl Raft {
     }
 
     pub(crate) fn on_heartbeat(&mut self, from: NodeId, round: u64, commit: Index) {
-        if !self.hear_leader(from) {
+        if !self.record_leader_contact(from) {
             return;
         }
-        self.commit_to(commit.min(self.shared));
+        self.commit_to(commit.min(self.leader_match));
         if core::mem::replace(&mut self.answered, round) == round {
             return;
         }
         let body = Body::HeartbeatResponse {
             round,
             seq: self.seen_seq,
-            received: self.shared,
-            matched: self.shared.min(self.log.durable()),
+            received: self.leader_match,
+            matched: self.leader_match.min(self.log.durable()),
             applied: self.applied,
             weight: self.options.weight,
         };

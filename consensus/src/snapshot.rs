@@ -44,5 +44,5 @@
 mod receiving;
 mod sending;
 
-pub(crate) use receiving::{ChunkWrite, Incoming};
-pub(crate) use sending::SnapshotSend;
+pub(crate) use receiving::{ChunkWrite, IncomingSnapshot};
+pub(crate) use sending::OutgoingSnapshot;

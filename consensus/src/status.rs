@@ -91,7 +91,7 @@ impl Raft {
         if self.state == State::Leader {
             Some(self.quorum_contact())
         } else {
-            self.leader.and(self.heard_at)
+            self.leader.and(self.leader_seen_at)
         }
     }
 
@@ -176,7 +176,7 @@ impl Raft {
         for progress in self
             .progress
             .iter()
-            .filter(|progress| self.is_in_touch(progress))
+            .filter(|progress| self.is_recently_active(progress))
         {
             limit = limit.min(match &progress.mode {
                 Mode::Snapshot(send) => send.index().unwrap_or(Index::MAX),

@@ -25,14 +25,14 @@ const MAX_SAVES: usize = 4;
 
 /// Where the writing of the hard state stands.
 #[derive(Debug)]
-pub(crate) struct Saves {
+pub(crate) struct HardStateWrites {
     dirty: bool,
     /// Numbers of the saves under way, ascending; at most [`MAX_SAVES`].
     outstanding: VecDeque<u64>,
     next_seq: u64,
 }
 
-impl Saves {
+impl HardStateWrites {
     pub(crate) const fn new() -> Self {
         Self {
             dirty: false,
@@ -86,7 +86,7 @@ impl Raft {
     }
 
     /// Sends a message that promises nothing, at once.
-    pub(crate) fn send_unheld(&mut self, to: NodeId, term: u64, body: Body) {
+    pub(crate) fn send_immediately(&mut self, to: NodeId, term: u64, body: Body) {
         let message = self.message(to, term, body);
         self.metrics.messages_sent = self.metrics.messages_sent.saturating_add(1);
         self.actions.push(Action::Send(message));

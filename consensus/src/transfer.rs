@@ -36,7 +36,7 @@ impl Raft {
         let chosen = match target {
             Some(id) => self
                 .progress_of(id)
-                .filter(|progress| self.may_succeed(progress))
+                .filter(|progress| self.is_eligible_successor(progress))
                 .map(|progress| progress.id),
             None => self.best_successor(0),
         };
@@ -49,21 +49,21 @@ impl Raft {
     }
 
     /// Whether the peer could lead in this leader's place: a voter to come, and in touch.
-    fn may_succeed(&self, progress: &Progress) -> bool {
+    fn is_eligible_successor(&self, progress: &Progress) -> bool {
         self.configurations
             .current()
             .voter_ids()
             .contains(&progress.id)
-            && self.is_in_touch(progress)
+            && self.is_recently_active(progress)
     }
 
-    /// The best voter to lead next among those that hold the log up to `least`.
-    pub(crate) fn best_successor(&self, least: Index) -> Option<NodeId> {
-        let willing = self
+    /// The best voter to lead next among those that hold the log up to `minimum`.
+    pub(crate) fn best_successor(&self, minimum: Index) -> Option<NodeId> {
+        let eligible = self
             .progress
             .iter()
-            .filter(|progress| progress.matched >= least && self.may_succeed(progress));
-        willing
+            .filter(|progress| progress.matched >= minimum && self.is_eligible_successor(progress));
+        eligible
             .min_by_key(|progress| (progress.weight, core::cmp::Reverse(progress.matched)))
             .map(|progress| progress.id)
     }

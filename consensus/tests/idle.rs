@@ -129,7 +129,7 @@ fn a_step_with_nothing_to_do_allocates_nothing() {
 /// Protects: the processor of a node whose disk has failed. It wants no tick any more; one that wanted it at once, and did nothing
 /// with it, would have its owner give it one after the other.
 #[test]
-fn a_halted_node_wants_no_time() {
+fn a_halted_node_has_no_deadline() {
     let (mut nodes, _) = cluster();
     for node in &mut nodes {
         assert!(node.deadline() < u64::MAX);
@@ -169,18 +169,18 @@ fn pass(nodes: &mut [Raft], now: &mut u64, end: u64, look: impl Fn(&Raft, u64)) 
 /// Protects: the machines of a cluster that nobody uses, which are to sleep; and those who come then: the leader is the same, and from
 /// the first answer on it has its lease without a break.
 #[test]
-fn at_rest_nodes_wake_seldom() {
+fn idle_nodes_wake_rarely() {
     let (mut nodes, _) = cluster();
     let (term, mut now) = (nodes[0].term(), 10_200);
     pass(&mut nodes, &mut now, 21_000, |_, _| {});
     for node in &mut nodes {
-        node.set_at_rest(now, true);
+        node.set_idle(now, true);
     }
     let woken = pass(&mut nodes, &mut now, 81_000, |_, _| {});
     assert!(woken.iter().all(|woken| *woken <= 11 * 60), "{woken:?}");
 
     for node in &mut nodes {
-        node.set_at_rest(now, false);
+        node.set_idle(now, false);
     }
     pass(&mut nodes, &mut now, 81_200, |_, _| {});
     pass(&mut nodes, &mut now, 90_000, |leader, now| {

@@ -28,12 +28,15 @@ mod lock;
 mod mem;
 mod read_only;
 
-pub use descriptors::{is_out_of_descriptors, once_there_is_a_descriptor};
+pub use descriptors::{is_out_of_descriptors, wait_for_descriptor};
 pub use dir::DirBackend;
 #[cfg(any(test, feature = "testing"))]
 pub use fault::{FaultBackend, FaultKind, Operation, SECTOR_BYTES};
 pub use mem::MemBackend;
 pub use read_only::ReadOnlyDir;
+
+#[doc(hidden)]
+pub use wait_for_descriptor as once_there_is_a_descriptor;
 
 /// A flat directory of files.
 pub trait Backend: Send + Sync + std::fmt::Debug {

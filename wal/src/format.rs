@@ -28,7 +28,7 @@ pub(crate) fn check_prefix(magic: [u8; 8], bytes: &[u8]) -> Option<u32> {
 }
 
 /// Whether an operation failed because the disk is full, or this user's share of it.
-pub(crate) fn is_no_room(error: &io::Error) -> bool {
+pub(crate) fn is_disk_full(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded

@@ -24,7 +24,7 @@
 //! |---|---|
 //! | 0 | the page |
 //! | 1 | the page as an LZ4 block, where that saves a quarter or more |
-//! | 2 | the [difference](Difference) against an earlier image of the page, where that saves a quarter or more of the rest |
+//! | 2 | the [difference](Delta) against an earlier image of the page, where that saves a quarter or more of the rest |
 //!
 //! A reader refuses a version, kind or encoding that it does not know. It checks every length before it
 //! believes it, and the checksum of every page that it hands out, however that was encoded.
@@ -86,17 +86,20 @@ mod tests;
 mod writer;
 
 pub use assembly::{Assembler, Committed};
-pub use delta::{Difference, MAX_DEPTH};
+pub use delta::{Delta, MAX_DEPTH};
 use page::decode_page;
 pub use part::{Frame, Part, PartHeader};
 pub use read::{page_at, resolve};
 pub use writer::{Base, PartWriter, Placed, Previous};
 
+#[doc(hidden)]
+pub use self::{Delta as Difference, ENCODING_DELTA as ENCODING_DIFFERENCE};
+
 const VERSION: u8 = 1;
 const KIND_TRANSACTION: u8 = 1;
 const FLAG_LAST: u8 = 1;
 const FLAG_ABANDONED: u8 = 2;
-const FLAG_LEANS: u8 = 4;
+const FLAG_DELTAS: u8 = 4;
 const FLAG_USER: u8 = 8;
 const PART_HEADER_BYTES: usize = 36;
 /// Bytes of a frame before the page's.
@@ -106,7 +109,7 @@ pub const ENCODING_WHOLE: u8 = 0;
 /// The page as an LZ4 block.
 pub const ENCODING_LZ4: u8 = 1;
 /// The page as a difference against an earlier image of it.
-pub const ENCODING_DIFFERENCE: u8 = 2;
+pub const ENCODING_DELTA: u8 = 2;
 /// A database's name has at most this many bytes.
 pub const MAX_NAME_BYTES: usize = 255;
 /// The name of a user has at most this many bytes.

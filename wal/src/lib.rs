@@ -36,6 +36,7 @@
 
 pub mod backend;
 mod bytes_le;
+mod deprecated;
 pub mod error;
 mod format;
 pub mod frames;

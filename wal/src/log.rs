@@ -58,7 +58,7 @@ mod rotate;
 mod scan;
 
 use append::Writer;
-use file_cache::Files;
+use file_cache::FileCache;
 pub(crate) use inspect::inspect;
 use map::Map;
 
@@ -150,7 +150,7 @@ pub struct Recovery {
 pub struct Log {
     backend: Arc<dyn Backend>,
     /// Opens the segments when they are read.
-    files: Arc<Files>,
+    files: Arc<FileCache>,
     options: LogOptions,
     salt: u64,
     /// Where every entry is. Held for moments only, never over I/O.
@@ -162,7 +162,7 @@ pub struct Log {
     /// Wakes those that waited for the sync that was under way; they all look whether it served them.
     synced: Condvar,
     /// Held while segments are removed.
-    retention_turn: Mutex<()>,
+    retention_lock: Mutex<()>,
     /// Everything before this position is durable. Only rises.
     durable: AtomicU64,
     spares: Mutex<Vec<Spare>>,
@@ -248,7 +248,7 @@ impl Log {
     /// [`Error::TooLarge`] when the payload ends before that; otherwise as [`entry`](Log::entry).
     pub fn read_payload_at(&self, index: u64, offset: u32, buf: &mut [u8]) -> Result<(), Error> {
         self.check()?;
-        self.read_piece(index, offset, buf)
+        self.read_partial(index, offset, buf)
     }
 
     /// Length in bytes of the payload of entry `index`.
@@ -333,7 +333,7 @@ impl Log {
     /// Whether the log's files may still hold entries that were given up: not if it has started with its
     /// [first](Log::first_index) entry.
     #[must_use]
-    pub fn has_remains(&self) -> bool {
+    pub fn has_unerased_entries(&self) -> bool {
         !self
             .map()
             .oldest()
@@ -357,7 +357,7 @@ impl Log {
     /// nothing changed. [`Error::Io`] stops the log.
     pub fn reset(&self, index: u64, term: u64) -> Result<(), Error> {
         self.check()?;
-        self.start_over(index, term)
+        self.restart(index, term)
     }
 
     fn check(&self) -> Result<(), Error> {

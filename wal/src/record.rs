@@ -46,7 +46,7 @@ pub struct Record {
 
 /// Where a record stands: what its header checksum is salted with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct RecordAddress {
     pub salt: u64,
     pub segment: u64,
     pub offset: u32,
@@ -66,7 +66,7 @@ pub(crate) struct RecordHeader {
 
 impl RecordHeader {
     /// Appends the header's bytes and returns its checksum, which the next record links to.
-    pub fn encode(&self, place: Place, out: &mut Vec<u8>) -> u32 {
+    pub fn encode(&self, address: RecordAddress, out: &mut Vec<u8>) -> u32 {
         let mut bytes = [0; HEADER_BYTES as usize];
         let (fields, checksum_field) = bytes.split_at_mut(44);
         let mut at = fields.iter_mut();
@@ -79,19 +79,19 @@ impl RecordHeader {
         put(&self.durable_back.to_le_bytes());
         put(&self.link.to_le_bytes());
         put(&self.payload_crc.to_le_bytes());
-        let checksum = header_checksum(place, fields);
+        let checksum = header_checksum(address, fields);
         checksum_field.copy_from_slice(&checksum.to_le_bytes());
         out.extend_from_slice(&bytes);
         checksum
     }
 
-    /// Reads a header at `place` from the start of `bytes`: the header and its checksum, if it is valid there.
-    pub fn decode(place: Place, bytes: &[u8]) -> Option<(RecordHeader, u32)> {
+    /// Reads a header at `address` from the start of `bytes`: the header and its checksum, if it is valid there.
+    pub fn decode(address: RecordAddress, bytes: &[u8]) -> Option<(RecordHeader, u32)> {
         // Index 0 is no entry, so zeros are turned away before any checksum is computed.
         let index = get_u64(bytes, 8).filter(|index| *index != 0)?;
         let fields: [u8; 44] = array(bytes, 0)?;
         let checksum = get_u32(bytes, 44)?;
-        if array::<3>(bytes, 5)? != [0; 3] || header_checksum(place, &fields) != checksum {
+        if array::<3>(bytes, 5)? != [0; 3] || header_checksum(address, &fields) != checksum {
             return None;
         }
         let header = RecordHeader {
@@ -113,11 +113,11 @@ impl RecordHeader {
     }
 }
 
-fn header_checksum(place: Place, fields: &[u8]) -> u32 {
+fn header_checksum(address: RecordAddress, fields: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&place.salt.to_le_bytes());
-    hasher.update(&place.segment.to_le_bytes());
-    hasher.update(&place.offset.to_le_bytes());
+    hasher.update(&address.salt.to_le_bytes());
+    hasher.update(&address.segment.to_le_bytes());
+    hasher.update(&address.offset.to_le_bytes());
     hasher.update(fields);
     hasher.finalize()
 }
@@ -141,7 +141,7 @@ mod tests {
 
     /// A header is valid in its own place only, and no bit of it may change.
     #[test]
-    fn header_belongs_to_one_place() {
+    fn header_is_valid_at_one_address() {
         let header = RecordHeader {
             len: 5,
             kind: 3,
@@ -152,27 +152,27 @@ mod tests {
             link: 9,
             payload_crc: 11,
         };
-        let place = Place {
+        let address = RecordAddress {
             salt: 1,
             segment: 2,
             offset: 4096,
         };
         let mut bytes = Vec::new();
-        let checksum = header.encode(place, &mut bytes);
+        let checksum = header.encode(address, &mut bytes);
         assert_eq!(bytes.len(), 48);
         assert_eq!(
-            RecordHeader::decode(place, &bytes),
+            RecordHeader::decode(address, &bytes),
             Some((header, checksum))
         );
         for other in [
-            Place { salt: 3, ..place },
-            Place {
+            RecordAddress { salt: 3, ..address },
+            RecordAddress {
                 segment: 3,
-                ..place
+                ..address
             },
-            Place {
+            RecordAddress {
                 offset: 4104,
-                ..place
+                ..address
             },
         ] {
             assert_eq!(RecordHeader::decode(other, &bytes), None);
@@ -180,10 +180,10 @@ mod tests {
         for bit in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(RecordHeader::decode(place, &flipped), None, "bit {bit}");
+            assert_eq!(RecordHeader::decode(address, &flipped), None, "bit {bit}");
         }
         for len in 0..bytes.len() {
-            assert_eq!(RecordHeader::decode(place, &bytes[..len]), None);
+            assert_eq!(RecordHeader::decode(address, &bytes[..len]), None);
         }
     }
 }

@@ -31,7 +31,7 @@ use std::sync::Arc;
 use crate::backend::{Backend, BackendFile};
 use crate::bytes_le::{get_u32, get_u64, slice};
 use crate::error::Error;
-use crate::format::{MAX_NUMBER, check_prefix, is_no_room, prefix};
+use crate::format::{MAX_NUMBER, check_prefix, is_disk_full, prefix};
 
 /// Version of the segment format that this program writes, and the newest that it reads.
 pub const FORMAT_VERSION: u32 = 1;
@@ -204,7 +204,7 @@ pub(crate) fn preallocate(backend: &dyn Backend, name: String, len: u32) -> Resu
                 is_blank: true,
             })
         }
-        Err(e) if is_no_room(&e) => match backend.remove(&unfinished) {
+        Err(e) if is_disk_full(&e) => match backend.remove(&unfinished) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => Err(Error::at("remove", &name, e)),
             _ => Err(Error::Full {
                 file: name,

@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crate::backend::{Backend, BackendFile};
 use crate::bytes_le::{get_u32, get_u64, slice};
 use crate::error::Error;
-use crate::format::{MAX_NUMBER, check_prefix, is_no_room, prefix};
+use crate::format::{MAX_NUMBER, check_prefix, is_disk_full, prefix};
 use crate::report::{CopyReport, CopyState, SlotReport};
 
 /// Distance of the copies, and so the largest sector that a torn write or a rotten spot may take at once.
@@ -77,7 +77,7 @@ impl SlotFile {
     ) -> Result<SlotFile, Error> {
         let temporary = format!("{}.new", kind.name);
         let failed = |e| {
-            if is_no_room(&e) {
+            if is_disk_full(&e) {
                 Error::Full {
                     file: kind.name.to_owned(),
                     needed_bytes: 4 * BLOCK_BYTES,
@@ -200,7 +200,7 @@ impl SlotFile {
                 Ok(())
             }
             // The newest value is in the other slot, and an old hint does no harm.
-            Err(e) if !durable && is_no_room(&e) => Ok(()),
+            Err(e) if !durable && is_disk_full(&e) => Ok(()),
             Err(e) => {
                 let error = Error::at("write", self.kind.name, e);
                 state.failed = Some(error.clone());
@@ -313,7 +313,7 @@ mod tests {
 
     /// All of the file is written when it is made: a vote must not fail because the disk filled up in the meantime.
     #[test]
-    fn later_saves_need_no_room() {
+    fn later_saves_need_no_disk_space() {
         let backend = FaultBackend::new();
         // A file that is only made longer has holes, which take room when they are written.
         backend.inject(

@@ -64,6 +64,9 @@ use frames::{Body, Frames, Slot};
 use spill::Spill;
 pub use transaction::{StagedPage, TakenTransaction};
 
+#[doc(hidden)]
+pub use FrameLocation as FramePlace;
+
 /// Bytes of the WAL file's header.
 pub const WAL_HEADER_BYTES: usize = 32;
 /// Bytes of a frame's header, which its page follows.
@@ -71,7 +74,7 @@ pub const FRAME_HEADER_BYTES: usize = 24;
 
 /// Where in the log the image of one page is: the entry, and the frame's place in the entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FramePlace {
+pub struct FrameLocation {
     /// Index of the log entry.
     pub index: u64,
     /// Offset of the encoded page from the start of the entry's payload, in bytes.
@@ -84,14 +87,14 @@ pub struct FramePlace {
 
 /// What a view reads pages back from once it no longer holds them.
 pub trait PageSource: Send + Sync {
-    /// Reads page `page_no` (from 1), whose image is at `place` of the log, into `page`.
+    /// Reads page `page_no` (from 1), whose image is at `location` of the log, into `page`.
     ///
     /// # Errors
     /// When the entry cannot be read or its page cannot be decoded.
     fn read_from_log(
         &self,
         page_no: u32,
-        place: FramePlace,
+        location: FrameLocation,
         page: &mut [u8],
     ) -> std::io::Result<()>;
 
@@ -107,7 +110,7 @@ pub trait PageSource: Send + Sync {
 pub struct NoPages;
 
 impl PageSource for NoPages {
-    fn read_from_log(&self, _: u32, _: FramePlace, _: &mut [u8]) -> std::io::Result<()> {
+    fn read_from_log(&self, _: u32, _: FrameLocation, _: &mut [u8]) -> std::io::Result<()> {
         Err(std::io::ErrorKind::NotFound.into())
     }
 
@@ -287,7 +290,7 @@ impl WalView {
         frames
             .from(frames.backfilled)
             .find_map(|slot| match slot.body {
-                Body::Log(place) => Some(place.index),
+                Body::Log(location) => Some(location.index),
                 _ => None,
             })
     }
@@ -306,7 +309,7 @@ impl WalView {
             let Some(rest) = buf.get_mut(done..) else {
                 break;
             };
-            let n = self.read_piece(pos, rest)?;
+            let n = self.read_partial(pos, rest)?;
             if n == 0 {
                 break;
             }
@@ -317,7 +320,7 @@ impl WalView {
     }
 
     /// Reads what lies at `pos` up to the end of the header or page that it falls into.
-    fn read_piece(&self, pos: u64, buf: &mut [u8]) -> Result<usize, ViewError> {
+    fn read_partial(&self, pos: u64, buf: &mut [u8]) -> Result<usize, ViewError> {
         let (nth, within, slot) = {
             let frames = self.frames();
             let Some(header) = frames.header else {
@@ -358,13 +361,13 @@ impl WalView {
     /// Reads the page of slot `nth`, which was `slot` a moment ago.
     fn read_page(&self, mut nth: usize, mut slot: Slot, page: &mut [u8]) -> Result<(), ViewError> {
         loop {
-            let place = match slot.body {
+            let location = match slot.body {
                 Body::Memory(ref image) => {
                     copy_prefix(image, page);
                     return Ok(());
                 }
-                Body::Log(place) => {
-                    let read = self.source.read_from_log(slot.page_no(), place, page);
+                Body::Log(location) => {
+                    let read = self.source.read_from_log(slot.page_no(), location, page);
                     // It may have come into the file meanwhile, and the log may have let go of it.
                     match self.frames().get(nth) {
                         Some(now) if read.is_err() && matches!(now.body, Body::File) => {
@@ -385,13 +388,13 @@ impl WalView {
                     (nth, slot) = (latest, now.clone());
                     continue;
                 }
-                Body::Spilled(place) => place,
+                Body::Spilled(location) => location,
             };
             let spill = self
                 .frames()
                 .spill
                 .as_ref()
-                .map(|spill| (spill.file(), spill.offset(place)));
+                .map(|spill| (spill.file(), spill.offset(location)));
             let Some((file, offset)) = spill else {
                 return Err(ViewError::Refused("a frame was spilled to nowhere"));
             };
@@ -401,7 +404,7 @@ impl WalView {
                 Some(Slot {
                     body: Body::Spilled(now),
                     ..
-                }) if *now == place => return Ok(read?),
+                }) if *now == location => return Ok(read?),
                 Some(slot) => slot.clone(),
                 None => return Err(ViewError::Refused("a dropped frame was read")),
             };

@@ -100,7 +100,7 @@ impl Terms {
     }
 
     /// The greatest known position with index ≤ `limit.index` and term ≤ `limit.term`; the boundary if there is none.
-    pub(crate) fn last_agreeable(&self, limit: Position) -> Position {
+    pub(crate) fn find_conflict_by_term(&self, limit: Position) -> Position {
         let within = self
             .runs
             .partition_point(|run| run.first <= limit.index && run.term <= limit.term);
@@ -158,7 +158,7 @@ mod tests {
                         .find(|&i| plain[usize::try_from(i).unwrap()] <= limit.term)
                         .unwrap_or(base);
                     assert_eq!(
-                        terms.last_agreeable(limit).index,
+                        terms.find_conflict_by_term(limit).index,
                         naive.max(base),
                         "{limit:?} in {plain:?} from {base}"
                     );

@@ -35,7 +35,7 @@ pub const VERSION: u8 = 1;
 
 const HEADER_BYTES: usize = 50;
 /// The least that an entry takes.
-const LEAST_ENTRY_BYTES: usize = 13;
+const MIN_ENTRY_BYTES: usize = 13;
 
 const VOTE_REQUEST: u8 = 1;
 const VOTE_RESPONSE: u8 = 2;
@@ -50,7 +50,7 @@ const TIMEOUT_NOW: u8 = 9;
 /// The message as bytes.
 #[must_use]
 pub fn encode(message: &Message) -> Bytes {
-    let (mut out, data) = encode_apart(message);
+    let (mut out, data) = encode_split(message);
     out.put_slice(&data);
     Bytes::from(out)
 }
@@ -58,12 +58,15 @@ pub fn encode(message: &Message) -> Bytes {
 /// The message as bytes in two pieces, the second after the first: what makes a chunk of a snapshot large is not copied.
 /// Behind any other message nothing comes.
 #[must_use]
-pub fn encode_in_two(message: &Message) -> (Bytes, Bytes) {
-    let (out, data) = encode_apart(message);
+pub fn encode_vectored(message: &Message) -> (Bytes, Bytes) {
+    let (out, data) = encode_split(message);
     (Bytes::from(out), data)
 }
 
-fn encode_apart(message: &Message) -> (Vec<u8>, Bytes) {
+#[doc(hidden)]
+pub use encode_vectored as encode_in_two;
+
+fn encode_split(message: &Message) -> (Vec<u8>, Bytes) {
     let mut out = Vec::with_capacity(encoded_len_estimate(&message.body));
     out.put_u8(VERSION);
     out.put_u8(kind(&message.body));
@@ -126,7 +129,7 @@ fn encoded_len_estimate(body: &Body) -> usize {
     let variable = match body {
         Body::Append { entries, .. } => entries
             .iter()
-            .map(|entry| LEAST_ENTRY_BYTES.saturating_add(entry.payload.len()))
+            .map(|entry| MIN_ENTRY_BYTES.saturating_add(entry.payload.len()))
             .sum(),
         // Without its data.
         Body::Snapshot { .. } => 256,
@@ -331,7 +334,7 @@ fn decode_append(reader: &mut Reader) -> Result<Body, DecodeError> {
     let seq = reader.u64()?;
     let prev = position(reader)?;
     let commit = reader.u64()?;
-    let count = reader.count(LEAST_ENTRY_BYTES)?;
+    let count = reader.count(MIN_ENTRY_BYTES)?;
     let mut entries = Vec::with_capacity(count);
     let mut index = prev.index;
     for _ in 0..count {

@@ -13,17 +13,17 @@ use crate::raft::Raft;
 impl Raft {
     /// If no log can hold both `theirs` and this node's committed entries, returns an index at which the two differ.
     fn contradiction(&self, theirs: Position) -> Option<Index> {
-        let settled = self.log.position(self.settled())?;
+        let confirmed_index = self.log.position(self.confirmed_index())?;
         // Where the term at that index is unknown, it is bounded: terms never descend along a log.
-        let differs = if theirs.index > settled.index {
-            theirs.term < settled.term
+        let differs = if theirs.index > confirmed_index.index {
+            theirs.term < confirmed_index.term
         } else {
             match self.log.term(theirs.index) {
                 Some(term) => theirs.term != term,
                 None => theirs.term > self.log.boundary().term,
             }
         };
-        differs.then_some(theirs.index.min(settled.index))
+        differs.then_some(theirs.index.min(confirmed_index.index))
     }
 
     /// Whether an append contradicts committed entries. The node halts if the leader has committed its version too. Until then the
@@ -34,8 +34,10 @@ impl Raft {
         entries: &[Entry],
         commit: Index,
     ) -> bool {
-        let settled = self.settled();
-        let entries = entries.iter().take_while(|entry| entry.index <= settled);
+        let confirmed_index = self.confirmed_index();
+        let entries = entries
+            .iter()
+            .take_while(|entry| entry.index <= confirmed_index);
         let mut positions = core::iter::once(prev).chain(entries.map(Entry::position));
         let conflict = positions.find_map(|position| self.contradiction(position));
         if let Some(index) = conflict.filter(|index| *index <= commit) {
@@ -62,10 +64,10 @@ impl Raft {
     pub fn committed_terms(&self) -> Vec<Position> {
         let boundary = self.log.boundary();
         let mut positions = Vec::new();
-        let mut end = self.log.position(self.settled().min(self.commit));
+        let mut end = self.log.position(self.confirmed_index().min(self.commit));
         while let Some(last) = end.filter(|last| last.index > boundary.index) {
             let earlier = Position::new(last.index, last.term.saturating_sub(1));
-            let before = self.log.last_agreeable(earlier);
+            let before = self.log.find_conflict_by_term(earlier);
             let first = Position::new(before.index.saturating_add(1), last.term);
             positions.extend([last, first]);
             end = Some(before).filter(|before| before.index < last.index);

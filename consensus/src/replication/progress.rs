@@ -15,7 +15,7 @@ use alloc::collections::VecDeque;
 
 use crate::entry::{Incarnation, Index, NodeId};
 use crate::options::Options;
-use crate::snapshot::SnapshotSend;
+use crate::snapshot::OutgoingSnapshot;
 
 /// How a peer is being served.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(crate) enum Mode {
     /// Appends follow one another.
     Replicate,
     /// Chunks of a snapshot go, within a window of their own.
-    Snapshot(SnapshotSend),
+    Snapshot(OutgoingSnapshot),
 }
 
 /// A leader's view of one peer.
@@ -48,7 +48,7 @@ pub(crate) struct Progress {
     inflight: VecDeque<(Index, u64)>,
     inflight_bytes: u64,
     /// Answers to older appends do not count: they were given before the peer lost entries.
-    pub(crate) least_seq: u64,
+    pub(crate) min_seq: u64,
     /// Entries for this peer are being read from the log; the token.
     pub(crate) reading: Option<u64>,
     /// A heartbeat round that was not answered, and the last index that had been sent before it: if the answer to it, or
@@ -85,7 +85,7 @@ impl Progress {
             },
             inflight: VecDeque::new(),
             inflight_bytes: 0,
-            least_seq: next_seq,
+            min_seq: next_seq,
             reading: None,
             mark: None,
             acked_round: 0,
@@ -116,23 +116,23 @@ impl Progress {
             waiting: false,
         };
         self.next = next.max(self.matched.saturating_add(1));
-        self.clear_flow();
+        self.clear_inflight();
     }
 
     /// The peer has lost entries that it held: nothing it said before counts from here on.
     pub(crate) fn regress(&mut self, matched: Index, next_seq: u64) {
         self.matched = matched;
-        self.least_seq = next_seq;
+        self.min_seq = next_seq;
         self.probe(matched.saturating_add(1), next_seq);
     }
 
     /// Begins to send a snapshot.
     pub(crate) fn begin_snapshot(&mut self) {
-        self.mode = Mode::Snapshot(SnapshotSend::new());
-        self.clear_flow();
+        self.mode = Mode::Snapshot(OutgoingSnapshot::new());
+        self.clear_inflight();
     }
 
-    fn clear_flow(&mut self) {
+    fn clear_inflight(&mut self) {
         self.inflight.clear();
         self.inflight_bytes = 0;
         self.reading = None;
@@ -171,11 +171,11 @@ impl Progress {
     pub(crate) fn replicate(&mut self) {
         self.mode = Mode::Replicate;
         self.next = self.matched.saturating_add(1);
-        self.clear_flow();
+        self.clear_inflight();
     }
 
     /// Whether the appends on their way ascend, and their bytes are the sum.
-    pub(crate) fn is_flow_counted(&self) -> bool {
+    pub(crate) fn is_inflight_consistent(&self) -> bool {
         let lasts = self.inflight.iter().map(|(last, _)| last);
         let bytes = self.inflight.iter().map(|(_, bytes)| bytes);
         lasts.is_sorted() && bytes.sum::<u64>() == self.inflight_bytes

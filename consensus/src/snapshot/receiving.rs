@@ -9,7 +9,7 @@ use crate::raft::Raft;
 
 /// A snapshot that is being received.
 #[derive(Debug)]
-pub(crate) struct Incoming {
+pub(crate) struct IncomingSnapshot {
     from: NodeId,
     meta: SnapshotMeta,
     /// Writes from this token on are of this stream, since it last began.
@@ -35,13 +35,13 @@ pub(crate) struct ChunkWrite {
 impl Raft {
     /// Whether a snapshot is about to replace state and log.
     pub(crate) fn is_installing(&self) -> bool {
-        let is_held = |incoming: &Incoming| incoming.last.is_some();
+        let is_held = |incoming: &IncomingSnapshot| incoming.last.is_some();
         self.incoming.as_ref().is_some_and(is_held)
             || self.chunk_writes.back().is_some_and(|write| write.done)
     }
 
     /// Whether a snapshot is one that a correct leader of this term can have sent.
-    const fn is_sound_snapshot(&self, meta: &SnapshotMeta) -> bool {
+    const fn is_valid_snapshot(&self, meta: &SnapshotMeta) -> bool {
         meta.position.term <= self.hard.term
             && meta.position.index < Index::MAX
             && meta.configuration_index <= meta.position.index
@@ -55,11 +55,11 @@ impl Raft {
         data: Bytes,
         done: bool,
     ) {
-        if !self.is_sound_snapshot(&meta) {
+        if !self.is_valid_snapshot(&meta) {
             self.violation();
             return;
         }
-        if !self.hear_leader(from) || !self.may_write_log() {
+        if !self.record_leader_contact(from) || !self.may_write_log() {
             return;
         }
         self.metrics.snapshot_chunks_received =
@@ -68,27 +68,28 @@ impl Raft {
         if !self.verify_committed(&[position]) {
             return;
         }
-        let settled = self.settled();
-        if position.index <= settled || self.log.term(position.index) == Some(position.term) {
+        let confirmed_index = self.confirmed_index();
+        if position.index <= confirmed_index || self.log.term(position.index) == Some(position.term)
+        {
             // The log holds what the snapshot would bring.
-            self.shared = self.shared.max(position.index);
+            self.leader_match = self.leader_match.max(position.index);
             self.commit_to(position.index);
             if position.index <= self.log.durable() {
-                self.answer_chunk(from, meta.id, 0, true);
+                self.respond_to_chunk(from, meta.id, 0, true);
             }
             return;
         }
-        if position.index <= self.shared {
+        if position.index <= self.leader_match {
             // The leader has said that it holds what this log holds there.
             self.violation();
             return;
         }
-        let has_room = self.has_room_for(data.len() as u64);
+        let has_capacity = self.window_has_capacity(data.len() as u64);
         let is_idle = self.chunk_writes.is_empty();
-        let is_other = |incoming: &mut Incoming| incoming.meta != meta;
+        let is_other = |incoming: &mut IncomingSnapshot| incoming.meta != meta;
         drop(self.incoming.take_if(is_other));
         let since = self.next_token;
-        let incoming = self.incoming.get_or_insert_with(|| Incoming {
+        let incoming = self.incoming.get_or_insert_with(|| IncomingSnapshot {
             from,
             meta,
             since,
@@ -99,11 +100,11 @@ impl Raft {
         incoming.from = from;
         if offset == incoming.next && done {
             incoming.last = Some(data);
-        } else if offset == incoming.next && has_room {
+        } else if offset == incoming.next && has_capacity {
             self.write_chunk(data, false);
         } else if is_idle {
             let (id, next) = (incoming.meta.id, incoming.next);
-            self.answer_chunk(from, id, next, false);
+            self.respond_to_chunk(from, id, next, false);
         } else if offset >= incoming.next {
             incoming.has_missed = true;
         }
@@ -111,7 +112,7 @@ impl Raft {
     }
 
     /// Whether this many bytes more may be handed out.
-    fn has_room_for(&self, bytes: u64) -> bool {
+    fn window_has_capacity(&self, bytes: u64) -> bool {
         let waiting: u64 = self.chunk_writes.iter().map(|write| write.bytes).sum();
         self.chunk_writes.is_empty()
             || self.chunk_writes.len() < self.options.snapshot_window_chunks
@@ -145,7 +146,7 @@ impl Raft {
 
     /// Hands out the last chunk once nothing else is being written.
     pub(crate) fn flush_snapshot(&mut self) {
-        if !self.log.is_quiet() || !self.chunk_writes.is_empty() {
+        if !self.log.is_fully_persisted() || !self.chunk_writes.is_empty() {
             return;
         }
         let last = self
@@ -181,12 +182,12 @@ impl Raft {
             return;
         };
         let (from, id, next) = (incoming.from, incoming.meta.id, incoming.next);
-        let says_again = is_idle && core::mem::take(&mut incoming.has_missed);
+        let is_repeat = is_idle && core::mem::take(&mut incoming.has_missed);
         if write.token >= incoming.since {
-            self.answer_chunk(from, id, write.end, false);
+            self.respond_to_chunk(from, id, write.end, false);
         }
-        if says_again {
-            self.answer_chunk(from, id, next, false);
+        if is_repeat {
+            self.respond_to_chunk(from, id, next, false);
         }
     }
 
@@ -194,13 +195,13 @@ impl Raft {
         let Some(write) = self.end_write(token) else {
             return;
         };
-        let is_of_it = |incoming: &mut Incoming| write.token >= incoming.since;
-        if let Some(incoming) = self.incoming.take_if(is_of_it) {
-            self.answer_chunk(incoming.from, incoming.meta.id, 0, false);
+        let is_same_stream = |incoming: &mut IncomingSnapshot| write.token >= incoming.since;
+        if let Some(incoming) = self.incoming.take_if(is_same_stream) {
+            self.respond_to_chunk(incoming.from, incoming.meta.id, 0, false);
         }
     }
 
-    fn answer_chunk(&mut self, to: NodeId, id: u64, next: u64, installed: bool) {
+    fn respond_to_chunk(&mut self, to: NodeId, id: u64, next: u64, installed: bool) {
         self.send(
             to,
             Body::SnapshotResponse {
@@ -227,7 +228,7 @@ impl Raft {
         let Some(leader) = self.leader.filter(|_| self.state == State::Follower) else {
             return;
         };
-        self.shared = self.shared.max(index);
-        self.answer_chunk(leader, meta.id, next, true);
+        self.leader_match = self.leader_match.max(index);
+        self.respond_to_chunk(leader, meta.id, next, true);
     }
 }

@@ -13,7 +13,7 @@ use crate::replication::progress::{Mode, Progress};
 
 /// How long a peer may be silent before its stream is closed, in longest election timeouts. What a stream is of is kept for
 /// as long as it is open.
-const PATIENCE_TIMEOUTS: u64 = 10;
+const STREAM_IDLE_TIMEOUTS: u64 = 10;
 
 /// Where the sending of a snapshot to one peer stands.
 ///
@@ -22,7 +22,7 @@ const PATIENCE_TIMEOUTS: u64 = 10;
 ///   ├── arrived ──┼── on its way ───┼── to be read ──►
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SnapshotSend {
+pub(crate) struct OutgoingSnapshot {
     /// The stream and the index that it reaches, once its first chunk was read.
     stream: Option<(u64, Index)>,
     /// The peer has everything before this offset.
@@ -42,7 +42,7 @@ pub(crate) struct SnapshotSend {
     /// The offset from which chunks were last sent again.
     resumed_at: Option<u64>,
     /// When a chunk was last sent or arrived; `None` if what is on its way may be lost.
-    moved_at: Option<u64>,
+    last_progress_at: Option<u64>,
 }
 
 /// What a driver has read, without the bytes.
@@ -56,7 +56,7 @@ struct Chunk {
 
 /// What becomes of a chunk that was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+enum ChunkAction {
     Send,
     /// It is not the one that is wanted by now.
     ReadAnother,
@@ -64,7 +64,7 @@ enum Verdict {
     Drop,
 }
 
-impl SnapshotSend {
+impl OutgoingSnapshot {
     pub(crate) const fn new() -> Self {
         Self {
             stream: None,
@@ -76,7 +76,7 @@ impl SnapshotSend {
             ending: false,
             window_chunks: 1,
             resumed_at: None,
-            moved_at: None,
+            last_progress_at: None,
         }
     }
 
@@ -101,12 +101,12 @@ impl SnapshotSend {
     }
 
     /// What is on its way may be lost.
-    pub(crate) const fn doubt(&mut self) {
-        self.moved_at = None;
+    pub(crate) const fn mark_possibly_lost(&mut self) {
+        self.last_progress_at = None;
     }
 
     /// Whether the next chunk is to be read now.
-    fn wants_chunk(&self, options: &Options) -> bool {
+    fn should_read_chunk(&self, options: &Options) -> bool {
         if self.reading.is_some() || self.ends.is_empty() {
             return self.reading.is_none();
         }
@@ -117,27 +117,27 @@ impl SnapshotSend {
     }
 
     /// What becomes of the chunk that was asked for.
-    fn judge(&mut self, chunk: &Chunk, is_usable: bool) -> Verdict {
+    fn classify(&mut self, chunk: &Chunk, is_usable: bool) -> ChunkAction {
         self.reading = None;
         if core::mem::take(&mut self.stale) {
-            return Verdict::ReadAnother;
+            return ChunkAction::ReadAnother;
         }
         if !is_usable || self.stream != Some(chunk.stream) || self.next != chunk.offset {
             *self = Self::new();
             if !is_usable || chunk.offset != 0 {
-                return Verdict::Drop;
+                return ChunkAction::Drop;
             }
             // The stream that was asked for is gone, or none was.
             self.stream = Some(chunk.stream);
         }
         if chunk.done && !self.ends.is_empty() {
             self.ending = true;
-            return Verdict::Drop;
+            return ChunkAction::Drop;
         }
         match chunk.len {
             // It would not end.
-            0 if !chunk.done => Verdict::Drop,
-            _ => Verdict::Send,
+            0 if !chunk.done => ChunkAction::Drop,
+            _ => ChunkAction::Send,
         }
     }
 
@@ -146,7 +146,7 @@ impl SnapshotSend {
         self.next = chunk.offset.saturating_add(chunk.len);
         self.ends.push_back(self.next);
         self.ending = chunk.done;
-        self.moved_at = Some(now);
+        self.last_progress_at = Some(now);
     }
 
     /// The peer has everything before `to`, which is more than before.
@@ -159,15 +159,15 @@ impl SnapshotSend {
         }
         if to > self.next {
             // More than this leader remembers to have sent: it went back for nothing.
-            self.go_on_from(to);
+            self.continue_from(to);
         }
         let window = self.window_chunks.saturating_add(arrived);
         self.window_chunks = window.min(options.snapshot_window_chunks);
-        self.moved_at = Some(now);
+        self.last_progress_at = Some(now);
     }
 
     /// What was sent from here on is lost, or is known to have arrived.
-    fn go_on_from(&mut self, offset: u64) {
+    fn continue_from(&mut self, offset: u64) {
         self.next = offset;
         self.ends.clear();
         self.stale = self.reading.is_some();
@@ -176,7 +176,7 @@ impl SnapshotSend {
 
     /// Sends again what the peer does not have.
     fn resume(&mut self) {
-        self.go_on_from(self.offset);
+        self.continue_from(self.offset);
         self.window_chunks = 1;
         self.resumed_at = Some(self.offset);
     }
@@ -209,7 +209,7 @@ impl Raft {
         let token = self.next_token;
         if !self
             .progress_of(peer)
-            .is_some_and(|progress| self.is_in_touch(progress))
+            .is_some_and(|progress| self.is_recently_active(progress))
         {
             return;
         }
@@ -220,7 +220,7 @@ impl Raft {
         let Mode::Snapshot(send) = &mut progress.mode else {
             return;
         };
-        if !send.wants_chunk(options) {
+        if !send.should_read_chunk(options) {
             return;
         }
         send.reading = Some(token);
@@ -244,7 +244,7 @@ impl Raft {
         Some((self.progress.get_mut(at)?, &self.options))
     }
 
-    fn reader_of(&mut self, token: u64) -> Option<(NodeId, &mut SnapshotSend)> {
+    fn reader_of(&mut self, token: u64) -> Option<(NodeId, &mut OutgoingSnapshot)> {
         self.progress
             .iter_mut()
             .find_map(|progress| match &mut progress.mode {
@@ -278,14 +278,14 @@ impl Raft {
             len: data.len() as u64,
             done,
         };
-        let verdict = send.judge(&chunk, is_usable);
-        if verdict == Verdict::Send {
+        let verdict = send.classify(&chunk, is_usable);
+        if verdict == ChunkAction::Send {
             send.sent(&chunk, now);
         }
         for id in before.into_iter().chain([meta.id]) {
             self.close_unless_open(id);
         }
-        if verdict == Verdict::Send {
+        if verdict == ChunkAction::Send {
             self.metrics.snapshot_chunks_sent = self.metrics.snapshot_chunks_sent.saturating_add(1);
             self.send(
                 peer,
@@ -297,7 +297,7 @@ impl Raft {
                 },
             );
         }
-        if verdict != Verdict::Drop {
+        if verdict != ChunkAction::Drop {
             self.request_chunk(peer);
         }
     }
@@ -362,7 +362,7 @@ impl Raft {
 
     /// The peer answers, but perhaps chunks were lost, or one could not be read: try again after a while.
     pub(crate) fn retry_snapshot(&mut self, peer: NodeId) {
-        let (now, patience) = (self.now, self.options.election_timeout_max_ms);
+        let (now, timeout) = (self.now, self.options.election_timeout_max_ms);
         let Some(progress) = self.progress_mut(peer) else {
             return;
         };
@@ -370,8 +370,8 @@ impl Raft {
             return;
         };
         let overdue = send
-            .moved_at
-            .is_none_or(|at| now > at.saturating_add(patience));
+            .last_progress_at
+            .is_none_or(|at| now > at.saturating_add(timeout));
         if send.ends.is_empty() {
             self.request_chunk(peer);
         } else if overdue && send.reading.is_none() {
@@ -380,16 +380,16 @@ impl Raft {
     }
 
     /// Closes the streams of peers that have not answered for long. They get new ones when they are back.
-    pub(crate) fn give_up_snapshots(&mut self) {
-        let patience = self
+    pub(crate) fn close_idle_snapshots(&mut self) {
+        let timeout = self
             .options
             .election_timeout_max_ms
-            .saturating_mul(PATIENCE_TIMEOUTS);
+            .saturating_mul(STREAM_IDLE_TIMEOUTS);
         let now = self.now;
         let mut closed = Vec::new();
         for progress in &mut self.progress {
             if let Mode::Snapshot(send) = &mut progress.mode
-                && now > progress.contact_at.saturating_add(patience)
+                && now > progress.contact_at.saturating_add(timeout)
             {
                 closed.push(send.restart());
             }

@@ -1,7 +1,7 @@
 //! The bytes of messages, configurations and hard states: what is written can be read, and nothing else can do harm.
 
 use bytes::Bytes;
-use ferrolite_consensus::message::codec::{decode, encode, encode_in_two};
+use ferrolite_consensus::message::codec::{decode, encode, encode_vectored};
 use ferrolite_consensus::{
     AppendOutcome, Body, Configuration, Entry, EntryKind, HardState, Member, Message, Position,
     Role, SnapshotMeta,
@@ -32,7 +32,7 @@ fn configuration() -> impl Strategy<Value = Configuration> {
     (members.clone(), members).prop_map(|(first, second)| {
         Configuration::new(first)
             .expect("valid")
-            .towards(second)
+            .transition_to(second)
             .expect("valid")
     })
 }
@@ -148,14 +148,14 @@ fn message() -> impl Strategy<Value = Message> {
 proptest! {
     /// Protects: peers of one version understand each other.
     #[test]
-    fn a_message_survives_its_bytes(message in message()) {
+    fn messages_round_trip(message in message()) {
         prop_assert_eq!(decode(&encode(&message)), Ok(message));
     }
 
     /// Protects: the pieces that are sent one after the other are the message, and what is large is not copied.
     #[test]
-    fn two_pieces_are_the_message(message in message()) {
-        let (head, data) = encode_in_two(&message);
+    fn vectored_encoding_equals_plain_encoding(message in message()) {
+        let (head, data) = encode_vectored(&message);
         let joined = Bytes::from([head, data.clone()].concat());
         prop_assert_eq!(encode(&message), joined);
         match &message.body {
@@ -198,13 +198,13 @@ proptest! {
 
     /// Protects: configurations in the log and in snapshots stay readable.
     #[test]
-    fn a_configuration_survives_its_bytes(configuration in configuration()) {
+    fn configurations_round_trip(configuration in configuration()) {
         prop_assert_eq!(Configuration::decode(&configuration.encode()), Ok(configuration));
     }
 
     /// Protects: the hard state stays readable, and a damaged one is refused.
     #[test]
-    fn a_hard_state_survives_its_bytes(
+    fn hard_states_round_trip(
         term in any::<u64>(),
         vote in any::<Option<u64>>(),
         commit in any::<u64>(),
@@ -254,7 +254,7 @@ fn the_layout_is_the_documented_one() {
 
 /// Protects: a count that promises more than the message holds costs no memory.
 #[test]
-fn a_lying_count_is_refused_at_once() {
+fn an_oversized_count_is_rejected_before_allocating() {
     let body = Body::Append {
         seq: 1,
         prev: Position::ZERO,

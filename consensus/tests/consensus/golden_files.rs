@@ -33,7 +33,7 @@ fn joint() -> Configuration {
     ];
     let plain = Configuration::new(members).unwrap();
     plain
-        .towards(vec![Member::new(2, Role::Voter, "b:1")])
+        .transition_to(vec![Member::new(2, Role::Voter, "b:1")])
         .unwrap()
 }
 
@@ -155,7 +155,7 @@ fn messages() {
 
 /// Protects: terms, votes and configurations on a disk that moves to another machine.
 #[test]
-fn what_is_kept() {
+fn persistent_state() {
     let configuration = golden("configuration", &joint().encode());
     assert_eq!(Configuration::decode(&configuration).unwrap(), joint());
     let state = HardState {

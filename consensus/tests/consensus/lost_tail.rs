@@ -44,7 +44,7 @@ fn save(raft: &mut Raft) -> Option<HardState> {
 /// place were committed and applied, and are gone. The node takes them from the leader, though it has applied as much, and
 /// votes for nobody before it has an entry of a later term than any that it can have lost.
 #[test]
-fn what_is_left_is_compared() {
+fn surviving_entries_are_compared_with_the_leader() {
     let members =
         (1..=3).map(|id| Member::new(id, Role::Voter, format!("n{id}")).with_incarnation(100 + id));
     let configuration = Configuration::new(members.collect()).unwrap();
@@ -52,7 +52,7 @@ fn what_is_left_is_compared() {
     (hard.term, hard.commit) = (2, 3);
     let left = [first, noop(2, 1), noop(3, 1)];
     let mut recovered = Recovered::from_entries(hard, &left, 3).unwrap();
-    recovered.lose_end();
+    recovered.mark_tail_lost();
     let mut raft = Raft::new(0, Options::new(3, 103), recovered, 1).unwrap();
     let saved = save(&mut raft).expect("the claim is saved");
     assert_eq!(saved.term, 3, "it asks for a later term");

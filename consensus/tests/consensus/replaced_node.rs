@@ -16,7 +16,7 @@ fn voters(voters: &[(u64, u64)]) -> Configuration {
 /// Protects: what is committed without the old directory. It was a voter in the last configuration that it knows to be committed, and
 /// would count its own vote as that of the new one.
 #[test]
-fn it_does_not_stand_for_election() {
+fn a_replaced_node_does_not_campaign() {
     let (hard, first) = bootstrap(7, &voters(&[(1, 1), (2, 2), (3, 3)]));
     let recovered = Recovered::from_entries(hard, &[first], 0).unwrap();
     let mut raft = Raft::new(0, Options::new(1, 1), recovered, 1).unwrap();

@@ -24,7 +24,7 @@
 
 mod runner;
 
-use runner::Scene;
+use runner::ScenarioRunner;
 
 #[test]
 fn scenarios() {
@@ -36,7 +36,7 @@ fn scenarios() {
     paths.sort();
     assert!(paths.len() >= 20, "the scenarios are gone");
     for path in paths {
-        if let Err(error) = goldenscript::run(&mut Scene::default(), &path) {
+        if let Err(error) = goldenscript::run(&mut ScenarioRunner::default(), &path) {
             panic!("{}: {error}", path.display());
         }
     }

@@ -9,7 +9,7 @@ fn values_survive_serde() {
     let mut fewer: Vec<Member> = members.clone().collect();
     let configuration = Configuration::new(members.collect()).unwrap();
     fewer.remove(2);
-    let joint = configuration.towards(fewer).unwrap();
+    let joint = configuration.transition_to(fewer).unwrap();
     assert!(joint.is_joint());
     let text = serde_json::to_string(&joint).unwrap();
     assert_eq!(serde_json::from_str::<Configuration>(&text).unwrap(), joint);

@@ -28,11 +28,11 @@ fn no_seed_breaks_an_invariant() {
     });
     let mut total = first.0;
     total.add(&second.0);
-    let lively = first.1 + second.1;
+    let liveness_runs = first.1 + second.1;
     // A simulation in which nothing happens proves nothing.
     assert!(
-        lively > seeds / 2,
-        "only {lively} of {seeds} seeds reached the second phase"
+        liveness_runs > seeds / 2,
+        "only {liveness_runs} of {seeds} seeds reached the second phase"
     );
     if seeds >= SEEDS {
         assert_eq!(total.missing(), [""; 0], "never met in {seeds} seeds");
@@ -42,11 +42,11 @@ fn no_seed_breaks_an_invariant() {
 /// Runs seeds; returns what happened, and how many got to the second phase.
 fn run_seeds(seeds: impl Iterator<Item = u64>) -> (Report, u64) {
     let mut total = Report::default();
-    let mut lively = 0;
+    let mut liveness_runs = 0;
     for seed in seeds {
         let outcome = run_caught(Tape::from_seed(seed), STEPS, false);
         total.add(&outcome.report);
-        lively += u64::from(outcome.report.liveness_checked);
+        liveness_runs += u64::from(outcome.report.liveness_checked);
         if let Some(violation) = outcome.violation {
             let small = shrink(&outcome.tape, STEPS, violation.invariant, 2000);
             let replay = simulator::run(Tape::from_bytes(&small), STEPS, true);
@@ -58,7 +58,7 @@ fn run_seeds(seeds: impl Iterator<Item = u64>) -> (Report, u64) {
             );
         }
     }
-    (total, lively)
+    (total, liveness_runs)
 }
 
 /// Protects: the same tape gives the same run, without which no failure could be replayed.

@@ -23,7 +23,7 @@ use super::world::{Pending, World};
 
 /// What is under way, and whom it concerns.
 #[derive(Clone, Copy, Debug)]
-pub struct Ambush {
+pub struct Attack {
     pub leader: NodeId,
     rival: NodeId,
     kind: Kind,
@@ -35,7 +35,7 @@ pub struct Ambush {
 enum Kind {
     Clocks,
     Restarts,
-    Farewell,
+    SelfRemoval,
     Successor,
 }
 
@@ -58,9 +58,9 @@ pub enum Stage {
 
 impl World {
     /// Lays an ambush, if none is under way and somebody leads.
-    pub fn lay_ambush(&mut self) -> Result<(), Violation> {
-        let leader = self.leader_but_for(&self.banned);
-        let Some(leader) = leader.filter(|_| self.ambush.is_none()) else {
+    pub fn plan_attack(&mut self) -> Result<(), Violation> {
+        let leader = self.leader_excluding(&self.banned);
+        let Some(leader) = leader.filter(|_| self.attack.is_none()) else {
             return Ok(());
         };
         let Some(configuration) = self.configuration_of(leader) else {
@@ -75,17 +75,17 @@ impl World {
         let kind = match self.tape.below(4) {
             0 => Kind::Clocks,
             1 => Kind::Restarts,
-            2 => Kind::Farewell,
+            2 => Kind::SelfRemoval,
             _ => Kind::Successor,
         };
-        self.ambush = Some(Ambush {
+        self.attack = Some(Attack {
             leader,
             rival,
             kind,
             replaced: false,
         });
         self.note(|| format!("---- an ambush: {kind:?}, leader n{leader}, rival n{rival} ----"));
-        if kind == Kind::Farewell {
+        if kind == Kind::SelfRemoval {
             self.report.hit("ambushes: a farewell");
             self.plan(1_000_000, Stage::Over);
             let changes = [Change::Remove { id: leader }];
@@ -125,31 +125,31 @@ impl World {
     }
 
     /// The next step of the ambush.
-    pub fn spring(&mut self, stage: Stage) -> Result<(), Violation> {
-        let Some(ambush) = self.ambush else {
+    pub fn advance_attack(&mut self, stage: Stage) -> Result<(), Violation> {
+        let Some(attack) = self.attack else {
             return Ok(());
         };
         self.note(|| format!("---- {stage:?} ----"));
         let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
-        let bystanders = |id: &NodeId| *id != ambush.leader && *id != ambush.rival;
+        let bystanders = |id: &NodeId| *id != attack.leader && *id != attack.rival;
         match stage {
-            Stage::Silence => self.silence(ambush.leader),
+            Stage::Silence => self.silence(attack.leader),
             Stage::Strike => {
-                self.silence(ambush.leader);
+                self.silence(attack.leader);
                 for id in ids.into_iter().filter(bystanders) {
-                    match ambush.kind {
+                    match attack.kind {
                         Kind::Clocks => self.jump_far(id),
-                        _ => self.start_anew(id)?,
+                        _ => self.crash_and_restart(id)?,
                     }
                 }
             }
             Stage::Heal => {
                 self.cut.clear();
                 self.slow.clear();
-                self.slow_log = Some(ambush.leader);
+                self.slow_log = Some(attack.leader);
             }
             Stage::HandOver => {
-                if let Some(leader) = self.leader_but_for(&self.banned) {
+                if let Some(leader) = self.leader_excluding(&self.banned) {
                     let done = self.with(leader, |raft, now| raft.transfer(now, None))?;
                     self.note(|| format!("n{leader} hands over: {done:?}"));
                 }
@@ -158,9 +158,9 @@ impl World {
                 self.report.hit("ambushes: the power fails everywhere");
                 self.cut.clear();
                 for id in ids {
-                    self.start_anew(id)?;
-                    if ambush.kind == Kind::Farewell && id != ambush.leader {
-                        let weight = if id == ambush.rival { 7 } else { 8 };
+                    self.crash_and_restart(id)?;
+                    if attack.kind == Kind::SelfRemoval && id != attack.leader {
+                        let weight = if id == attack.rival { 7 } else { 8 };
                         self.with(id, |raft, _| raft.set_weight(weight))?;
                     }
                 }
@@ -169,7 +169,7 @@ impl World {
                 self.cut.clear();
                 self.slow.clear();
                 self.slow_log = None;
-                self.ambush = None;
+                self.attack = None;
             }
         }
         Ok(())
@@ -181,24 +181,24 @@ impl World {
         if self.tape.chance(30) {
             self.propose_at(deposed, 1)?;
         }
-        let Some(ambush) = self.ambush.filter(|ambush| !ambush.replaced) else {
+        let Some(attack) = self.attack.filter(|attack| !attack.replaced) else {
             return Ok(());
         };
         let behind = (self.nodes.get(&deposed))
             .and_then(|node| node.raft.as_ref())
             .is_some_and(|raft| raft.commit() < self.history.last_committed());
-        if ambush.leader != deposed || !behind || !self.tape.chance(20) {
+        if attack.leader != deposed || !behind || !self.tape.chance(20) {
             return Ok(());
         }
-        self.ambush = Some(Ambush {
+        self.attack = Some(Attack {
             replaced: true,
-            ..ambush
+            ..attack
         });
-        self.replace_all_by_a_wiped_one(deposed, ambush.rival)
+        self.replace_voters_with_wiped_node(deposed, attack.rival)
     }
 
     /// The operator asks for one change by which all other voters go, and a wiped one of them comes back as standby.
-    fn replace_all_by_a_wiped_one(
+    fn replace_voters_with_wiped_node(
         &mut self,
         deposed: NodeId,
         rival: NodeId,
@@ -230,10 +230,10 @@ impl World {
     }
 
     /// A leader has another configuration in effect: if it says farewell by that, nobody hears of it before the power fails.
-    pub fn watch_farewell(&mut self, id: NodeId, configuration: &Configuration) {
+    pub fn watch_self_removal(&mut self, id: NodeId, configuration: &Configuration) {
         let leaves = self
-            .ambush
-            .is_some_and(|ambush| ambush.kind == Kind::Farewell && ambush.leader == id);
+            .attack
+            .is_some_and(|attack| attack.kind == Kind::SelfRemoval && attack.leader == id);
         if leaves && !configuration.is_joint() && !configuration.is_voter(id) {
             self.silence(id);
             self.plan(3_000, Stage::Outage);
@@ -241,7 +241,7 @@ impl World {
     }
 
     fn plan(&mut self, delay_us: u64, stage: Stage) {
-        self.schedule(delay_us, Pending::Ambush(stage));
+        self.schedule(delay_us, Pending::Attack(stage));
     }
 
     fn silence(&mut self, leader: NodeId) {
@@ -260,7 +260,7 @@ impl World {
         }
     }
 
-    fn start_anew(&mut self, id: NodeId) -> Result<(), Violation> {
+    fn crash_and_restart(&mut self, id: NodeId) -> Result<(), Violation> {
         self.crash(id);
         self.restart(id)
     }

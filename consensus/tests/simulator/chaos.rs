@@ -26,11 +26,11 @@ impl World {
             if self.tape.chance(80) {
                 self.disturb()?;
             }
-            if self.tape.chance(self.profile.ambush) {
-                self.lay_ambush()?;
+            if self.tape.chance(self.profile.attack) {
+                self.plan_attack()?;
             }
             if let Some(deposed) = self.deposed_leader()
-                && self.profile.ambush > 0
+                && self.profile.attack > 0
             {
                 self.exploit(deposed)?;
             }
@@ -53,7 +53,7 @@ impl World {
         match self.tape.below(13) {
             0..=2 if self.tape.chance(profile.propose) => self.propose(),
             3 | 4 if self.tape.chance(profile.read) => self.read(),
-            5 if self.tape.chance(profile.crash.saturating_mul(4)) => self.crash_someone(),
+            5 if self.tape.chance(profile.crash.saturating_mul(4)) => self.crash_random_node(),
             6 if self.tape.chance(profile.partition.saturating_mul(4)) => {
                 self.repartition();
                 Ok(())
@@ -65,7 +65,7 @@ impl World {
                 self.jump();
                 Ok(())
             }
-            12 => self.meddle(),
+            12 => self.perturb(),
             11 if self.tape.chance(profile.disk_failure) => self.fail_disk(),
             11 if self.tape.chance(profile.wipe.saturating_mul(8)) => self.wipe(),
             _ => Ok(()),
@@ -73,21 +73,21 @@ impl World {
     }
 
     /// Small things that an owner may do at any time.
-    fn meddle(&mut self) -> Result<(), Violation> {
+    fn perturb(&mut self) -> Result<(), Violation> {
         let (Some(id), Some(other)) = (self.any_node(|_| true), self.any_node(|_| true)) else {
             return Ok(());
         };
         match self.tape.below(4) {
-            0 if self.mishap("ticks before their time") => self.step(id, Event::Tick),
-            1 if self.mishap("weights changed") => {
-                let drawn = self.tape.byte();
+            0 if self.minor_fault("ticks before their time") => self.step(id, Event::Tick),
+            1 if self.minor_fault("weights changed") => {
+                let random = self.tape.byte();
                 let change = |raft: &mut Raft, now| {
-                    raft.set_weight(u32::from(drawn % 10));
-                    raft.set_at_rest(now, drawn & 0x30 != 0);
+                    raft.set_weight(u32::from(random % 10));
+                    raft.set_idle(now, random & 0x30 != 0);
                 };
                 self.with(id, change).map(drop)
             }
-            2 | 3 if id != other && self.mishap("connections reported as broken") => {
+            2 | 3 if id != other && self.minor_fault("connections reported as broken") => {
                 self.step(id, Event::PeerUnreachable { peer: other })
             }
             _ => Ok(()),
@@ -152,7 +152,7 @@ impl World {
         self.step(id, Event::Read { token })
     }
 
-    fn crash_someone(&mut self) -> Result<(), Violation> {
+    fn crash_random_node(&mut self) -> Result<(), Violation> {
         let Some(id) = self.any_node(|node| node.raft.is_some()) else {
             return Ok(());
         };
@@ -181,7 +181,7 @@ impl World {
                 return;
             };
             if tape.chance(96) {
-                if node.disk.lose_end(tape) {
+                if node.disk.mark_tail_lost(tape) {
                     self.report.hit("lost ends");
                     self.note(|| format!("n{id} has lost its log's end"));
                 }
@@ -199,8 +199,8 @@ impl World {
                 self.cut.clear();
                 self.slow.clear();
             }
-            5 | 6 => self.delude_leader(&ids),
-            7 => self.estrange(&ids),
+            5 | 6 => self.delay_messages_to_leader(&ids),
+            7 => self.isolate_rival(&ids),
             2 => {
                 let Some(alone) = self.tape.pick(&ids) else {
                     return;
@@ -232,7 +232,7 @@ impl World {
     }
 
     /// News reach a leader late, perhaps it reaches nobody any more: it goes on to believe that it leads.
-    fn delude_leader(&mut self, ids: &[NodeId]) {
+    fn delay_messages_to_leader(&mut self, ids: &[NodeId]) {
         let Some(leader) = self.any_node(super::node::Node::is_leader) else {
             return;
         };
@@ -244,7 +244,7 @@ impl World {
     }
 
     /// One node does not hear the leader any more, and would lead; another one, which still does, starts anew.
-    fn estrange(&mut self, ids: &[NodeId]) {
+    fn isolate_rival(&mut self, ids: &[NodeId]) {
         let Some(leader) = self.any_node(super::node::Node::is_leader) else {
             return;
         };
@@ -481,7 +481,7 @@ impl World {
                 && self
                     .nodes
                     .get(&id)
-                    .is_some_and(|node| node.is_meant_by(configuration))
+                    .is_some_and(|node| node.matches_incarnation(configuration))
         };
         configuration.vote_result(|id| Some(is_sound(id))) == VoteResult::Won
     }

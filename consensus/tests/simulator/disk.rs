@@ -94,7 +94,7 @@ pub struct Disk {
     /// The log as it was before its end was last superseded.
     earlier: Option<Image>,
     /// The log's end is gone, and nobody can tell how much it was.
-    end_lost: bool,
+    tail_lost: bool,
 }
 
 impl Disk {
@@ -130,7 +130,7 @@ impl Disk {
         let hints = under_way.map(|(_, state)| state.commit);
         let hints = std::iter::once(self.hard.commit).chain(hints);
         // Nobody believes one while the log's end is gone, at this start or the next.
-        hints.filter(|_| !self.end_lost)
+        hints.filter(|_| !self.tail_lost)
     }
 
     /// Whether the log is being written.
@@ -161,7 +161,7 @@ impl Disk {
     fn write_durably(&mut self, entries: &[Entry]) {
         if let Some(first) = entries.first() {
             self.damaged.retain(|&index| index < first.index);
-            self.end_lost = false;
+            self.tail_lost = false;
             if first.index <= self.durable.last().index {
                 self.earlier = Some(self.durable.clone());
             }
@@ -200,7 +200,7 @@ impl Disk {
         self.writes.clear();
         self.damaged.clear();
         self.earlier = None;
-        self.end_lost = false;
+        self.tail_lost = false;
     }
 
     pub fn purge(&mut self, boundary: Position, base: (Index, Configuration)) {
@@ -265,7 +265,7 @@ impl Disk {
 
     /// Loses the log's end, so that what the log was at an earlier time is left: perhaps with entries that the lost ones
     /// had superseded. Returns whether there was any to lose.
-    pub fn lose_end(&mut self, tape: &mut Tape) -> bool {
+    pub fn mark_tail_lost(&mut self, tape: &mut Tape) -> bool {
         let earlier = self.earlier.take().filter(|_| tape.chance(128));
         let left = earlier.unwrap_or_else(|| self.durable.clone());
         let kept = tape.below(left.entries.len() as u64 + 1) as usize;
@@ -277,7 +277,7 @@ impl Disk {
         self.current = self.durable.clone();
         let last = self.durable.last().index;
         self.damaged.retain(|&index| index <= last);
-        self.end_lost = true;
+        self.tail_lost = true;
         true
     }
 
@@ -295,13 +295,13 @@ impl Disk {
     }
 
     pub fn is_damaged(&self) -> bool {
-        !self.damaged.is_empty() || self.end_lost
+        !self.damaged.is_empty() || self.tail_lost
     }
 
     /// Whether the node may count as holding a position: it does, or it is bound to vote as though it did.
     pub fn vouches_for(&self, position: Position) -> bool {
         // One whose end is gone is bound from its next start on, and says nothing before.
-        self.end_lost
+        self.tail_lost
             || self.durable.holds(position)
             || self.hard.claim.is_some_and(|claim| claim >= position)
     }
@@ -324,8 +324,8 @@ impl Disk {
             // Configurations behind the damage could be read, but the log there counts as lost.
             recovered.configurations.retain(|(index, _)| *index < first);
         }
-        if self.end_lost {
-            recovered.lose_end();
+        if self.tail_lost {
+            recovered.mark_tail_lost();
         }
         recovered
     }

@@ -164,7 +164,7 @@ impl World {
                     index,
                     configuration: &configuration,
                 })?;
-                self.watch_farewell(id, &configuration);
+                self.watch_self_removal(id, &configuration);
             }
             Action::PeerRefused { reason, .. } => self.report.hit(match reason {
                 RefusedReason::OtherIncarnation => "peers refused for their incarnation",

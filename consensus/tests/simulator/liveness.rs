@@ -20,7 +20,7 @@ impl World {
         self.crash_in_actions = None;
         self.cut.clear();
         self.slow.clear();
-        self.ambush = None;
+        self.attack = None;
         self.slow_log = None;
         for &id in &ids {
             // What a driver has not done yet could be a change of members that no disk shows.
@@ -71,7 +71,7 @@ impl World {
             if !self.advance()? {
                 break;
             }
-            let leader = self.leader_but_for(&dead).filter(|id| {
+            let leader = self.leader_excluding(&dead).filter(|id| {
                 self.nodes
                     .get(id)
                     .and_then(|node| node.raft.as_ref())
@@ -93,7 +93,7 @@ impl World {
         }
         let state: Vec<String> = self.nodes.values().map(describe).collect();
         let unmet = self
-            .leader_but_for(&dead)
+            .leader_excluding(&dead)
             .and_then(|leader| self.unmet(leader, &dead));
         let details = format!(
             "not converged ({}): {}",
@@ -158,12 +158,12 @@ impl World {
                         .get(&id)
                         .filter(|_| !dead.contains(&id))
                         .is_some_and(|voter| {
-                            voter.is_meant_by(configuration)
+                            voter.matches_incarnation(configuration)
                                 && voter.vote_position() <= candidate.vote_position()
                         })
                 };
                 // A candidate that is on its way out is covered by the voters that remain.
-                candidate.is_meant_by(configuration)
+                candidate.matches_incarnation(configuration)
                     && configuration.is_voter(candidate.id)
                     && configuration.vote_result(|id| Some(would_vote(id))) == VoteResult::Won
             })
@@ -184,11 +184,9 @@ impl World {
             return Some("not all committed");
         }
         for member in configuration.replicating() {
-            let Some(node) = self
-                .nodes
-                .get(&member.id)
-                .filter(|node| !dead.contains(&member.id) && node.is_meant_by(configuration))
-            else {
+            let Some(node) = self.nodes.get(&member.id).filter(|node| {
+                !dead.contains(&member.id) && node.matches_incarnation(configuration)
+            }) else {
                 continue;
             };
             let Some(peer) = node.raft.as_ref() else {
@@ -212,7 +210,7 @@ impl World {
                 && self
                     .nodes
                     .get(&peer.id)
-                    .is_some_and(|node| node.is_meant_by(configuration));
+                    .is_some_and(|node| node.matches_incarnation(configuration));
             alive && peer.mode != PeerMode::Replicate
         });
         if probing {
@@ -224,7 +222,7 @@ impl World {
                 || self
                     .nodes
                     .get(&member.id)
-                    .is_some_and(|node| !node.is_meant_by(configuration))
+                    .is_some_and(|node| !node.matches_incarnation(configuration))
         });
         if metrics.uncommitted_bytes != 0 {
             return Some("uncommitted bytes leaked");

@@ -50,7 +50,7 @@ pub struct Node {
     /// The snapshot that is being received.
     pub receiver: Receiver,
     /// Its driver hands in further events before it takes the actions.
-    pub gathers: bool,
+    pub batches_events: bool,
     /// What earlier incarnations held when they were lost. They count as dead, not as never having held it.
     pub lost: HashMap<Incarnation, Disk>,
 }
@@ -68,7 +68,7 @@ impl Node {
             app: AppState::default(),
             streams: HashMap::new(),
             receiver: Receiver::default(),
-            gathers: false,
+            batches_events: false,
             lost: HashMap::new(),
         }
     }
@@ -78,7 +78,7 @@ impl Node {
     }
 
     /// Whether a configuration that names this node means this data directory, and not one that was lost.
-    pub fn is_meant_by(&self, configuration: &Configuration) -> bool {
+    pub fn matches_incarnation(&self, configuration: &Configuration) -> bool {
         configuration
             .member(self.id)
             .is_none_or(|member| member.accepts(self.incarnation))
@@ -111,7 +111,7 @@ impl Node {
         self.app = self.disk.checkpoint;
         self.streams.clear();
         self.receiver = Receiver::default();
-        self.gathers = false;
+        self.batches_events = false;
         let now = self.now_ms(real_us);
         self.raft = Some(Raft::new(
             now,

@@ -28,13 +28,13 @@ pub struct Profile {
     pub read: u8,
     pub compact: u8,
     pub batch: u8,
-    pub mishap: u8,
+    pub minor_fault: u8,
     /// Misfortunes that are timed; runs that have them are quick ones, with clocks at their limits.
-    pub ambush: u8,
+    pub attack: u8,
 }
 
 impl Profile {
-    pub fn draw(tape: &mut Tape) -> Self {
+    pub fn generate(tape: &mut Tape) -> Self {
         // Each fault is absent in a third of the runs, rare in a third, frequent in a third.
         let mut level = |rare: u8, frequent: u8| match tape.below(3) {
             0 => 0,
@@ -58,17 +58,17 @@ impl Profile {
             read: level(8, 40),
             compact: level(12, 60),
             batch: level(20, 120),
-            mishap: level(4, 40),
-            ambush: 0,
+            minor_fault: level(4, 40),
+            attack: 0,
         };
         // A zero byte says no.
-        profile.ambush = [0, 0, 0, 8][tape.below(4) as usize];
+        profile.attack = [0, 0, 0, 8][tape.below(4) as usize];
         profile
     }
 }
 
 /// The settings of all nodes of a run, small enough that every limit is met.
-pub fn draw_options(tape: &mut Tape) -> Options {
+pub fn generate_options(tape: &mut Tape) -> Options {
     let mut options = Options::new(1, 1);
     options.election_timeout_min_ms = 200;
     options.election_timeout_max_ms = 400;

@@ -98,7 +98,7 @@ impl World {
         offset: u64,
         max_bytes: u64,
     ) -> Event {
-        if self.mishap("snapshots that cannot be read now") {
+        if self.minor_fault("snapshots that cannot be read now") {
             return Event::SnapshotUnavailable { token };
         }
         let fresh = self.number();
@@ -179,7 +179,7 @@ impl World {
             let Some(chunk) = receiver.and_then(|receiver| receiver.writes.pop_front()) else {
                 return Ok(None);
             };
-            let is_bad = self.mishap("chunks of snapshots that cannot be used");
+            let is_bad = self.minor_fault("chunks of snapshots that cannot be used");
             let Some(receiver) = self.nodes.get_mut(&id).map(|node| &mut node.receiver) else {
                 return Ok(None);
             };

@@ -11,13 +11,13 @@ use ferrolite_consensus::{
 };
 
 use super::Violation;
-use super::adversary::{Ambush, Stage};
+use super::adversary::{Attack, Stage};
 use super::driver::read_log;
 use super::history::History;
 use super::invariants::pre_vote_read_only::Before;
 use super::invariants::{Invariants, Observation};
 use super::node::Node;
-use super::profile::{DRIFT_PPM, Profile, draw_options};
+use super::profile::{DRIFT_PPM, Profile, generate_options};
 use super::report::Report;
 use super::script::brief;
 use super::tape::Tape;
@@ -67,7 +67,7 @@ pub enum Pending {
         node: NodeId,
     },
     /// The next step of what was planned.
-    Ambush(Stage),
+    Attack(Stage),
     /// The driver takes the actions of a batch of events.
     Drain {
         node: NodeId,
@@ -120,7 +120,7 @@ pub struct World {
     /// This node is to crash when it has done so many more actions of its next batch.
     pub crash_in_actions: Option<(NodeId, u64)>,
     /// What is planned against the nodes at present.
-    pub ambush: Option<Ambush>,
+    pub attack: Option<Attack>,
     /// The writes to this node's log take long.
     pub slow_log: Option<NodeId>,
     /// These stay down.
@@ -129,10 +129,10 @@ pub struct World {
 
 impl World {
     pub fn new(mut tape: Tape, trace: bool) -> Self {
-        let profile = Profile::draw(&mut tape);
+        let profile = Profile::generate(&mut tape);
         let founders = 1 + tape.below(5);
         let total = founders + tape.below(3);
-        let template = draw_options(&mut tape);
+        let template = generate_options(&mut tape);
         let mut world = Self {
             tape,
             now_us: 1_000_000,
@@ -150,7 +150,7 @@ impl World {
             next_number: 1,
             calm: false,
             crash_in_actions: None,
-            ambush: None,
+            attack: None,
             slow_log: None,
             banned: BTreeSet::new(),
         };
@@ -169,7 +169,7 @@ impl World {
             options.incarnation = 100 + id;
             options.weight = u32::from(world.tape.byte() % 4);
             let mut node = Node::new(id, 100 + id, options);
-            node.clock.drift_ppm = match world.profile.ambush {
+            node.clock.drift_ppm = match world.profile.attack {
                 0 => world.tape.below(2 * DRIFT_PPM as u64 + 1) as i64 - DRIFT_PPM,
                 _ => [-DRIFT_PPM, DRIFT_PPM][world.tape.below(2) as usize],
             };
@@ -231,7 +231,7 @@ impl World {
             self.report.hit("late writes");
             return self.tape.below(900) * 1000;
         }
-        let most = if self.profile.ambush > 0 { 10 } else { 40 };
+        let most = if self.profile.attack > 0 { 10 } else { 40 };
         self.tape.below(most) * 100
     }
 
@@ -243,7 +243,7 @@ impl World {
             self.report.hit("late messages");
             return self.tape.below(1500) * 1000;
         }
-        let most = if self.profile.ambush > 0 { 10 } else { 60 };
+        let most = if self.profile.attack > 0 { 10 } else { 60 };
         self.tape.below(most) * 100
     }
 
@@ -328,7 +328,7 @@ impl World {
                 }
             }
             Pending::Restart { node } => self.restart(node),
-            Pending::Ambush(stage) => self.spring(stage),
+            Pending::Attack(stage) => self.advance_attack(stage),
             Pending::Drain { node, boot } if self.is_running(node, boot) => self.drain(node),
             Pending::Appended { node, boot, seq } if self.is_running(node, boot) => {
                 let Some(disk) = self.nodes.get_mut(&node).map(|node| &mut node.disk) else {
@@ -377,7 +377,7 @@ impl World {
                     .get(&node)
                     .map(|node| read_log(node, lo, hi, max_bytes))
                     .unwrap_or_default();
-                if self.mishap("reads of the log that fail") {
+                if self.minor_fault("reads of the log that fail") {
                     let kept = self.tape.below(entries.len() as u64);
                     entries.truncate(kept as usize);
                 }
@@ -406,8 +406,8 @@ impl World {
     }
 
     /// Whether something goes wrong that the core must take in its stride; counted under this name.
-    pub fn mishap(&mut self, name: &'static str) -> bool {
-        let happens = !self.calm && self.tape.chance(self.profile.mishap);
+    pub fn minor_fault(&mut self, name: &'static str) -> bool {
+        let happens = !self.calm && self.tape.chance(self.profile.minor_fault);
         if happens {
             self.report.hit(name);
         }
@@ -441,7 +441,7 @@ impl World {
         let Some(node) = self.nodes.get_mut(&id) else {
             return Ok(None);
         };
-        let (now, boot, gathers) = (node.now_ms(now_us), node.boot, node.gathers);
+        let (now, boot, batches_events) = (node.now_ms(now_us), node.boot, node.batches_events);
         let Some(raft) = node.raft.as_mut() else {
             return Ok(None);
         };
@@ -453,12 +453,12 @@ impl World {
             self.observe(&Observation::Committed { node: id, index })?;
             self.report.committed = self.history.last_committed();
         }
-        if gathers {
+        if batches_events {
             self.report.hit("events taken in one batch with others");
             self.observe(&Observation::Stepped { node: id })?;
         } else if !self.calm && self.tape.chance(self.profile.batch) {
             if let Some(node) = self.nodes.get_mut(&id) {
-                node.gathers = true;
+                node.batches_events = true;
             }
             let delay_us = self.tape.below(20) * 100;
             self.schedule(delay_us, Pending::Drain { node: id, boot });
@@ -474,7 +474,7 @@ impl World {
         let Some(node) = self.nodes.get_mut(&id) else {
             return Ok(());
         };
-        node.gathers = false;
+        node.batches_events = false;
         let Some(raft) = node.raft.as_mut() else {
             return Ok(());
         };
@@ -542,7 +542,7 @@ impl World {
     }
 
     /// The leader of the highest term among the nodes that are not dead.
-    pub fn leader_but_for(&self, dead: &BTreeSet<NodeId>) -> Option<NodeId> {
+    pub fn leader_excluding(&self, dead: &BTreeSet<NodeId>) -> Option<NodeId> {
         self.nodes
             .values()
             .filter(|node| node.is_leader() && !dead.contains(&node.id))

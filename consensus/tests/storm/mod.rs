@@ -13,7 +13,7 @@ use ferrolite_consensus::{
 
 const CLUSTER: u128 = 7;
 /// A term further ahead than this is not believed.
-const LEAP: u64 = 1 << 32;
+const MAX_TERM_JUMP: u64 = 1 << 32;
 
 /// Choices, as bytes; zeros after the end.
 struct Choices<'a> {
@@ -48,7 +48,7 @@ impl Choices<'_> {
             6 => raft.first_index().saturating_sub(1),
             7 | 8 => raft.term(),
             9 => raft.term().saturating_add(1),
-            10 => raft.term().saturating_add(LEAP),
+            10 => raft.term().saturating_add(MAX_TERM_JUMP),
             11 => raft.durable(),
             _ => u64::from(self.byte()),
         }
@@ -346,7 +346,7 @@ pub fn run(bytes: &[u8]) {
                 raft.step(now, event);
             }
         }
-        let term_allowed = term.saturating_add(LEAP).saturating_add(1);
+        let term_allowed = term.saturating_add(MAX_TERM_JUMP).saturating_add(1);
         assert!((term..=term_allowed).contains(&raft.term()), "term");
         assert!(raft.commit() >= commit, "commit went back");
         assert!(raft.applied() >= applied, "applied went back");

@@ -4,7 +4,7 @@
 //! nothing else is wrong: what is open works, and the same call succeeds once somebody has closed something. So it is never a
 //! reason to give up a log or a database. Code that can refuse what was asked, or put it off, does that:
 //! [`is_out_of_descriptors`] tells it from a failed disk. Code that cannot, because a change is half done or another thread counts on
-//! the answer, waits: [`once_there_is_a_descriptor`].
+//! the answer, waits: [`wait_for_descriptor`].
 
 use std::io;
 use std::thread::sleep;
@@ -13,8 +13,8 @@ use std::time::Duration;
 /// The system has no descriptor left (ENFILE), and this process has none (EMFILE): the same numbers on every Unix.
 const NO_DESCRIPTOR: [i32; 2] = [23, 24];
 /// Pause before the second try; it doubles from try to try.
-const FIRST_PAUSE: Duration = Duration::from_millis(1);
-const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(1);
+const MAX_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Whether something could not be opened only because the process, or the machine, has too much open.
 #[must_use]
@@ -28,13 +28,13 @@ pub fn is_out_of_descriptors(error: &io::Error) -> bool {
 ///
 /// # Errors
 /// Those of `open`, except a lack of descriptors.
-pub fn once_there_is_a_descriptor<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    let mut pause = FIRST_PAUSE;
+pub fn wait_for_descriptor<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    let mut pause = INITIAL_BACKOFF;
     loop {
         match open() {
             Err(error) if is_out_of_descriptors(&error) => {
                 sleep(pause);
-                pause = (pause * 2).min(LONGEST_PAUSE);
+                pause = (pause * 2).min(MAX_BACKOFF);
             }
             other => return other,
         }
@@ -54,10 +54,10 @@ mod tests {
             Err(io::Error::from_raw_os_error(23)),
             Err(io::Error::from_raw_os_error(24)),
         ];
-        let opened = once_there_is_a_descriptor(|| answers.pop().unwrap());
+        let opened = wait_for_descriptor(|| answers.pop().unwrap());
         assert_eq!(opened.unwrap(), "open");
         let mut calls = 0;
-        let refused = once_there_is_a_descriptor(|| -> io::Result<()> {
+        let refused = wait_for_descriptor(|| -> io::Result<()> {
             calls += 1;
             Err(io::ErrorKind::NotFound.into())
         });

@@ -6,8 +6,8 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::lock::Locked;
-use super::{Backend, BackendFile, once_there_is_a_descriptor};
+use super::lock::LockedFile;
+use super::{Backend, BackendFile, wait_for_descriptor};
 use crate::error::Error;
 
 /// Name of the file whose lock says that a live process has the directory.
@@ -34,7 +34,7 @@ pub(super) const LOCK_FILE: &str = "LOCK";
 pub struct DirBackend {
     path: PathBuf,
     /// The open lock file; dropping the last reference frees the directory.
-    lock: Arc<Locked>,
+    lock: Arc<LockedFile>,
 }
 
 impl DirBackend {
@@ -63,7 +63,7 @@ impl DirBackend {
             Err(TryLockError::WouldBlock) => {
                 return Err(Error::InUse {
                     directory: path.display().to_string(),
-                    process: holder(&mut lock),
+                    process: holder_pid(&mut lock),
                 });
             }
             Err(TryLockError::Error(e)) => return Err(failed("lock", e)),
@@ -74,7 +74,7 @@ impl DirBackend {
             .map_err(|e| failed("write lock file of", e))?;
         Ok(DirBackend {
             path,
-            lock: Arc::new(Locked(lock)),
+            lock: Arc::new(LockedFile(lock)),
         })
     }
 
@@ -84,7 +84,7 @@ impl DirBackend {
     /// [`Error::NoPermission`] or [`Error::Io`] when it cannot be made; [`Error::Io`] for a name that is not one
     /// plain component.
     pub fn subdirectory(&self, name: &str) -> Result<DirBackend, Error> {
-        let path = plain(&self.path, name)
+        let path = child_path(&self.path, name)
             .and_then(|path| make_directory(&path).map(|()| path))
             .map_err(|e| Error::at("make directory", name, e))?;
         Ok(DirBackend {
@@ -101,14 +101,14 @@ impl DirBackend {
 }
 
 /// The process id that the holder of a lock wrote into its file; it is only ever shown to a person.
-pub(super) fn holder(lock: &mut File) -> Option<u32> {
+pub(super) fn holder_pid(lock: &mut File) -> Option<u32> {
     let mut text = String::new();
     let read = Read::by_ref(lock).take(32).read_to_string(&mut text);
     read.ok().and_then(|_| text.trim().parse().ok())
 }
 
 /// Where the file or directory `name` is, if that is one plain component.
-pub(super) fn plain(directory: &Path, name: &str) -> io::Result<PathBuf> {
+pub(super) fn child_path(directory: &Path, name: &str) -> io::Result<PathBuf> {
     if name.is_empty() || name == "." || name == ".." || name.contains(['/', '\0']) {
         return Err(io::Error::new(
             io::ErrorKind::InvalidInput,
@@ -166,7 +166,7 @@ fn make_directory(path: &Path) -> io::Result<()> {
         Err(e) if e.kind() != io::ErrorKind::AlreadyExists => return Err(e),
         _ => {}
     }
-    once_there_is_a_descriptor(|| File::open(parent))?.sync_all()
+    wait_for_descriptor(|| File::open(parent))?.sync_all()
 }
 
 impl Backend for DirBackend {
@@ -175,7 +175,7 @@ impl Backend for DirBackend {
     }
 
     fn open(&self, name: &str, create: bool) -> io::Result<Arc<dyn BackendFile>> {
-        let path = plain(&self.path, name)?;
+        let path = child_path(&self.path, name)?;
         let file = OpenOptions::new()
             .read(true)
             .write(true)
@@ -187,15 +187,15 @@ impl Backend for DirBackend {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(plain(&self.path, from)?, plain(&self.path, to)?)
+        fs::rename(child_path(&self.path, from)?, child_path(&self.path, to)?)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(plain(&self.path, name)?)
+        fs::remove_file(child_path(&self.path, name)?)
     }
 
     fn sync(&self) -> io::Result<()> {
-        once_there_is_a_descriptor(|| File::open(&self.path))?.sync_all()
+        wait_for_descriptor(|| File::open(&self.path))?.sync_all()
     }
 }
 

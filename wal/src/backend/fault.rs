@@ -96,14 +96,14 @@ enum NameChange {
 #[derive(Debug, Clone, Default)]
 struct Inode {
     // Shared until one of them is written: forks and crashes copy no bytes.
-    seen: Arc<Vec<u8>>,
+    visible: Arc<Vec<u8>>,
     durable: Arc<Vec<u8>>,
     unsynced: Vec<Change>,
 }
 
 #[derive(Debug, Clone, Default)]
 struct Names {
-    seen: BTreeMap<String, usize>,
+    visible: BTreeMap<String, usize>,
     durable: BTreeMap<String, usize>,
     unsynced: Vec<NameChange>,
 }
@@ -126,7 +126,7 @@ struct Disk {
     changes: u64,
     stop_after: Option<u64>,
     /// Counts crashes; handles from before the last one are dead.
-    life: u64,
+    epoch: u64,
     /// Operations that wait for their release.
     late: usize,
     /// Counts releases.
@@ -137,7 +137,7 @@ struct Disk {
 #[derive(Debug, Default)]
 struct Shared {
     disk: Mutex<Disk>,
-    bell: Condvar,
+    wakeup: Condvar,
 }
 
 /// A simulated disk, or one directory of it. Clones share it. See the module's text.
@@ -198,7 +198,7 @@ impl FaultBackend {
         FaultBackend {
             disk: Arc::new(Shared {
                 disk: Mutex::new(disk),
-                bell: Condvar::new(),
+                wakeup: Condvar::new(),
             }),
             directory: self.directory.clone(),
         }
@@ -227,7 +227,7 @@ impl FaultBackend {
     }
 
     /// Takes back what was [injected](FaultBackend::inject) and has not happened yet.
-    pub fn take_back(&self) {
+    pub fn clear_faults(&self) {
         self.disk().faults.clear();
     }
 
@@ -285,9 +285,9 @@ impl FaultBackend {
                         let (mut at, mut rest) = (offset, bytes.as_slice());
                         while !rest.is_empty() {
                             let sector = SECTOR_BYTES as u64;
-                            let room =
+                            let free_bytes =
                                 usize::try_from(sector - at % sector).unwrap_or(SECTOR_BYTES);
-                            let (piece, after) = rest.split_at(room.min(rest.len()));
+                            let (piece, after) = rest.split_at(free_bytes.min(rest.len()));
                             // The write was possible once, so it is again.
                             if decide()
                                 && write_into(Arc::make_mut(&mut file.durable), at, piece).is_err()
@@ -300,7 +300,7 @@ impl FaultBackend {
                     }
                 }
             }
-            file.seen.clone_from(&file.durable);
+            file.visible.clone_from(&file.durable);
         }
         for names in disk.directories.values_mut() {
             for change in std::mem::take(&mut names.unsynced) {
@@ -308,14 +308,14 @@ impl FaultBackend {
                     change.apply(&mut names.durable);
                 }
             }
-            names.seen.clone_from(&names.durable);
+            names.visible.clone_from(&names.durable);
         }
-        disk.life += 1;
+        disk.epoch += 1;
         disk.faults.clear();
         disk.stop_after = None;
         // Operations that still wait learn that the machine has stopped.
         disk.releases += 1;
-        self.disk.bell.notify_all();
+        self.disk.wakeup.notify_all();
     }
 
     /// Waits until this many operations are [late](FaultKind::Late) at the same time.
@@ -324,7 +324,7 @@ impl FaultBackend {
         while disk.late < operations {
             disk = self
                 .disk
-                .bell
+                .wakeup
                 .wait(disk)
                 .unwrap_or_else(PoisonError::into_inner);
         }
@@ -333,7 +333,7 @@ impl FaultBackend {
     /// Lets all operations that are late complete.
     pub fn release(&self) {
         self.disk().releases += 1;
-        self.disk.bell.notify_all();
+        self.disk.wakeup.notify_all();
     }
 
     /// Turns over one bit of a file, in what is seen and what is durable. Does nothing outside of the file.
@@ -342,11 +342,11 @@ impl FaultBackend {
         let file = disk
             .directories
             .get(&self.directory)
-            .and_then(|names| names.seen.get(name))
+            .and_then(|names| names.visible.get(name))
             .copied();
         let at = usize::try_from(bit / 8).unwrap_or(usize::MAX);
         if let Some(file) = file.and_then(|file| disk.files.get_mut(file)) {
-            for bytes in [&mut file.seen, &mut file.durable] {
+            for bytes in [&mut file.visible, &mut file.durable] {
                 if let Some(byte) = Arc::make_mut(bytes).get_mut(at) {
                     *byte ^= 1 << (bit % 8);
                 }
@@ -368,22 +368,25 @@ impl Shared {
     fn begin(
         &self,
         operation: Operation,
-        life: Option<u64>,
+        epoch: Option<u64>,
     ) -> io::Result<(MutexGuard<'_, Disk>, Option<FaultKind>)> {
         let mut disk = self.lock();
-        let life = life.unwrap_or(disk.life);
-        let fault = disk.begin(operation, life)?;
+        let epoch = epoch.unwrap_or(disk.epoch);
+        let fault = disk.begin(operation, epoch)?;
         if fault != Some(FaultKind::Late) {
             return Ok((disk, fault));
         }
         disk.late += 1;
-        self.bell.notify_all();
+        self.wakeup.notify_all();
         let releases = disk.releases;
         while disk.releases == releases {
-            disk = self.bell.wait(disk).unwrap_or_else(PoisonError::into_inner);
+            disk = self
+                .wakeup
+                .wait(disk)
+                .unwrap_or_else(PoisonError::into_inner);
         }
         disk.late -= 1;
-        if disk.life == life {
+        if disk.epoch == epoch {
             Ok((disk, None))
         } else {
             Err(stopped())
@@ -422,16 +425,16 @@ impl Disk {
         let named = self
             .directories
             .values()
-            .flat_map(|names| names.seen.values());
+            .flat_map(|names| names.visible.values());
         named
             .filter_map(|file| self.files.get(*file))
-            .map(|file| file.seen.len() as u64)
+            .map(|file| file.visible.len() as u64)
             .sum()
     }
 
     /// Counts an operation and finds out what goes wrong with it.
-    fn begin(&mut self, operation: Operation, life: u64) -> io::Result<Option<FaultKind>> {
-        if life != self.life {
+    fn begin(&mut self, operation: Operation, epoch: u64) -> io::Result<Option<FaultKind>> {
+        if epoch != self.epoch {
             return Err(stopped());
         }
         if !matches!(
@@ -487,13 +490,18 @@ fn not_found(name: &str) -> io::Error {
 impl Backend for FaultBackend {
     fn list(&self) -> io::Result<Vec<String>> {
         let (mut disk, _) = self.disk.begin(Operation::List, None)?;
-        Ok(disk.names(&self.directory).seen.keys().cloned().collect())
+        Ok(disk
+            .names(&self.directory)
+            .visible
+            .keys()
+            .cloned()
+            .collect())
     }
 
     fn open(&self, name: &str, create: bool) -> io::Result<Arc<dyn BackendFile>> {
         let (mut disk, _) = self.disk.begin(Operation::Open, None)?;
-        let life = disk.life;
-        let file = match disk.names(&self.directory).seen.get(name) {
+        let epoch = disk.epoch;
+        let file = match disk.names(&self.directory).visible.get(name) {
             Some(file) => *file,
             None if !create => return Err(not_found(name)),
             None => {
@@ -501,7 +509,7 @@ impl Backend for FaultBackend {
                 let file = disk.files.len();
                 disk.files.push(Inode::default());
                 let names = disk.names(&self.directory);
-                names.seen.insert(name.to_owned(), file);
+                names.visible.insert(name.to_owned(), file);
                 names.unsynced.push(NameChange::Create {
                     name: name.to_owned(),
                     file,
@@ -512,15 +520,15 @@ impl Backend for FaultBackend {
         Ok(Arc::new(FaultFile {
             disk: Arc::clone(&self.disk),
             file,
-            life,
+            epoch,
         }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let (mut disk, _) = self.disk.begin(Operation::Rename, None)?;
         let names = disk.names(&self.directory);
-        let file = names.seen.remove(from).ok_or_else(|| not_found(from))?;
-        names.seen.insert(to.to_owned(), file);
+        let file = names.visible.remove(from).ok_or_else(|| not_found(from))?;
+        names.visible.insert(to.to_owned(), file);
         names.unsynced.push(NameChange::Rename {
             from: from.to_owned(),
             to: to.to_owned(),
@@ -532,7 +540,7 @@ impl Backend for FaultBackend {
     fn remove(&self, name: &str) -> io::Result<()> {
         let (mut disk, _) = self.disk.begin(Operation::Remove, None)?;
         let names = disk.names(&self.directory);
-        let file = names.seen.remove(name).ok_or_else(|| not_found(name))?;
+        let file = names.visible.remove(name).ok_or_else(|| not_found(name))?;
         names.unsynced.push(NameChange::Remove {
             name: name.to_owned(),
             file,
@@ -545,7 +553,7 @@ impl Backend for FaultBackend {
         let names = disk.names(&self.directory);
         if fault != Some(FaultKind::Lost) {
             names.unsynced.clear();
-            names.durable.clone_from(&names.seen);
+            names.durable.clone_from(&names.visible);
         }
         Ok(())
     }

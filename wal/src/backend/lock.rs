@@ -7,9 +7,9 @@ use std::fs::File;
 
 /// A file that is locked until this is dropped.
 #[derive(Debug)]
-pub(super) struct Locked(pub(super) File);
+pub(super) struct LockedFile(pub(super) File);
 
-impl Drop for Locked {
+impl Drop for LockedFile {
     fn drop(&mut self) {
         // Should it fail, the lock still ends with the last descriptor.
         drop(self.0.unlock());
@@ -25,7 +25,7 @@ mod tests {
     #[test]
     fn a_child_does_not_keep_the_lock() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let locked = Locked(file.reopen().unwrap());
+        let locked = LockedFile(file.reopen().unwrap());
         locked.0.lock().unwrap();
         let _inherited = locked.0.try_clone().unwrap();
         assert!(file.as_file().try_lock().is_err());

@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::dir::{LOCK_FILE, holder, list, plain, read_fully};
-use super::lock::Locked;
+use super::dir::{LOCK_FILE, child_path, holder_pid, list, read_fully};
+use super::lock::LockedFile;
 use super::{Backend, BackendFile};
 use crate::error::Error;
 
@@ -33,7 +33,7 @@ use crate::error::Error;
 pub struct ReadOnlyDir {
     path: PathBuf,
     /// The open lock file, if there is one; dropping the last reference frees the directory.
-    lock: Option<Arc<Locked>>,
+    lock: Option<Arc<LockedFile>>,
 }
 
 impl ReadOnlyDir {
@@ -57,11 +57,11 @@ impl ReadOnlyDir {
         match lock.try_lock_shared() {
             Ok(()) => Ok(ReadOnlyDir {
                 path,
-                lock: Some(Arc::new(Locked(lock))),
+                lock: Some(Arc::new(LockedFile(lock))),
             }),
             Err(TryLockError::WouldBlock) => Err(Error::InUse {
                 directory,
-                process: holder(&mut lock),
+                process: holder_pid(&mut lock),
             }),
             Err(TryLockError::Error(e)) => Err(failed("lock", e)),
         }
@@ -73,7 +73,7 @@ impl ReadOnlyDir {
     /// [`Error::Io`] or [`Error::NoPermission`] when it is not there or cannot be read, and for a name that is not one
     /// plain component.
     pub fn subdirectory(&self, name: &str) -> Result<ReadOnlyDir, Error> {
-        let path = plain(&self.path, name)
+        let path = child_path(&self.path, name)
             .and_then(|path| list(&path).map(|_| path))
             .map_err(|e| Error::at("read", &self.path.join(name).display().to_string(), e))?;
         Ok(ReadOnlyDir {
@@ -99,7 +99,7 @@ impl Backend for ReadOnlyDir {
     }
 
     fn open(&self, name: &str, create: bool) -> io::Result<Arc<dyn BackendFile>> {
-        match File::open(plain(&self.path, name)?) {
+        match File::open(child_path(&self.path, name)?) {
             Err(e) if create && e.kind() == io::ErrorKind::NotFound => refused(),
             file => Ok(Arc::new(ReadOnlyFile { file: file? })),
         }

@@ -3,20 +3,20 @@
 use bytes::Buf;
 
 use super::writer::Base;
-use super::{ENCODING_DIFFERENCE, ENCODING_LZ4, ENCODING_WHOLE};
+use super::{ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE};
 use crate::error::Error;
-use crate::view::FramePlace;
+use crate::view::FrameLocation;
 
 /// How many differences may stand on each other. It bounds what reading one page costs.
 pub const MAX_DEPTH: u8 = 64;
 /// Equal bytes between two changes are part of one run where another run would not cost less.
-const LEAST_GAP: usize = 3;
+const MIN_GAP: usize = 3;
 /// Maximum bytes of a varint.
 const MAX_VARINT_BYTES: u32 = 10;
 
 /// A difference, checked as far as it can be without its base.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Difference<'a> {
+pub struct Delta<'a> {
     /// How many entries before its own the base is, and the root.
     back: (u64, u64),
     offset: u32,
@@ -26,16 +26,16 @@ pub struct Difference<'a> {
     runs: &'a [u8],
 }
 
-impl<'a> Difference<'a> {
+impl<'a> Delta<'a> {
     /// Reads the bytes of a frame of encoding 2, of a page of `page_size` bytes.
     ///
     /// # Errors
     /// [`Error::Malformed`] when they are none: a run that is empty or outside of the page, or a chain that no writer makes.
-    pub fn decode(bytes: &'a [u8], page_size: usize) -> Result<Difference<'a>, Error> {
+    pub fn decode(bytes: &'a [u8], page_size: usize) -> Result<Delta<'a>, Error> {
         let wrong = |reason| Error::malformed("difference in the log", reason);
         let mut rest = bytes;
-        let mut header = || -> Option<Difference<'a>> {
-            Some(Difference {
+        let mut header = || -> Option<Delta<'a>> {
+            Some(Delta {
                 encoding: rest.try_get_u8().ok()?,
                 depth: rest.try_get_u8().ok()?,
                 back: (get_varint(&mut rest)?, get_varint(&mut rest)?),
@@ -44,19 +44,19 @@ impl<'a> Difference<'a> {
                 runs: rest,
             })
         };
-        let difference = header().ok_or_else(|| wrong("too short"))?;
-        let (base, root) = difference.back;
-        let is_whole = matches!(difference.encoding, ENCODING_WHOLE | ENCODING_LZ4);
-        let is_chain = match difference.depth {
+        let delta = header().ok_or_else(|| wrong("too short"))?;
+        let (base, root) = delta.back;
+        let is_whole = matches!(delta.encoding, ENCODING_WHOLE | ENCODING_LZ4);
+        let is_chain = match delta.depth {
             1 => is_whole && root == base,
-            2..=MAX_DEPTH => difference.encoding == ENCODING_DIFFERENCE && root > base,
+            2..=MAX_DEPTH => delta.encoding == ENCODING_DELTA && root > base,
             _ => false,
         };
         if !is_chain || base == 0 {
             return Err(wrong("its base makes no sense"));
         }
         let runs = Runs {
-            rest: difference.runs,
+            rest: delta.runs,
             end: 0,
         };
         for run in runs {
@@ -65,13 +65,13 @@ impl<'a> Difference<'a> {
                 return Err(wrong("a run is outside of the page"));
             }
         }
-        Ok(difference)
+        Ok(delta)
     }
 
     /// Where the base is, of a difference in entry `index`; `None` if that would be before the log's first entry.
     #[must_use]
-    pub fn base(&self, index: u64) -> Option<FramePlace> {
-        Some(FramePlace {
+    pub fn base(&self, index: u64) -> Option<FrameLocation> {
+        Some(FrameLocation {
             index: before(index, self.back.0)?,
             offset: self.offset,
             len: self.len,
@@ -181,7 +181,7 @@ fn next_run(old: &[u8], new: &[u8], from: usize) -> Option<(usize, usize)> {
     let start = first_difference(old, new, from)?;
     let mut end = start + 1;
     let mut at = end;
-    while at < new.len() && at - end < LEAST_GAP {
+    while at < new.len() && at - end < MIN_GAP {
         if differ(at) {
             end = at + 1;
         }

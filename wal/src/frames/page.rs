@@ -2,7 +2,7 @@
 
 use bytes::Buf;
 
-use super::{ENCODING_DIFFERENCE, ENCODING_LZ4, ENCODING_WHOLE, FRAME_PREFIX_BYTES};
+use super::{ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE, FRAME_PREFIX_BYTES};
 use crate::error::Error;
 
 /// What stands before a page's bytes.
@@ -52,7 +52,7 @@ pub(super) fn decode_page(encoding: u8, bytes: &[u8], page: &mut [u8]) -> Result
             )),
             Err(_) => Err(wrong("it cannot be unpacked")),
         },
-        ENCODING_DIFFERENCE => Err(wrong("it is a difference, and needs its base")),
+        ENCODING_DELTA => Err(wrong("it is a difference, and needs its base")),
         _ => Err(wrong("its encoding is unknown to this program")),
     }
 }

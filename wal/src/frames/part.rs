@@ -2,14 +2,14 @@
 
 use bytes::{Buf, Bytes};
 
-use super::delta::Difference;
+use super::delta::Delta;
 use super::{
-    ENCODING_DIFFERENCE, ENCODING_LZ4, ENCODING_WHOLE, FLAG_ABANDONED, FLAG_LAST, FLAG_LEANS,
+    ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE, FLAG_ABANDONED, FLAG_DELTAS, FLAG_LAST,
     FLAG_USER, FRAME_PREFIX_BYTES, KIND_TRANSACTION, PART_HEADER_BYTES, TransactionId, VERSION,
     decode_page,
 };
 use crate::error::Error;
-use crate::view::FramePlace;
+use crate::view::FrameLocation;
 
 /// One part of a transaction, decoded and checked as far as lengths go.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub struct Part {
 }
 
 /// The encodings that this program knows.
-const ENCODINGS: [u8; 3] = [ENCODING_WHOLE, ENCODING_LZ4, ENCODING_DIFFERENCE];
+const ENCODINGS: [u8; 3] = [ENCODING_WHOLE, ENCODING_LZ4, ENCODING_DELTA];
 
 /// A page in a [`Part`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub struct PartHeader {
     pub db_size: u32,
     frames: u32,
     /// After the frames it says who has committed the transaction.
-    names_user: bool,
+    has_user: bool,
 }
 
 impl PartHeader {
@@ -76,7 +76,7 @@ impl PartHeader {
         }
         let flags = bytes.get_u8();
         let (last, abandoned) = (flags & FLAG_LAST != 0, flags & FLAG_ABANDONED != 0);
-        let leans = flags & FLAG_LEANS != 0;
+        let leans = flags & FLAG_DELTAS != 0;
         let name_len = usize::from(bytes.get_u8());
         let (page_size, db_size, number) =
             (bytes.get_u32_le(), bytes.get_u32_le(), bytes.get_u32_le());
@@ -94,9 +94,9 @@ impl PartHeader {
         if last && db_size == 0 {
             return wrong("it would leave the database without a page");
         }
-        let names_user = flags & FLAG_USER != 0;
-        let known = FLAG_LAST | FLAG_ABANDONED | FLAG_LEANS | FLAG_USER;
-        if flags & !known != 0 || (last && abandoned) || (names_user && !last) {
+        let has_user = flags & FLAG_USER != 0;
+        let known = FLAG_LAST | FLAG_ABANDONED | FLAG_DELTAS | FLAG_USER;
+        if flags & !known != 0 || (last && abandoned) || (has_user && !last) {
             return wrong("its flags make no sense to this program");
         }
         Ok(Self {
@@ -109,7 +109,7 @@ impl PartHeader {
             page_size,
             db_size,
             frames,
-            names_user,
+            has_user,
         })
     }
 }
@@ -124,10 +124,10 @@ impl Part {
         let header = PartHeader::decode(&bytes)?;
         let mut rest = bytes.slice(PART_HEADER_BYTES + header.database.len()..);
         // Each frame has a prefix, so a count cannot promise more than the bytes hold.
-        let most = rest.len() / FRAME_PREFIX_BYTES;
+        let max_len = rest.len() / FRAME_PREFIX_BYTES;
         let count = usize::try_from(header.frames)
             .ok()
-            .filter(|count| *count <= most);
+            .filter(|count| *count <= max_len);
         let count = count.ok_or_else(|| wrong("fewer pages than announced"))?;
         let mut pages = Vec::with_capacity(count);
         for _ in 0..count {
@@ -147,7 +147,7 @@ impl Part {
             if page_no == 0 {
                 return Err(wrong("a page without a number"));
             }
-            if encoding == ENCODING_DIFFERENCE && !header.leans {
+            if encoding == ENCODING_DELTA && !header.leans {
                 return Err(wrong("a difference in a part that has none"));
             }
             pages.push(Frame {
@@ -158,10 +158,10 @@ impl Part {
                 bytes,
             });
         }
-        let user = match header.names_user {
-            true => {
-                Some(take_text(&mut rest).ok_or_else(|| wrong("the user's name makes no sense"))?)
-            }
+        let user = match header.has_user {
+            true => Some(
+                take_string(&mut rest).ok_or_else(|| wrong("the user's name makes no sense"))?,
+            ),
             false => None,
         };
         if !rest.is_empty() {
@@ -224,7 +224,7 @@ impl Part {
 
     /// Whether differences, in this part or in a later entry, may have a base before it; see [`PartHeader::leans`].
     #[must_use]
-    pub fn leans(&self) -> bool {
+    pub fn allows_deltas(&self) -> bool {
         self.header.leans
     }
 
@@ -241,7 +241,7 @@ impl Part {
 }
 
 /// A text after its length.
-fn take_text(bytes: &mut Bytes) -> Option<String> {
+fn take_string(bytes: &mut Bytes) -> Option<String> {
     let len = usize::from(bytes.try_get_u16_le().ok()?);
     let text = (len <= bytes.len()).then(|| bytes.split_to(len))?;
     std::str::from_utf8(&text).ok().map(str::to_owned)
@@ -262,8 +262,8 @@ impl Frame {
 
     /// Where the frame is, if its part is entry `index`.
     #[must_use]
-    pub fn place(&self, index: u64) -> FramePlace {
-        FramePlace {
+    pub fn location(&self, index: u64) -> FrameLocation {
+        FrameLocation {
             index,
             offset: self.offset,
             // Of a part whose offsets fit.
@@ -276,23 +276,23 @@ impl Frame {
     ///
     /// # Errors
     /// [`Error::Malformed`] when the bytes are no difference of a page of that size.
-    pub fn difference(&self, page_size: u32) -> Result<Option<Difference<'_>>, Error> {
-        if self.encoding != ENCODING_DIFFERENCE {
+    pub fn delta(&self, page_size: u32) -> Result<Option<Delta<'_>>, Error> {
+        if self.encoding != ENCODING_DELTA {
             return Ok(None);
         }
         let page_size = usize::try_from(page_size).unwrap_or(0);
-        Difference::decode(&self.bytes, page_size).map(Some)
+        Delta::decode(&self.bytes, page_size).map(Some)
     }
 
     /// The page's image, out of the base's, which is in `page` before. The bytes are changed as the difference says.
     ///
     /// # Errors
     /// [`Error::Malformed`] when it is no difference, or does not make the page that was meant.
-    pub fn change(&self, page: &mut [u8]) -> Result<(), Error> {
-        if self.encoding != ENCODING_DIFFERENCE {
+    pub fn apply_delta(&self, page: &mut [u8]) -> Result<(), Error> {
+        if self.encoding != ENCODING_DELTA {
             return Err(Error::malformed("page in the log", "it is no difference"));
         }
-        Difference::decode(&self.bytes, page.len())?.apply(page);
+        Delta::decode(&self.bytes, page.len())?.apply(page);
         if crc32fast::hash(page) == self.crc {
             Ok(())
         } else {
@@ -304,7 +304,7 @@ impl Frame {
     ///
     /// # Errors
     /// [`Error::Malformed`] when the bytes do not make a page of that size, or not the one that was meant, and for a
-    /// [difference](Frame::difference), which needs its base: [`resolve`](super::resolve) reads that, too.
+    /// [difference](Frame::delta), which needs its base: [`resolve`](super::resolve) reads that, too.
     pub fn page(&self, page_size: u32) -> Result<Vec<u8>, Error> {
         let mut page = vec![0; usize::try_from(page_size).unwrap_or(0)];
         decode_page(self.encoding, &self.bytes, &mut page)?;

@@ -2,31 +2,36 @@
 
 use bytes::Bytes;
 
-use super::delta::Difference;
+use super::delta::Delta;
 use super::page::{Prefix, split};
-use super::{ENCODING_DIFFERENCE, FRAME_PREFIX_BYTES, Frame, decode_page};
+use super::{ENCODING_DELTA, FRAME_PREFIX_BYTES, Frame, decode_page};
 use crate::error::Error;
 use crate::log::Log;
-use crate::view::FramePlace;
+use crate::view::FrameLocation;
 
-/// Reads the page `page_no` at `place` into `page`, which has the size of the database's pages. Every image on the way to
+/// Reads the page `page_no` at `location` into `page`, which has the size of the database's pages. Every image on the way to
 /// it is checked.
 ///
 /// # Errors
 /// [`Error::Malformed`] when there is no such frame, or its chain is broken; otherwise what
 /// [`Log::read_payload_at`] answers. An entry of the chain that is not in the log any more is [`Error::Compacted`].
-pub fn page_at(log: &Log, page_no: u32, place: FramePlace, page: &mut [u8]) -> Result<(), Error> {
-    let frame = read_frame(log, place, page.len())?;
+pub fn page_at(
+    log: &Log,
+    page_no: u32,
+    location: FrameLocation,
+    page: &mut [u8],
+) -> Result<(), Error> {
+    let frame = read_frame(log, location, page.len())?;
     let (prefix, bytes) = split(&frame)?;
     if prefix.page_no != page_no {
         return Err(Error::malformed("page in the log", "it is another page"));
     }
-    if prefix.encoding != ENCODING_DIFFERENCE {
+    if prefix.encoding != ENCODING_DELTA {
         return image(prefix, bytes, page);
     }
-    let difference = Difference::decode(bytes, page.len())?;
-    base_of(log, place.index, page_no, &difference, page)?;
-    difference.apply(page);
+    let delta = Delta::decode(bytes, page.len())?;
+    base_of(log, location.index, page_no, &delta, page)?;
+    delta.apply(page);
     checked(prefix, page)
 }
 
@@ -35,12 +40,12 @@ pub fn page_at(log: &Log, page_no: u32, place: FramePlace, page: &mut [u8]) -> R
 /// # Errors
 /// As [`page_at`].
 pub fn resolve(log: &Log, index: u64, frame: &Frame, page_size: u32) -> Result<Vec<u8>, Error> {
-    let Some(difference) = frame.difference(page_size)? else {
+    let Some(delta) = frame.delta(page_size)? else {
         return frame.page(page_size);
     };
     let mut page = vec![0; usize::try_from(page_size).unwrap_or(0)];
-    base_of(log, index, frame.page_no(), &difference, &mut page)?;
-    frame.change(&mut page)?;
+    base_of(log, index, frame.page_no(), &delta, &mut page)?;
+    frame.apply_delta(&mut page)?;
     Ok(page)
 }
 
@@ -49,19 +54,19 @@ fn base_of(
     log: &Log,
     index: u64,
     page_no: u32,
-    last: &Difference<'_>,
+    last: &Delta<'_>,
     page: &mut [u8],
 ) -> Result<(), Error> {
     let broken = |reason| Error::malformed("chain of differences in the log", reason);
     let before_the_log = || broken("a base is before the first entry");
     let root = last.root(index).ok_or_else(before_the_log)?;
-    let mut place = last.base(index).ok_or_else(before_the_log)?;
+    let mut location = last.base(index).ok_or_else(before_the_log)?;
     let mut frames: Vec<Bytes> = Vec::with_capacity(last.depth().into());
     let mut depth = last.depth();
     loop {
-        let frame = read_frame(log, place, page.len())?;
+        let frame = read_frame(log, location, page.len())?;
         let (prefix, bytes) = split(&frame)?;
-        if prefix.page_no != page_no || prefix.encoding != place.encoding {
+        if prefix.page_no != page_no || prefix.encoding != location.encoding {
             return Err(broken(
                 "a base is another frame than the one that was meant",
             ));
@@ -71,34 +76,34 @@ fn base_of(
             image(prefix, bytes, page)?;
             break;
         }
-        let difference = Difference::decode(bytes, page.len())?;
-        if difference.depth() != depth || difference.root(place.index) != Some(root) {
+        let delta = Delta::decode(bytes, page.len())?;
+        if delta.depth() != depth || delta.root(location.index) != Some(root) {
             return Err(broken("a base is of another chain"));
         }
-        place = difference.base(place.index).ok_or_else(before_the_log)?;
+        location = delta.base(location.index).ok_or_else(before_the_log)?;
         frames.push(frame);
     }
     for frame in frames.iter().rev() {
         let (prefix, bytes) = split(frame)?;
-        Difference::decode(bytes, page.len())?.apply(page);
+        Delta::decode(bytes, page.len())?.apply(page);
         checked(prefix, page)?;
     }
     Ok(())
 }
 
 /// Reads a frame with its prefix.
-fn read_frame(log: &Log, place: FramePlace, page_size: usize) -> Result<Bytes, Error> {
+fn read_frame(log: &Log, location: FrameLocation, page_size: usize) -> Result<Bytes, Error> {
     let wrong = |reason| Error::malformed("place of a page in the log", reason);
-    let len = usize::try_from(place.len).unwrap_or(usize::MAX);
+    let len = usize::try_from(location.len).unwrap_or(usize::MAX);
     let prefix = u32::try_from(FRAME_PREFIX_BYTES).unwrap_or(u32::MAX);
-    let Some(offset) = place.offset.checked_sub(prefix) else {
+    let Some(offset) = location.offset.checked_sub(prefix) else {
         return Err(wrong("before the first frame"));
     };
     if len > page_size {
         return Err(wrong("longer than a page"));
     }
     let mut frame = vec![0; FRAME_PREFIX_BYTES + len];
-    log.read_payload_at(place.index, offset, &mut frame)?;
+    log.read_payload_at(location.index, offset, &mut frame)?;
     Ok(Bytes::from(frame))
 }
 

@@ -14,19 +14,19 @@ use proptest::prelude::*;
 use super::delta::{get_varint, put_varint};
 use super::*;
 use crate::backend::MemBackend;
-use crate::view::FramePlace;
+use crate::view::FrameLocation;
 use crate::{Error, Log, LogOptions, Record};
 
 const PAGE: usize = 512;
 
-fn image(seed: u64, dull: bool) -> Vec<u8> {
+fn image(seed: u64, compressible: bool) -> Vec<u8> {
     let mut state = seed | 1;
     (0..PAGE)
         .map(|at| {
             state = state
                 .wrapping_mul(6364136223846793005)
                 .wrapping_add(1442695040888963407);
-            if dull && at > 40 {
+            if compressible && at > 40 {
                 0
             } else {
                 (state >> 33) as u8
@@ -73,10 +73,10 @@ fn large_transactions_come_in_parts() {
         .collect();
     assert_eq!(back, pages);
     let found = decoded.iter().zip(7..).flat_map(|(part, index)| {
-        let place = move |frame: &Frame| frame.place(index);
+        let place = move |frame: &Frame| frame.location(index);
         part.frames().map(place)
     });
-    let written = places.iter().map(|placed| FramePlace {
+    let written = places.iter().map(|placed| FrameLocation {
         index: 7 + u64::from(placed.part),
         offset: placed.offset,
         len: placed.len,
@@ -112,7 +112,7 @@ fn abandoned() {
 
 /// The layout of a last part that says who has committed the transaction. Without a word about that it is what it always was.
 #[test]
-fn who_has_committed() {
+fn last_part_records_the_user() {
     let writer = || PartWriter::new("app", PAGE as u32, TransactionId(1, 2)).unwrap();
     let mut expected = vec![1, 1, 9, 3, 0, 2, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0];
     expected.extend([1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0]);
@@ -133,12 +133,12 @@ fn who_has_committed() {
         Part::decode(bytes.into()).unwrap_err();
     }
 
-    let mut pages = writer().leaning(3);
+    let mut pages = writer().with_deltas(3);
     let (placed, _) = pages.push(5, &image(1, false)).unwrap();
     let part = Part::decode(pages.finish_for(7, Some("bob"))).unwrap();
     let frame = part.frames().next().unwrap();
-    assert_eq!((part.user(), part.leans()), (Some("bob"), true));
-    assert_eq!(frame.place(3).offset, placed.offset);
+    assert_eq!((part.user(), part.allows_deltas()), (Some("bob"), true));
+    assert_eq!(frame.location(3).offset, placed.offset);
     assert_eq!(frame.page(PAGE as u32).unwrap(), image(1, false));
 
     let endless = "x".repeat(MAX_USER_BYTES + 1);
@@ -187,7 +187,7 @@ proptest! {
 /// A log in whose entries one page is written again and again.
 struct History {
     log: Log,
-    images: Vec<(FramePlace, u8, u64, Vec<u8>)>,
+    images: Vec<(FrameLocation, u8, u64, Vec<u8>)>,
 }
 
 impl History {
@@ -216,14 +216,14 @@ impl History {
             _ => Previous::FullImage,
         };
         let writer = PartWriter::new("x", PAGE as u32, TransactionId(1, index)).unwrap();
-        let mut writer = writer.leaning(index);
+        let mut writer = writer.with_deltas(index);
         let (placed, _) = writer.push_image(page_no, &image, previous).unwrap();
         self.append(writer.finish(9));
         let root = match (placed.depth, self.images.last()) {
             (1.., Some((_, _, root, _))) => *root,
             _ => index,
         };
-        let place = FramePlace {
+        let place = FrameLocation {
             index,
             offset: placed.offset,
             len: placed.len,
@@ -245,11 +245,11 @@ impl History {
         self.log.append(&[record]).unwrap();
     }
 
-    fn read(&self, place: FramePlace) -> Result<Vec<u8>, Error> {
+    fn read(&self, place: FrameLocation) -> Result<Vec<u8>, Error> {
         self.read_page(3, place)
     }
 
-    fn read_page(&self, page_no: u32, place: FramePlace) -> Result<Vec<u8>, Error> {
+    fn read_page(&self, page_no: u32, place: FrameLocation) -> Result<Vec<u8>, Error> {
         let mut page = vec![0x77; PAGE];
         page_at(&self.log, page_no, place, &mut page).map(|()| page)
     }
@@ -263,7 +263,7 @@ impl History {
 
 /// A few changed bytes cost a few bytes, chains end where they must, and every image of a page can be read at any time.
 #[test]
-fn differences_are_small_and_chains_are_short() {
+fn deltas_are_small_and_chains_are_short() {
     let mut history = History::new();
     let mut page = image(7, false);
     for nth in 0..200_u8 {
@@ -274,7 +274,7 @@ fn differences_are_small_and_chains_are_short() {
         assert_eq!(placed.depth, nth % (MAX_DEPTH + 1), "image {nth}");
         match placed.depth {
             0 => assert_eq!(placed.encoding, ENCODING_WHOLE),
-            _ => assert!(placed.encoding == ENCODING_DIFFERENCE && placed.len < 35),
+            _ => assert!(placed.encoding == ENCODING_DELTA && placed.len < 35),
         }
     }
     // When the caller wants it full; and when so much changed that a difference saves too little.
@@ -293,7 +293,7 @@ fn differences_are_small_and_chains_are_short() {
 
 /// A difference is no page by itself: reading it without its base is an error, never a wrong page.
 #[test]
-fn a_difference_needs_its_base() {
+fn a_delta_needs_its_base() {
     let mut history = History::new();
     history.write(3, image(7, false), false);
     let mut page = image(7, false);
@@ -302,18 +302,18 @@ fn a_difference_needs_its_base() {
     let entry = history.log.entry(2).unwrap().payload;
     let part = Part::decode(entry.clone()).unwrap();
     let frame = part.frames().next().unwrap();
-    assert_eq!(frame.encoding(), ENCODING_DIFFERENCE);
+    assert_eq!(frame.encoding(), ENCODING_DELTA);
     assert!(frame.page(PAGE as u32).is_err());
-    let difference = frame.difference(PAGE as u32).unwrap().unwrap();
-    assert_eq!(difference.base(2).map(|base| base.index), Some(1));
-    assert_eq!((difference.root(2), difference.depth()), (Some(1), 1));
-    assert_eq!((difference.base(1), difference.root(1)), (None, None));
+    let delta = frame.delta(PAGE as u32).unwrap().unwrap();
+    assert_eq!(delta.base(2).map(|base| base.index), Some(1));
+    assert_eq!((delta.root(2), delta.depth()), (Some(1), 1));
+    assert_eq!((delta.base(1), delta.root(1)), (None, None));
     let mut changed = image(7, false);
-    frame.change(&mut changed).unwrap();
+    frame.apply_delta(&mut changed).unwrap();
     assert_eq!(changed, page);
     let mut other = image(8, false);
     assert!(
-        frame.change(&mut other).is_err(),
+        frame.apply_delta(&mut other).is_err(),
         "the checksum is that of the result"
     );
     let place = history.images[1].0;
@@ -326,16 +326,16 @@ fn a_difference_needs_its_base() {
     assert!(history.read(place).unwrap_err().is_compacted());
     // Somebody says of an anchor that it has a difference.
     let mut anchor = entry.to_vec();
-    anchor[2] &= !FLAG_LEANS;
+    anchor[2] &= !FLAG_DELTAS;
     assert!(Part::decode(Bytes::from(anchor)).is_err());
 }
 
 /// An anchor has no difference, whatever the base.
 #[test]
-fn anchors_have_no_differences() {
+fn anchors_have_no_deltas() {
     let page = image(7, false);
     let base = Base {
-        place: FramePlace {
+        place: FrameLocation {
             index: 5,
             offset: 52,
             len: PAGE as u32,
@@ -345,31 +345,31 @@ fn anchors_have_no_differences() {
         root: 5,
         image: &page,
     };
-    let write = |leans_at: Option<u64>| {
+    let write = |delta_index: Option<u64>| {
         let mut writer = PartWriter::new("x", PAGE as u32, TransactionId(1, 1)).unwrap();
-        if let Some(index) = leans_at {
-            writer = writer.leaning(index);
+        if let Some(index) = delta_index {
+            writer = writer.with_deltas(index);
         }
         let (placed, _) = writer.push_image(3, &page, Previous::Image(base)).unwrap();
         (placed.encoding, Part::decode(writer.finish(9)).unwrap())
     };
-    for (leans_at, encoding) in [
+    for (delta_index, encoding) in [
         (None, ENCODING_WHOLE),
-        (Some(6), ENCODING_DIFFERENCE),
+        (Some(6), ENCODING_DELTA),
         // The base would be no earlier entry.
         (Some(5), ENCODING_WHOLE),
         (Some(4), ENCODING_WHOLE),
     ] {
-        let (found, part) = write(leans_at);
-        assert_eq!(found, encoding, "{leans_at:?}");
-        assert_eq!(part.leans(), leans_at.is_some());
+        let (found, part) = write(delta_index);
+        assert_eq!(found, encoding, "{delta_index:?}");
+        assert_eq!(part.allows_deltas(), delta_index.is_some());
     }
     // Only the part whose index was known.
     let mut writer = PartWriter::new("x", PAGE as u32, TransactionId(1, 1))
         .unwrap()
-        .leaning(6);
-    assert!(Part::decode(writer.cut()).unwrap().leans());
-    assert!(!Part::decode(writer.finish(9)).unwrap().leans());
+        .with_deltas(6);
+    assert!(Part::decode(writer.cut()).unwrap().allows_deltas());
+    assert!(!Part::decode(writer.finish(9)).unwrap().allows_deltas());
 }
 
 /// Chains that no writer makes are refused, and none is followed without end.
@@ -407,7 +407,7 @@ fn forged_chains() {
         prefix[8..12].copy_from_slice(&(bytes.len() as u32).to_le_bytes());
         history.append(Bytes::from([header, &prefix, &bytes].concat()));
         let len = bytes.len() as u32;
-        let read = history.read(FramePlace {
+        let read = history.read(FrameLocation {
             index,
             len,
             ..place
@@ -493,9 +493,9 @@ proptest! {
     ) {
         let mut history = History::new();
         let mut page = image(1, false);
-        for (dull, changes, full) in edits {
+        for (compressible, changes, full) in edits {
             if full == 9 {
-                page = image(u64::from(full), dull);
+                page = image(u64::from(full), compressible);
             }
             for (at, byte, len) in changes {
                 let end = (at + len).min(PAGE);
@@ -530,16 +530,16 @@ proptest! {
 
     /// Whatever the bytes are, a difference is refused or applied inside of the page.
     #[test]
-    fn any_difference(mut bytes in proptest::collection::vec(any::<u8>(), 0..80), real in any::<bool>()) {
+    fn any_delta(mut bytes in proptest::collection::vec(any::<u8>(), 0..80), real in any::<bool>()) {
         if real && bytes.len() > 20 {
             let len = bytes.len() - 8;
             bytes[..8].copy_from_slice(&[0, 1, 5, 5, 52, 100, 9, len as u8]);
         }
-        let decoded = Difference::decode(&bytes, PAGE);
+        let decoded = Delta::decode(&bytes, PAGE);
         prop_assert!(!real || bytes.len() <= 20 || decoded.is_ok());
-        if let Ok(difference) = decoded {
-            difference.apply(&mut vec![0; PAGE]);
-            difference.apply(&mut [0; 3]);
+        if let Ok(delta) = decoded {
+            delta.apply(&mut vec![0; PAGE]);
+            delta.apply(&mut [0; 3]);
         }
     }
 }

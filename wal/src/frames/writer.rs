@@ -4,17 +4,17 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::delta::{MAX_DEPTH, encode_into};
 use super::{
-    ENCODING_DIFFERENCE, ENCODING_LZ4, ENCODING_WHOLE, FLAG_ABANDONED, FLAG_LAST, FLAG_LEANS,
+    ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE, FLAG_ABANDONED, FLAG_DELTAS, FLAG_LAST,
     FLAG_USER, KIND_TRANSACTION, MAX_NAME_BYTES, PART_BYTES, PART_HEADER_BYTES, TransactionId,
     VERSION,
 };
 use crate::error::Error;
-use crate::view::FramePlace;
+use crate::view::FrameLocation;
 
 /// Room for a part of one or two small differences, which most are.
 const SMALL_PART_BYTES: usize = 512;
 /// A difference of less than this part of a page is taken without a look at how small the page could be made by itself.
-const SMALL_DIFFERENCE: usize = 8;
+const SMALL_DELTA_DIVISOR: usize = 8;
 
 /// Where a page went: into which part, and where in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub enum Previous<'a> {
 #[derive(Debug, Clone, Copy)]
 pub struct Base<'a> {
     /// Where it is.
-    pub place: FramePlace,
+    pub place: FrameLocation,
     /// [`Placed::depth`] of that frame.
     pub depth: u8,
     /// Index of the entry with the whole image at the root of its chain; its own, if that is whole.
@@ -55,10 +55,10 @@ pub struct Base<'a> {
 
 impl Base<'_> {
     /// Whether a reader would follow a difference in entry `index` to it.
-    fn can_be_one(&self, index: u64) -> bool {
+    fn is_valid_for(&self, index: u64) -> bool {
         let place = &self.place;
         let chain = match place.encoding {
-            ENCODING_DIFFERENCE => self.depth > 0 && self.root < place.index,
+            ENCODING_DELTA => self.depth > 0 && self.root < place.index,
             _ => self.depth == 0 && self.root == place.index,
         };
         chain && self.root > 0 && place.index < index && self.depth < MAX_DEPTH
@@ -87,12 +87,12 @@ pub struct PartWriter {
     id: TransactionId,
     part: u32,
     /// The entry that the present part will be, if it may lean on earlier ones.
-    leans_at: Option<u64>,
+    delta_index: Option<u64>,
     frames: u32,
     buffer: BytesMut,
     /// A part is cut once it has this size.
     part_bytes: usize,
-    squeezed: Vec<u8>,
+    compressed: Vec<u8>,
     changed: Vec<u8>,
 }
 
@@ -114,11 +114,11 @@ impl PartWriter {
             page_size,
             id,
             part: 0,
-            leans_at: None,
+            delta_index: None,
             frames: 0,
             buffer: BytesMut::with_capacity(SMALL_PART_BYTES),
             part_bytes: PART_BYTES,
-            squeezed: Vec::new(),
+            compressed: Vec::new(),
             changed: Vec::new(),
         };
         writer.begin();
@@ -135,8 +135,8 @@ impl PartWriter {
     /// Says that the present part will be entry `index` of the log, and is no [anchor](super#anchors): its pages may be
     /// differences, and so may those of later entries be, against images from before it.
     #[must_use]
-    pub fn leaning(mut self, index: u64) -> Self {
-        self.leans_at = Some(index);
+    pub fn with_deltas(mut self, index: u64) -> Self {
+        self.delta_index = Some(index);
         self
     }
 
@@ -145,7 +145,7 @@ impl PartWriter {
     pub fn cut(&mut self) -> Bytes {
         let part = self.close(0, 0);
         self.part += 1;
-        self.leans_at = None;
+        self.delta_index = None;
         self.begin();
         part
     }
@@ -179,7 +179,7 @@ impl PartWriter {
     /// is quicker to read is taken: the whole page, then LZ4, then a difference.
     ///
     /// A base that cannot be one, above all because its chain has [`MAX_DEPTH`] differences already, is as good as none, and
-    /// so is any in a part that does not [lean](Self::leaning). That no anchor lies between its root and this part is the
+    /// so is any in a part that does not [lean](Self::with_deltas). That no anchor lies between its root and this part is the
     /// caller's to see to.
     ///
     /// # Errors
@@ -201,8 +201,8 @@ impl PartWriter {
                 "it has another size than the database's pages, or no number",
             ));
         }
-        let base = match (previous, self.leans_at) {
-            (Previous::Image(base), Some(index)) if base.can_be_one(index) => Some((base, index)),
+        let base = match (previous, self.delta_index) {
+            (Previous::Image(base), Some(index)) if base.is_valid_for(index) => Some((base, index)),
             _ => None,
         };
         let changed =
@@ -214,21 +214,21 @@ impl PartWriter {
         };
         // Where so little changed, compressing is not even tried.
         let mut best = (ENCODING_WHOLE, page_size);
-        if changed_len > page_size / SMALL_DIFFERENCE {
-            let most = lz4_flex::block::get_maximum_output_size(page_size);
-            self.squeezed.resize(most, 0);
-            let squeezed = lz4_flex::block::compress_into(image, &mut self.squeezed);
-            best = match squeezed {
+        if changed_len > page_size / SMALL_DELTA_DIVISOR {
+            let max_len = lz4_flex::block::get_maximum_output_size(page_size);
+            self.compressed.resize(max_len, 0);
+            let compressed = lz4_flex::block::compress_into(image, &mut self.compressed);
+            best = match compressed {
                 Ok(len) if saves_a_quarter(len, page_size) => (ENCODING_LZ4, len),
                 _ => best,
             };
         }
         if saves_a_quarter(changed_len, best.1) {
-            best = (ENCODING_DIFFERENCE, changed_len);
+            best = (ENCODING_DELTA, changed_len);
         }
         let (encoding, bytes) = match best {
-            (ENCODING_LZ4, len) => (ENCODING_LZ4, self.squeezed.get(..len).unwrap_or_default()),
-            (ENCODING_DIFFERENCE, _) => (ENCODING_DIFFERENCE, self.changed.as_slice()),
+            (ENCODING_LZ4, len) => (ENCODING_LZ4, self.compressed.get(..len).unwrap_or_default()),
+            (ENCODING_DELTA, _) => (ENCODING_DELTA, self.changed.as_slice()),
             _ => (ENCODING_WHOLE, image),
         };
         self.buffer.put_u32_le(page_no);
@@ -239,7 +239,7 @@ impl PartWriter {
         let offset = u32::try_from(self.buffer.len()).unwrap_or(u32::MAX);
         self.buffer.put_slice(bytes);
         self.frames += 1;
-        let base = base.filter(|_| encoding == ENCODING_DIFFERENCE);
+        let base = base.filter(|_| encoding == ENCODING_DELTA);
         let placed = Placed {
             part: self.part,
             offset,
@@ -274,7 +274,7 @@ impl PartWriter {
     #[must_use]
     pub fn abandon(mut self) -> Bytes {
         self.buffer.clear();
-        self.leans_at = None;
+        self.delta_index = None;
         self.begin();
         self.close(0, FLAG_ABANDONED)
     }
@@ -282,8 +282,8 @@ impl PartWriter {
     fn close(&mut self, db_size: u32, flags: u8) -> Bytes {
         let mut part = std::mem::take(&mut self.buffer);
         if let Some(header) = part.first_chunk_mut::<PART_HEADER_BYTES>() {
-            let leans = if self.leans_at.is_some() {
-                FLAG_LEANS
+            let leans = if self.delta_index.is_some() {
+                FLAG_DELTAS
             } else {
                 0
             };

@@ -9,12 +9,12 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard};
 
 use super::encode::{Encoder, Placed};
-use super::rotate::{Purpose, at_once};
+use super::rotate::{Purpose, single_batch};
 use super::{Log, Record};
 use crate::backend::{BackendFile, read_exact_at};
 use crate::bytes_le::slice;
 use crate::error::Error;
-use crate::format::{MAX_NUMBER, NUMBER_TOO_HIGH, is_no_room};
+use crate::format::{MAX_NUMBER, NUMBER_TOO_HIGH, is_disk_full};
 use crate::record::{HEADER_BYTES, stored_bytes};
 use crate::segment::{RECORDS_AT, Spare};
 
@@ -75,7 +75,7 @@ impl Log {
             let written = if run.new_segment.is_some() {
                 match ready.pop_front() {
                     Some(spare) => {
-                        let records = &mut at_once(run.records);
+                        let records = &mut single_batch(run.records);
                         let purpose = Purpose::Append;
                         self.begin_segment(&mut writer, spare, prev, purpose, records)
                             .map(drop)
@@ -171,7 +171,7 @@ impl Log {
     /// Divides the records among the active segment and as many new ones as they need.
     fn plan<'a>(&self, writer: &Writer, records: &'a [Record]) -> Result<Vec<Run<'a>>, Error> {
         let mut runs = Vec::new();
-        let (mut room, mut new_segment) = match &writer.active {
+        let (mut free_bytes, mut new_segment) = match &writer.active {
             Some(active)
                 if records
                     .first()
@@ -192,7 +192,7 @@ impl Log {
                 len: record.payload.len() as u64,
                 max: u64::from(self.options.max_payload_bytes),
             })?;
-            if stored > room {
+            if stored > free_bytes {
                 let (full, tail) = rest.split_at(count);
                 if !full.is_empty() {
                     runs.push(Run {
@@ -203,9 +203,9 @@ impl Log {
                 let len = (RECORDS_AT + stored)
                     .next_multiple_of(4096)
                     .max(self.options.segment_bytes);
-                (rest, count, room, new_segment) = (tail, 0, len - RECORDS_AT, Some(len));
+                (rest, count, free_bytes, new_segment) = (tail, 0, len - RECORDS_AT, Some(len));
             }
-            room -= stored;
+            free_bytes -= stored;
             count += 1;
         }
         runs.push(Run {
@@ -260,7 +260,7 @@ impl Log {
         };
         let placed = encoder.records(records, buffer);
         if let Err(e) = active.file.write_at(u64::from(active.end), buffer) {
-            if !is_no_room(&e) {
+            if !is_disk_full(&e) {
                 return Err(self.stop(Error::at("write", &active.name, e)));
             }
             // On a file system that puts what is written over elsewhere, even a file that is there already may find no

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use super::DamagedRange;
 use super::append::{Active, Writer};
-use super::header_repair::{leave_out_unseen, restore_headers};
+use super::header_repair::{discard_orphans, restore_headers};
 use super::map::{Map, Slot};
 use super::recovery::{SegmentFile, all_lost};
-use super::scan::{Found, Scan, scan};
+use super::scan::{Scan, ScannedRecord, scan};
 use crate::backend::BackendFile;
 use crate::error::Error;
 use crate::record::HEADER_BYTES;
@@ -36,15 +36,15 @@ pub(super) struct Assembled {
 }
 
 /// What the log is put together for.
-pub(super) enum Reading<'a> {
+pub(super) enum Mode<'a> {
     /// To go on with it: torn ends are cut off, and what counts is made durable.
-    ToWrite,
+    Repair,
     /// To look at it: nothing is changed, and every segment is shown with what is judged of it.
-    ToShow(&'a mut dyn FnMut(Judged<'_>)),
+    Inspect(&'a mut dyn FnMut(RecoveredSegment<'_>)),
 }
 
 /// A segment that counts, as it was judged.
-pub(super) struct Judged<'a> {
+pub(super) struct RecoveredSegment<'a> {
     pub name: &'a str,
     pub header: &'a SegmentHeader,
     /// Whether both copies of its header are damaged, and this one was made up.
@@ -54,7 +54,7 @@ pub(super) struct Judged<'a> {
     /// Where it could not be read.
     pub unreadable: &'a [Range<usize>],
     /// What is in it, without what is torn.
-    pub found: &'a [Found],
+    pub found: &'a [ScannedRecord],
     /// Where a write was torn.
     pub cut: Option<u32>,
     /// Where its durable records ended at least; a segment whose records end before that is damaged.
@@ -68,15 +68,15 @@ pub(super) fn assemble(
     first: u64,
     salt: u64,
     known: u64,
-    reading: &mut Reading<'_>,
+    mode: &mut Mode<'_>,
 ) -> Result<Assembled, Error> {
     restore_headers(&mut segments, salt)?;
-    leave_out_unseen(&mut segments);
+    discard_orphans(&mut segments);
     let start = segments
         .iter()
         .rposition(|s| s.header.is_some_and(|header| header.start))
         .unwrap_or(0);
-    let counting = segments.split_off(start);
+    let live = segments.split_off(start);
     let mut log = Assembled {
         map: Map::default(),
         writer: Writer {
@@ -89,10 +89,10 @@ pub(super) fn assemble(
         damaged_tail: None,
         missing: 0,
     };
-    let started = counting
+    let started = live
         .first()
         .is_some_and(|s| s.header.is_some_and(|header| header.start));
-    let first = match counting.first() {
+    let first = match live.first() {
         Some(segment) if started => segment.number,
         _ => first,
     };
@@ -102,7 +102,7 @@ pub(super) fn assemble(
         name: String::new(),
         before: None,
     };
-    let mut rest = counting.into_iter().peekable();
+    let mut rest = live.into_iter().peekable();
     while let Some(segment) = rest.next() {
         if lost.count == 0 {
             lost.before = log.map.newest().map(|newest| newest.header);
@@ -122,8 +122,8 @@ pub(super) fn assemble(
             .peek()
             .and_then(|next| next.header.filter(|next| next.number == segment.number + 1));
         let newest = rest.peek().is_none();
-        let place = (next, newest);
-        log.add(segment, header, place, &mut lost, reading)?;
+        let successor = (next, newest);
+        log.add(segment, header, successor, &mut lost, mode)?;
     }
     let lost_end = (lost.count > 0).then_some((lost.name, 0));
     if let Some((file, offset)) = lost_end.or(log.damaged_tail.take()) {
@@ -139,7 +139,7 @@ pub(super) fn assemble(
         log.writer.active = None;
     }
     log.writer.next_position = log.writer.next_position.max(log.durable);
-    if !log.map.is_sound() {
+    if !log.map.is_consistent() {
         // Headers with right checksums that contradict each other: nobody can tell what the log was.
         return Err(all_lost(first));
     }
@@ -187,7 +187,7 @@ impl Assembled {
         header: SegmentHeader,
         (next, newest): (Option<SegmentHeader>, bool),
         lost: &mut Lost,
-        reading: &mut Reading<'_>,
+        mode: &mut Mode<'_>,
     ) -> Result<(), Error> {
         let SegmentFile {
             name,
@@ -212,7 +212,7 @@ impl Assembled {
             None => begun,
         };
         let cut = if newest {
-            cut_of(&header, &found, self.durable)
+            torn_offset(&header, &found, self.durable)
         } else {
             None
         };
@@ -224,7 +224,7 @@ impl Assembled {
             let torn = found.split_off(torn_from);
             let wipe_to = torn.last().map_or(cut, |last| last.end);
             self.torn_bytes += u64::from(wipe_to - cut);
-            if matches!(reading, Reading::ToWrite) {
+            if matches!(mode, Mode::Repair) {
                 wipe(&name, &*file, cut, wipe_to)?;
             }
         }
@@ -234,13 +234,13 @@ impl Assembled {
         );
         debug_assert!(
             !newest
-                || matches!(reading, Reading::ToShow(_))
+                || matches!(mode, Mode::Inspect(_))
                 || scan(&header, &read_all(&*file, header.file_len).0).found == found,
             "a record that does not count was left in the newest segment"
         );
-        if let Reading::ToShow(show) = reading {
+        if let Mode::Inspect(show) = mode {
             let durable_end = durable_end.saturating_sub(header.position);
-            show(Judged {
+            show(RecoveredSegment {
                 name: &name,
                 header: &header,
                 restored,
@@ -281,7 +281,7 @@ impl Assembled {
         }
         let end = header.position + u64::from(offset);
         self.damaged_tail = (durable_end > end).then(|| (name.clone(), offset));
-        if newest && self.damaged_tail.is_none() && matches!(reading, Reading::ToWrite) {
+        if newest && self.damaged_tail.is_none() && matches!(mode, Mode::Repair) {
             self.make_durable(&name, &*file, &header, &bytes, offset)?;
         }
         self.writer.next_number = header.number + 1;
@@ -410,14 +410,14 @@ fn known(term: u64) -> Option<u64> {
 }
 
 /// Where the newest segment has to be cut: at the first thing that is wrong and was not known to be durable.
-fn cut_of(header: &SegmentHeader, found: &[Found], durable: u64) -> Option<u32> {
+fn torn_offset(header: &SegmentHeader, found: &[ScannedRecord], durable: u64) -> Option<u32> {
     let end = found.last().map_or(RECORDS_AT, |last| last.end);
     let is_torn = |at: &u32| header.position + u64::from(*at) >= durable;
     faults(found).chain([end]).find(is_torn)
 }
 
 /// The offsets at which a record is missing before these, or has another payload than it was written with.
-fn faults(found: &[Found]) -> impl Iterator<Item = u32> {
+fn faults(found: &[ScannedRecord]) -> impl Iterator<Item = u32> {
     let mut end = RECORDS_AT;
     found.iter().flat_map(move |record| {
         let missing = (record.offset > end).then_some(end);

@@ -1,6 +1,6 @@
 //! Encoding records, one after the other.
 
-use crate::record::{Place, Record, RecordHeader, stored_bytes};
+use crate::record::{Record, RecordAddress, RecordHeader, stored_bytes};
 
 /// Where an encoded record stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl Encoder {
             payload_crc: crc32fast::hash(&record.payload),
         };
         self.link = header.encode(
-            Place {
+            RecordAddress {
                 salt: self.salt,
                 segment: self.segment,
                 offset,

@@ -11,15 +11,15 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::backend::{Backend, BackendFile, is_out_of_descriptors, once_there_is_a_descriptor};
+use crate::backend::{Backend, BackendFile, is_out_of_descriptors, wait_for_descriptor};
 use crate::segment::segment_name;
 
 /// Maximum segments open at a time, besides the one that is written to. A log of the default size has no more.
-const MOST_OPEN: usize = 32;
+const MAX_OPEN_FILES: usize = 32;
 
 /// Opens the files of segments, and closes them.
 #[derive(Debug)]
-pub(super) struct Files {
+pub(super) struct FileCache {
     backend: Arc<dyn Backend>,
     state: Mutex<State>,
 }
@@ -46,16 +46,16 @@ impl State {
         }
         let same = self.take(number);
         self.open.push_back((number, file));
-        if self.open.len() > MOST_OPEN {
+        if self.open.len() > MAX_OPEN_FILES {
             return self.open.pop_front().map(|(_, oldest)| oldest);
         }
         same
     }
 }
 
-impl Files {
-    pub fn new(backend: Arc<dyn Backend>) -> Arc<Files> {
-        Arc::new(Files {
+impl FileCache {
+    pub fn new(backend: Arc<dyn Backend>) -> Arc<FileCache> {
+        Arc::new(FileCache {
             backend,
             state: Mutex::default(),
         })
@@ -94,7 +94,7 @@ impl Files {
             }
         }
         let name = segment_name(number);
-        let file = once_there_is_a_descriptor(|| {
+        let file = wait_for_descriptor(|| {
             let opened = self.backend.open(&name, false);
             if opened.as_ref().is_err_and(is_out_of_descriptors) {
                 let oldest = self.state().open.pop_front();
@@ -132,7 +132,7 @@ impl Files {
 #[derive(Debug)]
 struct SegmentFile {
     number: u64,
-    files: Arc<Files>,
+    files: Arc<FileCache>,
 }
 
 impl BackendFile for SegmentFile {

@@ -2,12 +2,12 @@
 
 use super::recovery::SegmentFile;
 use crate::error::Error;
-use crate::record::{HEADER_BYTES, Place, RecordHeader};
+use crate::record::{HEADER_BYTES, RecordAddress, RecordHeader};
 use crate::segment::{MAX_FILE_BYTES, RECORDS_AT, SegmentHeader};
 
 /// Takes the headers off segments that begin after the point at which the log ended when the next good segment was made: they
 /// were lost then, and stay lost although the next one may have helped to make up a header for them.
-pub(super) fn leave_out_unseen(segments: &mut [SegmentFile]) {
+pub(super) fn discard_orphans(segments: &mut [SegmentFile]) {
     let mut end = None;
     for segment in segments.iter_mut().rev() {
         segment.header = segment
@@ -61,12 +61,12 @@ fn restore_header(
     {
         return Ok(None);
     }
-    let place = Place {
+    let address = RecordAddress {
         salt,
         segment: segment.number,
         offset: RECORDS_AT,
     };
-    let Some((record, _)) = RecordHeader::decode(place, &bytes) else {
+    let Some((record, _)) = RecordHeader::decode(address, &bytes) else {
         return Ok(None);
     };
     let before = before.filter(|before| before.number + 1 == segment.number);

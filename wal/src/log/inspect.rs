@@ -3,13 +3,13 @@
 //! Which records count, and where a torn write begins, is judged by [`assemble`], as when a log is opened. What is
 //! added here is the walk over each segment that names the places and says what is wrong with them.
 
-use super::assemble::{Judged, Reading, assemble};
+use super::assemble::{Mode, RecoveredSegment, assemble};
 use super::marks::{HINT, MARK, open_hint};
 use super::recovery::{Directory, SegmentFile, known_durable};
 use super::{DamagedRange, TermRun};
 use crate::backend::Backend;
 use crate::error::Error;
-use crate::record::{HEADER_BYTES, Place, RecordHeader};
+use crate::record::{HEADER_BYTES, RecordAddress, RecordHeader};
 use crate::report::{Damage, LogReport, SegmentReport, SegmentState};
 use crate::segment::{HEADER_COPIES_AT, RECORDS_AT, SegmentHeader, segment_name};
 
@@ -18,10 +18,10 @@ pub(crate) fn inspect(backend: &dyn Backend) -> Result<LogReport, Error> {
         mark,
         first,
         segments,
-        useless,
+        stale,
         salt,
         ..
-    } = Directory::look(backend, |_, name| backend.open(name, false))?;
+    } = Directory::read(backend, |_, name| backend.open(name, false))?;
     let salt = salt.unwrap_or(0);
     let hint = open_hint(backend, salt)?;
     let known = known_durable(mark.as_ref(), hint.as_ref());
@@ -36,14 +36,8 @@ pub(crate) fn inspect(backend: &dyn Backend) -> Result<LogReport, Error> {
     }
     let lowest = segments.first().map_or(1, |segment| segment.number);
     let first = if mark.is_some() { first } else { lowest };
-    let mut show = |judged: Judged<'_>| walk.judge(&judged);
-    let log = assemble(
-        segments,
-        first,
-        salt,
-        known,
-        &mut Reading::ToShow(&mut show),
-    )?;
+    let mut show = |recovered: RecoveredSegment<'_>| walk.check_segment(&recovered);
+    let log = assemble(segments, first, salt, known, &mut Mode::Inspect(&mut show))?;
 
     walk.account(&log.obsolete, first, known);
     for damage in &mut walk.damage {
@@ -51,11 +45,11 @@ pub(crate) fn inspect(backend: &dyn Backend) -> Result<LogReport, Error> {
     }
     walk.damage
         .extend(marks.iter().flat_map(|mark| mark.damage()));
-    let counting = walk.segments.iter();
-    let counting = counting.filter(|segment| segment.state != SegmentState::Obsolete);
-    let used_bytes = counting.map(|segment| segment.used_bytes).sum();
+    let live = walk.segments.iter();
+    let live = live.filter(|segment| segment.state != SegmentState::Obsolete);
+    let used_bytes = live.map(|segment| segment.used_bytes).sum();
     let mut allocated_bytes: u64 = walk.segments.iter().map(|s| s.allocated_bytes).sum();
-    for name in &useless {
+    for name in &stale {
         let len = backend.open(name, false).and_then(|file| file.len());
         allocated_bytes += len.map_err(|e| Error::at("open", name, e))?;
     }
@@ -65,7 +59,7 @@ pub(crate) fn inspect(backend: &dyn Backend) -> Result<LogReport, Error> {
         base: log.map.base(),
         terms: log.map.term_runs(),
         segments: walk.segments,
-        useless_files: useless,
+        useless_files: stale,
         used_bytes,
         allocated_bytes,
         torn_bytes: log.torn_bytes,
@@ -146,23 +140,28 @@ impl Walk {
     }
 
     /// Goes over the records of a segment that counts.
-    fn judge(&mut self, judged: &Judged<'_>) {
-        let header = judged.header;
-        if judged.restored {
+    fn check_segment(&mut self, recovered: &RecoveredSegment<'_>) {
+        let header = recovered.header;
+        if recovered.restored {
             let reason = "both copies of the segment's header are damaged; the segments beside it tell what it said";
-            self.note(judged.name, 0, reason, Lost::default());
+            self.note(recovered.name, 0, reason, Lost::default());
         }
         let mut terms: Vec<TermRun> = Vec::new();
         let (mut records, mut whole) = (0, None);
         let (mut offset, mut index) = (RECORDS_AT, header.prev_index + 1);
-        for found in judged.found {
+        for found in recovered.found {
             if found.offset > offset {
                 let lost = Lost {
                     index: Some(index),
                     last_index: Some(found.header.index - 1),
                     term: Some(found.header.prev_term),
                 };
-                self.note(judged.name, offset, why(judged, offset), lost);
+                self.note(
+                    recovered.name,
+                    offset,
+                    describe_damage(recovered, offset),
+                    lost,
+                );
             }
             (offset, index) = (found.end, found.header.index + 1);
             if !found.payload_ok {
@@ -172,7 +171,7 @@ impl Walk {
                     last_index: Some(found.header.index),
                     term: Some(found.header.term),
                 };
-                self.note(judged.name, found.offset, reason, lost);
+                self.note(recovered.name, found.offset, reason, lost);
                 continue;
             }
             records += 1;
@@ -185,12 +184,17 @@ impl Walk {
                 });
             }
         }
-        if judged.cut.is_none() && judged.durable_end > offset {
+        if recovered.cut.is_none() && recovered.durable_end > offset {
             let lost = Lost {
                 index: Some(index),
                 ..Lost::default()
             };
-            self.note(judged.name, offset, why(judged, offset), lost);
+            self.note(
+                recovered.name,
+                offset,
+                describe_damage(recovered, offset),
+                lost,
+            );
         }
         let report = self.segments.iter_mut().find(|s| s.number == header.number);
         if let Some(report) = report {
@@ -242,20 +246,20 @@ impl Walk {
 }
 
 /// What is wrong at `offset`, where a record should be.
-fn why(judged: &Judged<'_>, offset: u32) -> &'static str {
+fn describe_damage(recovered: &RecoveredSegment<'_>, offset: u32) -> &'static str {
     let at = offset as usize;
-    let Some(bytes) = judged.bytes.get(at..at + HEADER_BYTES as usize) else {
+    let Some(bytes) = recovered.bytes.get(at..at + HEADER_BYTES as usize) else {
         return "the file ends before the record";
     };
-    if judged.unreadable.iter().any(|range| range.contains(&at)) {
+    if recovered.unreadable.iter().any(|range| range.contains(&at)) {
         return "the system cannot read the record";
     }
-    let place = Place {
-        salt: judged.header.salt,
-        segment: judged.header.number,
+    let address = RecordAddress {
+        salt: recovered.header.salt,
+        segment: recovered.header.number,
         offset,
     };
-    match RecordHeader::decode(place, bytes) {
+    match RecordHeader::decode(address, bytes) {
         Some(_) => "the record there does not follow the one before it",
         None if bytes.iter().all(|byte| *byte == 0) => "zeros are where a record was",
         None => "the record's header is damaged",

@@ -12,7 +12,7 @@ use super::encode::Placed;
 use super::{DamagedRange, TermRun};
 use crate::backend::BackendFile;
 use crate::error::Error;
-use crate::record::{Place, stored_bytes};
+use crate::record::{RecordAddress, stored_bytes};
 use crate::segment::SegmentHeader;
 
 /// Payload length of an entry that is known to be damaged.
@@ -81,7 +81,7 @@ impl Segment {
         Location {
             file: Arc::clone(&self.file),
             name: self.name.clone(),
-            place: Place {
+            address: RecordAddress {
                 salt: self.header.salt,
                 segment: self.header.number,
                 offset,
@@ -96,7 +96,7 @@ impl Segment {
 pub(super) struct Location {
     pub file: Arc<dyn BackendFile>,
     pub name: String,
-    pub place: Place,
+    pub address: RecordAddress,
     /// Length of the payload in bytes.
     pub len: u32,
 }
@@ -105,7 +105,7 @@ impl Location {
     pub fn damaged(&self, index: u64, term: Option<u64>) -> Error {
         Error::Damaged {
             file: self.name.clone(),
-            offset: u64::from(self.place.offset),
+            offset: u64::from(self.address.offset),
             index: Some(index),
             term,
         }
@@ -142,7 +142,7 @@ impl Map {
     }
 
     /// Whether segments, entries and terms fit together. They do between all calls, whatever was superseded or dropped.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_consistent(&self) -> bool {
         let mut next = self.first_index();
         let is_next = |segment: &Segment| {
             let follows = segment.first == next;
@@ -190,7 +190,7 @@ impl Map {
 
     /// Keeps only the newest segment, which holds no entry yet; the log goes on after `base`. Returns the
     /// other segments.
-    pub fn start_over(&mut self, base: (u64, u64)) -> Vec<Segment> {
+    pub fn restart(&mut self, base: (u64, u64)) -> Vec<Segment> {
         self.runs.clear();
         self.damaged.clear();
         self.set_base(base);
@@ -360,7 +360,7 @@ impl Map {
     /// Whether `index` still is where `location` says. Bytes read before a yes were that entry's.
     pub fn still_at(&self, index: u64, location: &Location) -> bool {
         self.locate(index)
-            .is_ok_and(|now| now.place == location.place)
+            .is_ok_and(|now| now.address == location.address)
     }
 
     /// Places of the undamaged entries from `lo` on that lie in the segment of `lo`: offsets and payload lengths.

@@ -10,7 +10,7 @@ use super::Log;
 use super::map::Location;
 use crate::backend::read_exact_at;
 use crate::error::Error;
-use crate::record::{HEADER_BYTES, Place, Record, RecordHeader};
+use crate::record::{HEADER_BYTES, Record, RecordAddress, RecordHeader};
 
 impl Log {
     pub(super) fn read_entry(&self, index: u64) -> Result<Record, Error> {
@@ -37,7 +37,7 @@ impl Log {
         let mut next = lo;
         while next < hi.min(self.last_index().saturating_add(1)) && (records.is_empty() || left > 0)
         {
-            match self.read_together(next, hi, left, records.is_empty()) {
+            match self.read_batch(next, hi, left, records.is_empty()) {
                 Ok(batch) if batch.is_empty() => break,
                 Ok(batch) => {
                     next += batch.len() as u64;
@@ -53,7 +53,7 @@ impl Log {
     }
 
     /// Consecutive entries of one segment, with one read.
-    fn read_together(
+    fn read_batch(
         &self,
         lo: u64,
         hi: u64,
@@ -63,20 +63,20 @@ impl Log {
         let map = self.map();
         let location = map.locate(lo)?;
         let mut left = max_bytes;
-        let mut places = Vec::new();
+        let mut extents = Vec::new();
         for (offset, len) in map.neighbours(lo, hi) {
             let fits = left.checked_sub(len as usize);
-            if fits.is_none() && !(at_least_one && places.is_empty()) {
+            if fits.is_none() && !(at_least_one && extents.is_empty()) {
                 break;
             }
             left = fits.unwrap_or(0);
-            places.push((offset, len));
+            extents.push((offset, len));
         }
         drop(map);
-        let Some((last_offset, last_len)) = places.last().copied() else {
+        let Some((last_offset, last_len)) = extents.last().copied() else {
             return Ok(Vec::new());
         };
-        let total = u64::from(last_offset - location.place.offset)
+        let total = u64::from(last_offset - location.address.offset)
             + u64::from(HEADER_BYTES)
             + u64::from(last_len);
         let total = usize::try_from(total).unwrap_or(usize::MAX);
@@ -85,16 +85,16 @@ impl Log {
             // One bad sector must not hide the good entries before it.
             Err(_) => return Ok(vec![self.read_entry(lo)?]),
         };
-        let mut records = Vec::with_capacity(places.len());
-        for ((offset, len), index) in places.into_iter().zip(lo..) {
-            let start = (offset - location.place.offset) as usize;
+        let mut records = Vec::with_capacity(extents.len());
+        for ((offset, len), index) in extents.into_iter().zip(lo..) {
+            let start = (offset - location.address.offset) as usize;
             let end = start + HEADER_BYTES as usize + len as usize;
-            let place = Place {
+            let address = RecordAddress {
                 offset,
-                ..location.place
+                ..location.address
             };
             let own = Location {
-                place,
+                address,
                 len,
                 ..location.clone()
             };
@@ -113,7 +113,12 @@ impl Log {
         Ok(records)
     }
 
-    pub(super) fn read_piece(&self, index: u64, offset: u32, buf: &mut [u8]) -> Result<(), Error> {
+    pub(super) fn read_partial(
+        &self,
+        index: u64,
+        offset: u32,
+        buf: &mut [u8],
+    ) -> Result<(), Error> {
         loop {
             let location = self.map().locate(index)?;
             let end = u64::from(offset) + buf.len() as u64;
@@ -124,7 +129,8 @@ impl Log {
                     max: u64::from(location.len),
                 });
             }
-            let at = u64::from(location.place.offset) + u64::from(HEADER_BYTES) + u64::from(offset);
+            let at =
+                u64::from(location.address.offset) + u64::from(HEADER_BYTES) + u64::from(offset);
             let read = read_exact_at(&*location.file, at, buf)
                 .map_err(|e| Error::at("read", &location.name, e));
             if self.map().still_at(index, &location) {
@@ -137,7 +143,7 @@ impl Log {
         let mut bytes = vec![0; len];
         read_exact_at(
             &*location.file,
-            u64::from(location.place.offset),
+            u64::from(location.address.offset),
             &mut bytes,
         )
         .map_err(|e| Error::at("read", &location.name, e))?;
@@ -165,7 +171,7 @@ impl Log {
 
 /// Turns a record's bytes into the record, if they are that of entry `index`.
 fn check(index: u64, location: &Location, bytes: &Bytes) -> Result<Record, Error> {
-    let valid = RecordHeader::decode(location.place, bytes)
+    let valid = RecordHeader::decode(location.address, bytes)
         .map(|(header, _)| header)
         .filter(|header| header.index == index && header.len == location.len)
         .map(|header| {

@@ -27,8 +27,8 @@ use std::io;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock};
 
-use super::assemble::{Reading, assemble};
-use super::file_cache::Files;
+use super::assemble::{Mode, assemble};
+use super::file_cache::FileCache;
 use super::marks::{Mark, create_hint, create_mark, open_hint, open_mark};
 use super::{Log, LogOptions, Recovery};
 use crate::backend::{Backend, BackendFile};
@@ -52,16 +52,16 @@ pub(super) fn open(
     backend: Arc<dyn Backend>,
     options: LogOptions,
 ) -> Result<(Log, Recovery), Error> {
-    let files = Files::new(Arc::clone(&backend));
+    let files = FileCache::new(Arc::clone(&backend));
     let Directory {
         mark,
         first,
         segments,
-        useless,
+        stale,
         highest_spare,
         salt,
-    } = Directory::look(&*backend, |number, _| Ok(files.segment(number)))?;
-    for name in useless {
+    } = Directory::read(&*backend, |number, _| Ok(files.segment(number)))?;
+    for name in stale {
         backend
             .remove(&name)
             .map_err(|e| Error::at("remove", &name, e))?;
@@ -83,7 +83,7 @@ pub(super) fn open(
         if mark.is_some() { first } else { lowest },
         salt,
         known,
-        &mut Reading::ToWrite,
+        &mut Mode::Repair,
     )?;
     if let Some(active) = &mut assembled.writer.active {
         // The writer keeps its file open.
@@ -124,16 +124,16 @@ pub(super) fn open(
         map: RwLock::new(assembled.map),
         syncing: Mutex::new(false),
         synced: Condvar::new(),
-        retention_turn: Mutex::new(()),
+        retention_lock: Mutex::new(()),
         spares: Mutex::new(Vec::new()),
         mark: mark_file,
         hint: hint_file,
         failed: OnceLock::new(),
     };
     if fresh {
-        log.start_over(0, 0)?;
+        log.restart(0, 0)?;
     } else {
-        log.settle(assembled.obsolete)?;
+        log.finish_recovery(assembled.obsolete)?;
     }
     Ok((log, recovery))
 }
@@ -146,7 +146,7 @@ pub(super) struct Directory {
     /// By number.
     pub segments: Vec<SegmentFile>,
     /// Files that are certainly of no use.
-    pub useless: Vec<String>,
+    pub stale: Vec<String>,
     /// The highest number in a spare file's name.
     pub highest_spare: u64,
     /// The log's salt, if anything there tells it.
@@ -155,7 +155,7 @@ pub(super) struct Directory {
 
 impl Directory {
     /// Looks at it; `open` gives the file of a segment by its number and name.
-    pub fn look(
+    pub fn read(
         backend: &dyn Backend,
         open: impl Fn(u64, &str) -> io::Result<Arc<dyn BackendFile>>,
     ) -> Result<Directory, Error> {
@@ -163,7 +163,7 @@ impl Directory {
         let mut found = Directory {
             first: mark.as_ref().map_or(0, |(_, mark)| mark.first_segment),
             segments: Vec::new(),
-            useless: Vec::new(),
+            stale: Vec::new(),
             highest_spare: 0,
             salt: mark.as_ref().map(|(_, mark)| mark.salt),
             mark,
@@ -177,11 +177,13 @@ impl Directory {
             found.highest_spare = found.highest_spare.max(spare.unwrap_or(0));
             if let Some(number) = number.filter(|number| *number >= found.first) {
                 let file = open(number, &name).map_err(|e| Error::at("open", &name, e))?;
-                found.segments.push(look_at_segment(file, number, name)?);
+                found
+                    .segments
+                    .push(read_segment_header(file, number, name)?);
             } else if number.is_some() || spare.is_some() || is_unfinished_name(&name) {
                 // A spare file too: a crash may have left in it what was to be the next segment. Used again for that
                 // segment, it would bring back records that nobody was promised.
-                found.useless.push(name);
+                found.stale.push(name);
             }
         }
         found.segments.sort_by_key(|segment| segment.number);
@@ -210,7 +212,7 @@ pub(super) fn all_lost(first: u64) -> Error {
     }
 }
 
-fn look_at_segment(
+fn read_segment_header(
     file: Arc<dyn BackendFile>,
     number: u64,
     name: String,
@@ -230,7 +232,7 @@ fn look_at_segment(
 
 impl Log {
     /// Makes what recovery decided durable: files that do not count go, and what counts is on disk.
-    fn settle(&self, obsolete: Vec<String>) -> Result<(), Error> {
+    fn finish_recovery(&self, obsolete: Vec<String>) -> Result<(), Error> {
         self.backend
             .sync()
             .map_err(|e| self.stop(Error::at("sync", "the log's directory", e)))?;

@@ -19,14 +19,14 @@ use crate::format::{MAX_NUMBER, NUMBER_TOO_HIGH};
 use crate::segment::{RECORDS_AT, Spare};
 
 /// Maximum bytes of entries that are copied, so that the log does not stand still for long.
-const MOST_COPIED: u64 = 64 << 20;
+const MAX_COPY_BYTES: u64 = 64 << 20;
 /// Bytes of them in memory at a time.
-const COPIED_AT_ONCE: usize = 1 << 20;
+const COPY_BATCH_BYTES: usize = 1 << 20;
 
 impl Log {
     pub(super) fn drop_segments_below(&self, first: u64) -> Result<u64, Error> {
-        let _turn = self
-            .retention_turn
+        let _guard = self
+            .retention_lock
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let (dropped, oldest) = {
@@ -38,14 +38,14 @@ impl Log {
             self.sync_held(&writer)?;
             let mut map = self.map_mut();
             let dropped = map.take_front(first);
-            debug_assert!(map.is_sound(), "{map:?}");
+            debug_assert!(map.is_consistent(), "{map:?}");
             (
                 dropped,
                 map.oldest().map_or(0, |segment| segment.header.number),
             )
         };
         self.save_mark(oldest)?;
-        self.give_up(dropped, oldest)?;
+        self.recycle(dropped, oldest)?;
         Ok(self.first_index())
     }
 
@@ -68,7 +68,7 @@ impl Log {
         Ok(())
     }
 
-    pub(super) fn start_over(&self, index: u64, term: u64) -> Result<(), Error> {
+    pub(super) fn restart(&self, index: u64, term: u64) -> Result<(), Error> {
         if index > MAX_NUMBER || term > MAX_NUMBER {
             let reason = NUMBER_TOO_HIGH;
             return Err(Error::OutOfOrder {
@@ -77,8 +77,8 @@ impl Log {
                 reason,
             });
         }
-        let _turn = self
-            .retention_turn
+        let _guard = self
+            .retention_lock
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let len = self.options.segment_bytes;
@@ -86,8 +86,8 @@ impl Log {
     }
 
     pub(super) fn erase_front(&self, first: u64) -> Result<bool, Error> {
-        let _turn = self
-            .retention_turn
+        let _guard = self
+            .retention_lock
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let writer = self.writer();
@@ -101,7 +101,7 @@ impl Log {
             let base = (first - 1, map.term(first - 1).unwrap_or(0));
             (base, map.last_index(), map.bytes_from(first))
         };
-        let Some(bytes) = Some(bytes).filter(|bytes| *bytes <= MOST_COPIED) else {
+        let Some(bytes) = Some(bytes).filter(|bytes| *bytes <= MAX_COPY_BYTES) else {
             return Ok(false);
         };
         let len = u32::try_from((u64::from(RECORDS_AT) + bytes).next_multiple_of(4096));
@@ -110,7 +110,7 @@ impl Log {
         let mut kept = std::iter::from_fn(|| {
             let index = next;
             (index <= last).then(|| {
-                let records = self.read_range(index, last + 1, COPIED_AT_ONCE)?;
+                let records = self.read_range(index, last + 1, COPY_BATCH_BYTES)?;
                 next += records.len() as u64;
                 if next == index {
                     return Err(Error::PastEnd { index, last });
@@ -143,9 +143,9 @@ impl Log {
         let placed = self.begin_segment(&mut writer, spare, base, Purpose::Start, entries)?;
         let dropped = {
             let mut map = self.map_mut();
-            let dropped = map.start_over(base);
+            let dropped = map.restart(base);
             map.push_entries(&placed);
-            debug_assert!(map.is_sound(), "{map:?}");
+            debug_assert!(map.is_consistent(), "{map:?}");
             dropped
         };
         let newest = writer.next_number - 1;
@@ -157,7 +157,7 @@ impl Log {
     }
 
     /// Keeps the files of segments that no longer count for reuse, or removes them. Segment `first` is the first that counts.
-    fn give_up(&self, segments: Vec<Segment>, first: u64) -> Result<(), Error> {
+    fn recycle(&self, segments: Vec<Segment>, first: u64) -> Result<(), Error> {
         for Segment { header, name, .. } in segments {
             let len = header.file_len;
             let mut spares = self.spares();

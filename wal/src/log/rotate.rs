@@ -13,7 +13,7 @@ use super::Log;
 use super::append::{Active, Writer};
 use super::encode::{Encoder, Placed};
 use crate::error::Error;
-use crate::format::is_no_room;
+use crate::format::is_disk_full;
 use crate::record::Record;
 use crate::segment::{RECORDS_AT, SegmentHeader, Spare, preallocate, segment_name, spare_name};
 
@@ -30,7 +30,7 @@ pub(super) enum Purpose {
 pub(super) type Batches<'a> = dyn Iterator<Item = Result<Cow<'a, [Record]>, Error>> + 'a;
 
 /// Records that are all in memory.
-pub(super) fn at_once(
+pub(super) fn single_batch(
     records: &[Record],
 ) -> impl Iterator<Item = Result<Cow<'_, [Record]>, Error>> {
     std::iter::once(Ok(Cow::Borrowed(records)))
@@ -72,10 +72,10 @@ impl Log {
         let name = segment_name(header.number);
         let failed = |e| self.stop(Error::at("begin segment", &name, e));
         // Until it has the segment's name, a spare file may hold anything.
-        let no_room = |e| {
+        let map_disk_full = |e| {
             let needed_bytes = u64::from(spare.len);
             let file = name.clone();
-            if is_no_room(&e) {
+            if is_disk_full(&e) {
                 Error::Full { file, needed_bytes }
             } else {
                 failed(e)
@@ -90,7 +90,7 @@ impl Log {
                     placed.extend(encoder.records(batch, &mut bytes));
                 }
                 if !bytes.is_empty() {
-                    spare.file.write_at(at, &bytes).map_err(no_room)?;
+                    spare.file.write_at(at, &bytes).map_err(map_disk_full)?;
                     at += bytes.len() as u64;
                     bytes.clear();
                 }
@@ -103,7 +103,7 @@ impl Log {
         let synced = written.and_then(|()| spare.file.sync().map_err(failed));
         let named = synced.and_then(|()| {
             let named = self.backend.rename(&spare.name, &name);
-            named.map_err(no_room)
+            named.map_err(map_disk_full)
         });
         if let Err(e) = named {
             // The next opening removes it at the latest.
@@ -128,7 +128,7 @@ impl Log {
             Purpose::Start => {}
         }
         writer.newest_first = prev.0 + 1;
-        debug_assert!(purpose == Purpose::Start || map.is_sound(), "{map:?}");
+        debug_assert!(purpose == Purpose::Start || map.is_consistent(), "{map:?}");
         drop(map);
         writer.active = Some(Active {
             number: header.number,

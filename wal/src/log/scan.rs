@@ -5,7 +5,7 @@
 //! missing; that takes knowing how far the log was durable ([`Scan::durable`] says what the records know of it).
 
 use crate::bytes_le::{get_u64, slice};
-use crate::record::{ALIGNMENT, HEADER_BYTES, Place, RecordHeader, stored_bytes};
+use crate::record::{ALIGNMENT, HEADER_BYTES, RecordAddress, RecordHeader, stored_bytes};
 use crate::segment::{RECORDS_AT, SegmentHeader};
 
 /// A block that was never written.
@@ -13,7 +13,7 @@ const ZEROS: [u8; 1024] = [0; 1024];
 
 /// A record whose header is valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct ScannedRecord {
     pub offset: u32,
     /// One past its last byte, with the zeros after it.
     pub end: u32,
@@ -26,7 +26,7 @@ pub(super) struct Found {
 #[derive(Debug, Default)]
 pub(super) struct Scan {
     /// By offset, and so by index.
-    pub found: Vec<Found>,
+    pub found: Vec<ScannedRecord>,
     /// Position up to which the records say that the log was durable.
     pub durable: u64,
 }
@@ -55,7 +55,7 @@ fn next_record(
     offset: u32,
     index: u64,
     link: Option<u32>,
-) -> Option<Found> {
+) -> Option<ScannedRecord> {
     let expected = record_at(header, bytes, offset).filter(|found| {
         found.header.index == index && link.is_none_or(|link| link == found.header.link)
     });
@@ -74,13 +74,13 @@ fn next_record(
                 .zip(block.chunks_exact(ALIGNMENT as usize))
         });
         for (word_at, word) in words {
-            let place = word_at - ALIGNMENT;
+            let candidate = word_at - ALIGNMENT;
             // Before that place there is at least one record that is missing, and none is smaller than a header.
-            let most = u64::from((place - offset) / HEADER_BYTES);
+            let max_len = u64::from((candidate - offset) / HEADER_BYTES);
             let there = get_u64(word, 0)?;
             if there > index
-                && there <= index.saturating_add(most)
-                && let Some(found) = record_at(header, bytes, place)
+                && there <= index.saturating_add(max_len)
+                && let Some(found) = record_at(header, bytes, candidate)
             {
                 return Some(found);
             }
@@ -90,20 +90,22 @@ fn next_record(
 }
 
 /// The record whose header stands at `offset`, if it is valid there.
-fn record_at(header: &SegmentHeader, bytes: &[u8], offset: u32) -> Option<Found> {
-    let place = Place {
+fn record_at(header: &SegmentHeader, bytes: &[u8], offset: u32) -> Option<ScannedRecord> {
+    let address = RecordAddress {
         salt: header.salt,
         segment: header.number,
         offset,
     };
-    let (record, checksum) =
-        RecordHeader::decode(place, slice(bytes, offset as usize, HEADER_BYTES as usize)?)?;
+    let (record, checksum) = RecordHeader::decode(
+        address,
+        slice(bytes, offset as usize, HEADER_BYTES as usize)?,
+    )?;
     let end = offset
         .checked_add(stored_bytes(record.len)?)
         .filter(|end| *end <= header.file_len)?;
     let payload = slice(bytes, (offset + HEADER_BYTES) as usize, record.len as usize);
     let payload_ok = payload.is_some_and(|payload| crc32fast::hash(payload) == record.payload_crc);
-    Some(Found {
+    Some(ScannedRecord {
         offset,
         end,
         header: record,

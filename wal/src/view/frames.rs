@@ -17,8 +17,8 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 
-use super::spill::{Spill, SpillPlace};
-use super::{FRAME_HEADER_BYTES, FramePlace, ViewError, WAL_HEADER_BYTES};
+use super::spill::{Spill, SpillLocation};
+use super::{FRAME_HEADER_BYTES, FrameLocation, ViewError, WAL_HEADER_BYTES};
 
 /// Slots in a piece of the list, which is in pieces so that it is never copied to become longer.
 const CHUNK: usize = 1024;
@@ -28,8 +28,8 @@ const SMALL_INDEX: usize = 4096;
 #[derive(Debug, Clone)]
 pub(super) enum Body {
     Memory(Bytes),
-    Spilled(SpillPlace),
-    Log(FramePlace),
+    Spilled(SpillLocation),
+    Log(FrameLocation),
     File,
     /// A later frame of the transaction has the page; this one had replaced the frame `before`.
     Dead {
@@ -90,7 +90,7 @@ impl Frames {
     }
 
     /// Whether what is in the database file was taken, and what was taken has committed.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_consistent(&self) -> bool {
         let order = [self.backfilled, self.taken, self.open_from, self.len()];
         order.is_sorted() && self.open.len() <= self.len() - self.open_from
     }
@@ -185,8 +185,8 @@ impl Frames {
             .and_then(|chunk| chunk.get_mut(nth % CHUNK));
         if let Some(slot) = slot {
             self.image_bytes -= image_bytes(slot);
-            if let (Body::Spilled(place), Some(spill)) = (&slot.body, &mut self.spill) {
-                spill.free(*place);
+            if let (Body::Spilled(location), Some(spill)) = (&slot.body, &mut self.spill) {
+                spill.free(*location);
             }
             slot.body = body;
             self.image_bytes += image_bytes(slot);
@@ -204,12 +204,13 @@ impl Frames {
             let Some(slot) = self.pop() else { break };
             self.image_bytes -= image_bytes(&slot);
             let before = self.open.remove(&slot.page_no()).and_then(|it| it.before);
-            let heir = before.and_then(|nth| Some((nth, self.get(nth as usize)?.body.clone())));
-            if let Some((nth, Body::Dead { before })) = heir {
+            let predecessor =
+                before.and_then(|nth| Some((nth, self.get(nth as usize)?.body.clone())));
+            if let Some((nth, Body::Dead { before })) = predecessor {
                 self.open.insert(slot.page_no(), Latest { nth, before });
                 self.set(nth as usize, slot.body);
-            } else if let (Body::Spilled(place), Some(spill)) = (&slot.body, &mut self.spill) {
-                spill.free(*place);
+            } else if let (Body::Spilled(location), Some(spill)) = (&slot.body, &mut self.spill) {
+                spill.free(*location);
             }
         }
         commits
@@ -244,7 +245,7 @@ impl Frames {
     }
 
     /// Forgets all frames, if they are in the database file.
-    pub fn start_over(&mut self) -> Result<(), ViewError> {
+    pub fn restart(&mut self) -> Result<(), ViewError> {
         if self.backfilled < self.taken {
             return Err(ViewError::Refused(
                 "starting over with frames that are not in the database file",

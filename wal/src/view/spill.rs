@@ -11,8 +11,8 @@ use crate::backend::BackendFile;
 
 /// Where a page is in the file, and which write put it there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct SpillPlace {
-    place: u64,
+pub(super) struct SpillLocation {
+    slot: u64,
     /// Different for every write: a reader without a lock finds out by it whether the page is still the same.
     write: u64,
 }
@@ -57,20 +57,20 @@ impl Spill {
         (self.free.capacity() * size_of::<u64>()) as u64
     }
 
-    pub fn offset(&self, place: SpillPlace) -> u64 {
-        place.place * self.page_size
+    pub fn offset(&self, location: SpillLocation) -> u64 {
+        location.slot * self.page_size
     }
 
     /// Puts a page into the file.
-    pub fn write(&mut self, page: &[u8]) -> io::Result<SpillPlace> {
+    pub fn write(&mut self, page: &[u8]) -> io::Result<SpillLocation> {
         if let Some(failed) = self.failed {
             return Err(failed.into());
         }
-        let place = self.free.pop().unwrap_or(self.end);
-        self.end = self.end.max(place + 1);
+        let slot = self.free.pop().unwrap_or(self.end);
+        self.end = self.end.max(slot + 1);
         self.writes += 1;
-        let written = SpillPlace {
-            place,
+        let written = SpillLocation {
+            slot,
             write: self.writes,
         };
         match self.file.write_at(self.offset(written), page) {
@@ -83,8 +83,8 @@ impl Spill {
     }
 
     /// Gives a place up.
-    pub fn free(&mut self, place: SpillPlace) {
-        self.free.push(place.place);
+    pub fn free(&mut self, location: SpillLocation) {
+        self.free.push(location.slot);
         if self.free.len() as u64 == self.end {
             self.clear();
         }

@@ -20,8 +20,13 @@ const FRAME: usize = PAGE + FRAME_HEADER_BYTES;
 /// A source whose answers name where they were read from.
 struct Named;
 impl PageSource for Named {
-    fn read_from_log(&self, _: u32, place: FramePlace, page: &mut [u8]) -> std::io::Result<()> {
-        page.fill(place.index as u8);
+    fn read_from_log(
+        &self,
+        _: u32,
+        location: FrameLocation,
+        page: &mut [u8],
+    ) -> std::io::Result<()> {
+        page.fill(location.index as u8);
         Ok(())
     }
     fn read_from_file(&self, page_no: u32, page: &mut [u8]) -> std::io::Result<()> {
@@ -34,7 +39,7 @@ impl PageSource for Named {
 struct Purged(Arc<OnceLock<Arc<WalView>>>);
 
 impl PageSource for Purged {
-    fn read_from_log(&self, _: u32, _: FramePlace, _: &mut [u8]) -> io::Result<()> {
+    fn read_from_log(&self, _: u32, _: FrameLocation, _: &mut [u8]) -> io::Result<()> {
         self.0.get().unwrap().set_backfilled(1);
         Err(io::Error::other("it is no longer in the log"))
     }
@@ -53,13 +58,13 @@ fn a_page_that_moves_into_the_file_while_it_is_read() {
     view.write_at(0, &[7; WAL_HEADER_BYTES]).unwrap();
     view.write_at(at(1), &frame(2, 2, 1)).unwrap();
     view.take().unwrap();
-    let place = FramePlace {
+    let location = FrameLocation {
         index: 9,
         offset: 0,
         len: 1,
         encoding: 0,
     };
-    view.bind([(1, place)]);
+    view.bind([(1, location)]);
     assert_eq!(page_of(&view, 1), 0xf2);
 }
 
@@ -213,7 +218,7 @@ fn taken_frames_are_kept_until_backfilled() {
     assert_eq!(page_of(&view, 1), 1);
     view.bind([(
         1,
-        FramePlace {
+        FrameLocation {
             index: 42,
             offset: 0,
             len: 512,
@@ -470,16 +475,16 @@ fn a_gigabyte_takes_little_memory() {
     let second = view.take().unwrap();
     assert_eq!(read(FRAMES + 1), numbered(FRAMES + 1));
     gauge();
-    let place = |index| FramePlace {
+    let location = |index| FrameLocation {
         index,
         offset: 52,
         len: 4096,
         encoding: 0,
     };
-    view.bind((1..=FRAMES).map(|frame| (frame, place(frame))));
+    view.bind((1..=FRAMES).map(|frame| (frame, location(frame))));
     assert_eq!(view.spilled_bytes(), 4096);
     assert_eq!(read(1), vec![1; 4096], "out of the log now");
-    view.bind([(second.last_frame, place(5))]);
+    view.bind([(second.last_frame, location(5))]);
     assert_eq!((view.spilled_bytes(), file.len().unwrap()), (0, 0));
     gauge();
     println!("1 GiB in {FRAMES} frames took at most {highest} bytes of memory");
@@ -501,13 +506,13 @@ fn spilled_pages_that_move_while_they_are_read() {
         fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
             let view = self.view.get().unwrap();
             let (index, offset_there, len, encoding) = (42, 52, 512, 0);
-            let place = FramePlace {
+            let location = FrameLocation {
                 index,
                 offset: offset_there,
                 len,
                 encoding,
             };
-            view.bind([(2, place)]);
+            view.bind([(2, location)]);
             // Its place in the file is another frame's now.
             view.write_at(at(3), &frame(9, 9, 0xee)).unwrap();
             self.inner.read_at(offset, buf)
@@ -540,7 +545,7 @@ fn spilled_pages_that_move_while_they_are_read() {
 
 /// When spilling fails the write is refused, and nothing is added.
 #[test]
-fn no_room_to_spill() {
+fn spilling_to_a_full_disk_fails() {
     let disk = FaultBackend::new();
     let file = disk.open("spill", true).unwrap();
     let view =
@@ -610,62 +615,62 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     /// A view that has to spill does and shows the same as one with room for everything.
     #[test]
-    fn spilling_changes_nothing(steps in prop::collection::vec(step(), 1..60), room in 0..6_usize) {
+    fn spilling_changes_nothing(steps in prop::collection::vec(step(), 1..60), free_bytes in 0..6_usize) {
         let file = MemBackend::new().open("spill", true).unwrap();
-        let limit = (room * PAGE) as u64;
-        let roomy = view();
+        let limit = (free_bytes * PAGE) as u64;
+        let unbounded = view();
         let tight = WalView::new(PAGE as u32, 1 << 20, Box::new(Named)).with_spill(Arc::clone(&file), limit);
         tight.write_at(0, &[7; WAL_HEADER_BYTES]).unwrap();
         let mut taken_to = 0;
         for step in steps {
             match step {
                 Step::Write { back, frames } => {
-                    let first = (roomy.frame_count() + 1).saturating_sub(back).max(1);
+                    let first = (unbounded.frame_count() + 1).saturating_sub(back).max(1);
                     let bytes: Vec<u8> = frames
                         .iter()
                         .flat_map(|(page_no, last, fill)| frame(*page_no, u32::from(*last) * 9, *fill))
                         .collect();
-                    let (a, b) = (roomy.write_at(at(first), &bytes), tight.write_at(at(first), &bytes));
+                    let (a, b) = (unbounded.write_at(at(first), &bytes), tight.write_at(at(first), &bytes));
                     prop_assert_eq!(a.is_ok(), b.is_ok());
                 }
                 Step::Take => {
-                    let taken = roomy.take();
+                    let taken = unbounded.take();
                     prop_assert_eq!(taken, tight.take());
                     if let Some(taken) = taken {
                         let pages = pages(&tight, &taken);
                         prop_assert_eq!(taken.pages, pages.len() as u64);
-                        prop_assert!(pages == self::pages(&roomy, &taken));
+                        prop_assert!(pages == self::pages(&unbounded, &taken));
                         taken_to = taken.last_frame;
                     }
                 }
                 Step::Bind(count) => {
                     let first = taken_to.saturating_sub(count) + 1;
-                    let places = (first..=taken_to).map(|frame| {
-                        (frame, FramePlace { index: frame % 200, offset: 0, len: 9, encoding: 0 })
+                    let locations = (first..=taken_to).map(|frame| {
+                        (frame, FrameLocation { index: frame % 200, offset: 0, len: 9, encoding: 0 })
                     });
-                    roomy.bind(places.clone());
-                    tight.bind(places);
+                    unbounded.bind(locations.clone());
+                    tight.bind(locations);
                 }
                 Step::Backfill(behind) => {
-                    roomy.set_backfilled(taken_to.saturating_sub(behind));
+                    unbounded.set_backfilled(taken_to.saturating_sub(behind));
                     tight.set_backfilled(taken_to.saturating_sub(behind));
                 }
                 Step::StartOver => {
-                    let (a, b) = (roomy.write_at(0, &[3; 32]), tight.write_at(0, &[3; 32]));
+                    let (a, b) = (unbounded.write_at(0, &[3; 32]), tight.write_at(0, &[3; 32]));
                     prop_assert_eq!(a.is_ok(), b.is_ok());
                     if a.is_ok() {
                         taken_to = 0;
                     }
                 }
             }
-            prop_assert_eq!((roomy.len(), roomy.commits(), roomy.backfilled()), (tight.len(), tight.commits(), tight.backfilled()));
-            prop_assert_eq!(roomy.oldest_needed_index(), tight.oldest_needed_index());
-            let slots = tight.memory_bytes() - roomy.memory_bytes().min(tight.memory_bytes());
+            prop_assert_eq!((unbounded.len(), unbounded.commits(), unbounded.backfilled()), (tight.len(), tight.commits(), tight.backfilled()));
+            prop_assert_eq!(unbounded.oldest_needed_index(), tight.oldest_needed_index());
+            let slots = tight.memory_bytes() - unbounded.memory_bytes().min(tight.memory_bytes());
             prop_assert!(slots <= 2048, "what is held beside pages is the same, but for a list of free places");
             prop_assert!(tight.frames().image_bytes() <= limit);
-            for nth in 1..=roomy.frame_count() {
+            for nth in 1..=unbounded.frame_count() {
                 let (mut a, mut b) = ([0; FRAME], [0; FRAME]);
-                let (found, expected) = (tight.read_at(at(nth), &mut b), roomy.read_at(at(nth), &mut a));
+                let (found, expected) = (tight.read_at(at(nth), &mut b), unbounded.read_at(at(nth), &mut a));
                 prop_assert_eq!(found.is_ok(), expected.is_ok());
                 prop_assert!(found.is_err() || a == b, "frame {}", nth);
             }

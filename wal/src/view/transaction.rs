@@ -6,7 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use super::frames::Body;
-use super::{FramePlace, ViewError, WalView};
+use super::{FrameLocation, ViewError, WalView};
 
 /// A transaction that was handed out, without its pages: those are asked for one after the other, with
 /// [`WalView::pages_of`].
@@ -76,7 +76,7 @@ impl WalView {
             }
         }
         frames.taken = last;
-        debug_assert!(frames.is_sound(), "an open transaction was taken");
+        debug_assert!(frames.is_consistent(), "an open transaction was taken");
         Some(TakenTransaction {
             number: self.commits(),
             first_frame: first as u64 + 1,
@@ -128,10 +128,10 @@ impl WalView {
 
     /// Says where the log holds the pages of taken frames, so that the view can let go of its copies.
     /// Frames that are in the database file already stay as they are.
-    pub fn bind(&self, places: impl IntoIterator<Item = (u64, FramePlace)>) {
+    pub fn bind(&self, locations: impl IntoIterator<Item = (u64, FrameLocation)>) {
         let mut frames = self.frames();
         let (backfilled, taken) = (frames.backfilled, frames.taken);
-        for (frame, place) in places {
+        for (frame, location) in locations {
             let nth = usize::try_from(frame)
                 .ok()
                 .and_then(|frame| frame.checked_sub(1));
@@ -139,7 +139,7 @@ impl WalView {
                 && let Some(slot) = frames.get(nth)
                 && !matches!(slot.body, Body::Dead { .. })
             {
-                frames.set(nth, Body::Log(place));
+                frames.set(nth, Body::Log(location));
             }
         }
     }

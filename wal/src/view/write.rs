@@ -24,7 +24,7 @@ impl WalView {
             let Ok(header) = <[u8; WAL_HEADER_BYTES]>::try_from(data) else {
                 return Err(ViewError::Refused("a header of another length"));
             };
-            frames.start_over()?;
+            frames.restart()?;
             frames.header = Some(header);
             return Ok(());
         }
@@ -60,7 +60,7 @@ impl WalView {
             commits -= frames.truncate(first);
         }
         debug_assert!(
-            frames.is_sound()
+            frames.is_consistent()
                 && (written.is_err() || frames.len() == first + data.len() / self.frame_bytes()),
             "frames that were written over are still there"
         );
@@ -118,7 +118,7 @@ impl WalView {
         if len > WAL_HEADER_BYTES as u64 {
             return Err(ViewError::Refused("truncation to some frames"));
         }
-        frames.start_over()?;
+        frames.restart()?;
         if len < WAL_HEADER_BYTES as u64 {
             frames.header = None;
         }

@@ -11,7 +11,7 @@ use crate::support::{Content, Event, options, record};
 pub fn small_log() -> (FaultBackend, Content) {
     let disk = FaultBackend::new();
     let (log, _) = Log::open(Arc::new(disk.clone()), options()).unwrap();
-    let mut twin = Content::default();
+    let mut model = Content::default();
     for (first, last, term, len) in [
         (1, 4, 1, 50),
         (3, 6, 2, 200),
@@ -26,9 +26,9 @@ pub fn small_log() -> (FaultBackend, Content) {
         log.sync().unwrap();
         records
             .into_iter()
-            .for_each(|r| twin.apply(&Event::Push(r)));
+            .for_each(|r| model.apply(&Event::Push(r)));
     }
-    (disk, twin)
+    (disk, model)
 }
 
 fn open(disk: &FaultBackend) -> Result<(Log, Recovery), Error> {
@@ -36,14 +36,14 @@ fn open(disk: &FaultBackend) -> Result<(Log, Recovery), Error> {
 }
 
 /// What is readable is right, and what is not readable is reported, all of it.
-fn check(log: &Log, recovery: &Recovery, twin: &Content) -> Result<(), String> {
+fn check(log: &Log, recovery: &Recovery, model: &Content) -> Result<(), String> {
     let reported = |index| {
         recovery
             .damaged
             .iter()
             .any(|range| range.first <= index && range.last.is_none_or(|last| index <= last))
     };
-    for (index, expected) in &twin.records {
+    for (index, expected) in &model.records {
         match log.entry(*index) {
             Ok(found) if found == *expected => {}
             Ok(found) => return Err(format!("entry {index} is wrong: term {}", found.term)),
@@ -56,7 +56,7 @@ fn check(log: &Log, recovery: &Recovery, twin: &Content) -> Result<(), String> {
             return Err(format!("entry {index} has term {term}"));
         }
     }
-    let last = twin.last().0;
+    let last = model.last().0;
     if log.last_index() > last {
         return Err(format!("the log ends at {}", log.last_index()));
     }
@@ -73,7 +73,7 @@ pub fn bytes_of(disk: &FaultBackend, name: &str) -> Vec<u8> {
 /// Every bit that carries meaning, turned over alone: either nothing is lost, or what is lost is reported.
 #[test]
 fn every_flipped_bit_is_reported_or_harmless() {
-    let (disk, twin) = small_log();
+    let (disk, model) = small_log();
     let mut flips = 0;
     for name in disk.list().unwrap() {
         let bytes = bytes_of(&disk, &name);
@@ -89,7 +89,7 @@ fn every_flipped_bit_is_reported_or_harmless() {
                 fork.flip_bit(&name, at as u64 * 8 + bit);
                 flips += 1;
                 let (log, recovery) = open(&fork).unwrap();
-                if let Err(reason) = check(&log, &recovery, &twin) {
+                if let Err(reason) = check(&log, &recovery, &model) {
                     panic!("{name}: bit {bit} of byte {at}: {reason}; {recovery:?}");
                 }
                 assert_eq!(
@@ -109,12 +109,12 @@ fn every_flipped_bit_is_reported_or_harmless() {
 fn every_bit_of_a_small_log() {
     let disk = FaultBackend::new();
     let (log, _) = open(&disk).unwrap();
-    let mut twin = Content::default();
+    let mut model = Content::default();
     for (index, len) in [(1, 0), (2, 40), (3, 75)] {
         let record = record(index, 1 + index / 3, len);
         log.append(std::slice::from_ref(&record)).unwrap();
         log.sync().unwrap();
-        twin.apply(&Event::Push(record));
+        model.apply(&Event::Push(record));
     }
     drop(log);
     let mut flips = 0_u32;
@@ -138,7 +138,7 @@ fn every_bit_of_a_small_log() {
             flips += 1;
             let (log, recovery) = open(&fork).unwrap();
             let what = || format!("{name}: bit {bit}: {recovery:?}");
-            check(&log, &recovery, &twin).unwrap_or_else(|reason| panic!("{reason}; {}", what()));
+            check(&log, &recovery, &model).unwrap_or_else(|reason| panic!("{reason}; {}", what()));
             if !flips.is_multiple_of(16) {
                 continue;
             }
@@ -162,7 +162,7 @@ fn every_bit_of_a_small_log() {
 /// fetched again the log is whole.
 #[test]
 fn damage_in_the_middle() {
-    let (disk, twin) = small_log();
+    let (disk, model) = small_log();
     let name = disk
         .list()
         .unwrap()
@@ -170,7 +170,7 @@ fn damage_in_the_middle() {
         .rfind(|name| name.ends_with(".log"))
         .unwrap();
     let bytes = bytes_of(&disk, &name);
-    let payload = &twin.records[&11].payload;
+    let payload = &model.records[&11].payload;
     let at = bytes
         .windows(payload.len())
         .position(|window| window == payload)
@@ -194,7 +194,7 @@ fn damage_in_the_middle() {
             (11, Some(11), Some(3))
         );
         assert_eq!(recovery.last_index, 14);
-        check(&log, &recovery, &twin).unwrap();
+        check(&log, &recovery, &model).unwrap();
         let error = log.entry(11).unwrap_err();
         assert!(
             matches!(
@@ -217,7 +217,7 @@ fn damage_in_the_middle() {
         drop(log);
         let (log, again) = open(&fork).unwrap();
         assert_eq!(again, recovery);
-        let suffix: Vec<_> = twin
+        let suffix: Vec<_> = model
             .records
             .range(11..)
             .map(|(_, record)| record.clone())
@@ -225,18 +225,18 @@ fn damage_in_the_middle() {
         log.append(&suffix).unwrap();
         log.sync().unwrap();
         assert_eq!(log.damaged(), []);
-        twin.matches(&log).unwrap();
+        model.matches(&log).unwrap();
         drop(log);
         let (log, recovery) = open(&fork).unwrap();
         assert_eq!(recovery.damaged, []);
-        twin.matches(&log).unwrap();
+        model.matches(&log).unwrap();
     }
 }
 
 /// A damaged end is damage when it was known to be durable, and not cut off; when the entries came again, all is well.
 #[test]
 fn damage_at_the_end() {
-    let (disk, twin) = small_log();
+    let (disk, model) = small_log();
     let name = disk
         .list()
         .unwrap()
@@ -244,7 +244,7 @@ fn damage_at_the_end() {
         .rfind(|name| name.ends_with(".log"))
         .unwrap();
     let bytes = bytes_of(&disk, &name);
-    let payload = &twin.records[&13].payload;
+    let payload = &model.records[&13].payload;
     let at = bytes
         .windows(payload.len())
         .position(|window| window == payload)
@@ -261,7 +261,7 @@ fn damage_at_the_end() {
         (13, None, at as u64 - 48)
     );
     assert_eq!((recovery.last_index, recovery.torn_bytes), (12, 0));
-    let rest: Vec<_> = twin
+    let rest: Vec<_> = model
         .records
         .range(13..)
         .map(|(_, record)| record.clone())
@@ -271,14 +271,14 @@ fn damage_at_the_end() {
     drop(log);
     let (log, recovery) = open(&disk).unwrap();
     assert_eq!(recovery.damaged, []);
-    twin.matches(&log).unwrap();
+    model.matches(&log).unwrap();
 }
 
 /// Without the hint, the later records still say what was durable before them; only the end of the log is then a torn
 /// write for all that anyone knows.
 #[test]
 fn records_tell_what_was_durable() {
-    let (disk, twin) = small_log();
+    let (disk, model) = small_log();
     let name = disk
         .list()
         .unwrap()
@@ -289,14 +289,14 @@ fn records_tell_what_was_durable() {
     let flip = |index: u64| {
         let fork = disk.fork();
         fork.remove("log.durable").unwrap();
-        let payload = &twin.records[&index].payload;
+        let payload = &model.records[&index].payload;
         let at = bytes
             .windows(payload.len())
             .position(|window| window == payload)
             .unwrap();
         fork.flip_bit(&name, at as u64 * 8);
         let (log, recovery) = open(&fork).unwrap();
-        check_readable(&log, &twin);
+        check_readable(&log, &model);
         recovery
     };
     // 10 to 14 were one batch; a record of a later batch stands after 8 and 9 only.
@@ -322,7 +322,7 @@ fn records_tell_what_was_durable() {
 /// The first record of a segment was durable before the segment had its name: damaged, it is damage, even when nothing
 /// else speaks for it.
 #[test]
-fn first_records_speak_for_themselves() {
+fn the_first_record_of_a_segment_is_known_to_be_durable() {
     let disk = FaultBackend::new();
     let (log, _) = open(&disk).unwrap();
     log.append(&[record(1, 1, 10), record(2, 1, 60_000)])
@@ -340,8 +340,8 @@ fn first_records_speak_for_themselves() {
     assert_eq!(log.entry(2).unwrap(), record(2, 1, 60_000));
 }
 
-fn check_readable(log: &Log, twin: &Content) {
-    for (index, expected) in &twin.records {
+fn check_readable(log: &Log, model: &Content) {
+    for (index, expected) in &model.records {
         if let Ok(found) = log.entry(*index) {
             assert_eq!(found, *expected);
         }
@@ -351,7 +351,7 @@ fn check_readable(log: &Log, twin: &Content) {
 /// A record that is whole, and in its place, but of another life of that place: the link to the record before it does
 /// not hold, and it is not taken for an entry.
 #[test]
-fn records_of_another_life() {
+fn stale_records_are_rejected() {
     let lives: Vec<_> = [1, 2]
         .map(|term| {
             let disk = FaultBackend::new();
@@ -381,7 +381,7 @@ fn records_of_another_life() {
 /// A segment that is gone, or whose header and first record are, takes its own entries with it and no others.
 #[test]
 fn lost_segments() {
-    let (disk, twin) = small_log();
+    let (disk, model) = small_log();
     let names: Vec<_> = disk
         .list()
         .unwrap()
@@ -402,7 +402,7 @@ fn lost_segments() {
             }
             let (log, recovery) = open(&fork).unwrap();
             assert!(!recovery.damaged.is_empty(), "{name}");
-            check(&log, &recovery, &twin)
+            check(&log, &recovery, &model)
                 .unwrap_or_else(|reason| panic!("{name}: {reason}; {recovery:?}"));
         }
         // The header alone is made up from what is around it.
@@ -412,7 +412,7 @@ fn lost_segments() {
             .write_at(0, &[0xa5; 4096])
             .unwrap();
         let (log, recovery) = open(&fork).unwrap();
-        check(&log, &recovery, &twin)
+        check(&log, &recovery, &model)
             .unwrap_or_else(|reason| panic!("{name}: {reason}; {recovery:?}"));
         assert_eq!(recovery.damaged, [], "{name}");
     }
@@ -427,7 +427,7 @@ fn lost_segments() {
 /// Whatever the files hold, opening the log does not panic, and hands out nothing that was not written.
 #[test]
 fn garbage_is_never_an_entry() {
-    let (disk, twin) = small_log();
+    let (disk, model) = small_log();
     let mut rng = crate::support::Rng(3);
     for round in 0..400 {
         let fork = disk.fork();
@@ -459,7 +459,7 @@ fn garbage_is_never_an_entry() {
                 for index in log.first_index()..=log.last_index() {
                     if let Ok(found) = log.entry(index) {
                         // Old entries may show where those that superseded them are lost, and say so by their term.
-                        let expected = &twin.records[&index];
+                        let expected = &model.records[&index];
                         let superseded = (3..=4).contains(&index) && found == record(index, 1, 50);
                         assert!(
                             found == *expected || superseded,

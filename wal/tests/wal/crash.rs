@@ -14,7 +14,7 @@ use ferrolite_wal::{Error, Log, Record};
 
 /// Up to this many unsynced parts, every choice is tried; beyond, choices are drawn.
 const EXHAUSTIVE_PARTS: usize = 4;
-const DRAWN: u64 = 118;
+const RANDOM_CASES: u64 = 118;
 
 fn batch(from: u64, to: u64, term: u64, len: usize) -> Vec<Record> {
     (from..to)
@@ -57,7 +57,7 @@ fn workload(log: &Log, history: &mut History) -> Result<(), Error> {
     h.append(log, &batch(44, 46, 6, 40_000))?;
     h.drop_prefix(log, 44)?;
     h.append(log, &batch(44, 46, 7, 64))?;
-    no_room(log, h)?;
+    append_to_full_disk(log, h)?;
     // The promised entry 44 is superseded by one that is not durable yet.
     h.drop_prefix(log, 44)?;
     h.append(log, &batch(45, 46, 7, 40_000))?;
@@ -70,7 +70,7 @@ fn workload(log: &Log, history: &mut History) -> Result<(), Error> {
 }
 
 /// An append that finds no room in the middle of its write, and is refused.
-fn no_room(log: &Log, history: &mut History) -> Result<(), Error> {
+fn append_to_full_disk(log: &Log, history: &mut History) -> Result<(), Error> {
     history.disk.inject(
         Operation::Write,
         0,
@@ -165,7 +165,7 @@ fn explore(stop: u64, operations: u64) -> u64 {
     one(&mut |_| false, "none".into());
     one(&mut |_| true, "all".into());
     let mut rng = Rng(stop);
-    for draw in 0..DRAWN {
+    for draw in 0..RANDOM_CASES {
         // Mostly lost, mostly kept, or one hole, or one survivor.
         let (seed, odd) = (rng.next(), (rng.next() % parts as u64) as usize);
         let mut coin = Rng(seed);

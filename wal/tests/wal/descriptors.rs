@@ -81,36 +81,36 @@ impl BackendFile for CountedFile {
 #[test]
 fn a_long_log_has_few_files_open() {
     const ENTRIES: u64 = 300;
-    const MOST: usize = 40;
+    const MAX_OPEN: usize = 40;
     let disk = Counted::default();
     let open = || Log::open(Arc::new(disk.clone()), options()).unwrap().0;
     let few = || {
         let open = disk.open.load(Ordering::SeqCst);
-        assert!(open <= MOST, "{open} files are open");
+        assert!(open <= MAX_OPEN, "{open} files are open");
     };
     let log = open();
-    let mut twin = Content::default();
+    let mut model = Content::default();
     for index in 1..=ENTRIES {
         let record = record(index, 1, 60_000);
         log.append(std::slice::from_ref(&record)).unwrap();
-        twin.apply(&Event::Push(record));
+        model.apply(&Event::Push(record));
         few();
     }
     log.sync().unwrap();
-    twin.matches(&log).unwrap();
+    model.matches(&log).unwrap();
     few();
     drop(log);
     assert_eq!(disk.open.load(Ordering::SeqCst), 0);
 
     let log = open();
     few();
-    twin.matches(&log).unwrap();
+    model.matches(&log).unwrap();
     few();
     // What is given up is not kept open, and neither is what is used again.
     log.drop_prefix(ENTRIES).unwrap();
     let open_files = disk.open.load(Ordering::SeqCst);
     assert!(open_files <= 5, "{open_files} files are open");
-    assert_eq!(log.entry(ENTRIES).unwrap(), twin.records[&ENTRIES]);
+    assert_eq!(log.entry(ENTRIES).unwrap(), model.records[&ENTRIES]);
 }
 
 /// Without a descriptor an append that needs one is refused like one on a full disk, nothing of it is there, and it works later.
@@ -120,23 +120,23 @@ fn no_descriptor_is_no_failure() {
     let disk = FaultBackend::new();
     let open = || Log::open(Arc::new(disk.clone()), options()).unwrap().0;
     let log = open();
-    let mut twin = Content::default();
+    let mut model = Content::default();
     for index in 1..=50 {
         let next = record(index, 1, 60_000);
         disk.inject(Operation::Open, 0, FaultKind::NoDescriptor);
         while let Err(error) = log.append(std::slice::from_ref(&next)) {
             assert!(error.is_full(), "{error}");
-            twin.matches(&log).unwrap();
+            model.matches(&log).unwrap();
         }
-        twin.apply(&Event::Push(next));
+        model.apply(&Event::Push(next));
     }
     log.sync().unwrap();
     for _ in 0..3 {
         disk.inject(Operation::Open, 0, FaultKind::NoDescriptor);
     }
-    twin.matches(&log).unwrap();
+    model.matches(&log).unwrap();
     log.drop_prefix(40).unwrap();
     drop(log);
     disk.crash(|_| false);
-    twin.matches(&open()).unwrap();
+    model.matches(&open()).unwrap();
 }

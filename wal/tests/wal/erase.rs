@@ -40,9 +40,9 @@ fn nothing_remains() {
     log.append(&newer).unwrap();
     assert!(!holders(&disk, &old[1]).is_empty() && !holders(&disk, &superseded[0]).is_empty());
 
-    assert!(log.has_remains());
+    assert!(log.has_unerased_entries());
     assert!(log.erase_prefix(10).unwrap());
-    assert!(!log.has_remains());
+    assert!(!log.has_unerased_entries());
     for gone in old.iter().chain(&superseded).chain(&newer[..2]) {
         assert_eq!(holders(&disk, gone), [""; 0], "entry {}", gone.index);
     }

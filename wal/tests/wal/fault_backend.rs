@@ -103,7 +103,7 @@ fn faults_hit_once() {
 
 /// What a failed sync gave up on stays lost: a later sync that succeeds does not bring it back.
 #[test]
-fn failed_syncs_lose_for_good() {
+fn data_of_a_failed_sync_stays_lost() {
     let disk = FaultBackend::new();
     let file = disk.open("a", true).unwrap();
     disk.sync().unwrap();

@@ -12,10 +12,10 @@ fn open(disk: &FaultBackend) -> Log {
     Log::open(Arc::new(disk.clone()), options()).unwrap().0
 }
 
-fn push(log: &Log, twin: &mut Content, index: u64, len: usize) -> Result<(), Error> {
+fn push(log: &Log, model: &mut Content, index: u64, len: usize) -> Result<(), Error> {
     let record = record(index, 1, len);
     log.append(std::slice::from_ref(&record))?;
-    twin.apply(&Event::Push(record));
+    model.apply(&Event::Push(record));
     Ok(())
 }
 
@@ -29,11 +29,11 @@ fn failures_latch() {
     ] {
         let disk = FaultBackend::new();
         let log = open(&disk);
-        let mut twin = Content::default();
-        push(&log, &mut twin, 1, 100).unwrap();
+        let mut model = Content::default();
+        push(&log, &mut model, 1, 100).unwrap();
         log.sync().unwrap();
         disk.inject(operation, 0, kind);
-        let first = push(&log, &mut twin, 2, 100)
+        let first = push(&log, &mut model, 2, 100)
             .and_then(|()| log.sync())
             .unwrap_err();
         assert!(!first.is_full());
@@ -57,7 +57,7 @@ fn failures_latch() {
         disk.crash(|_| true);
         let log = open(&disk);
         assert!((1..=2).contains(&log.last_index()));
-        assert_eq!(log.entry(1).unwrap(), twin.records[&1]);
+        assert_eq!(log.entry(1).unwrap(), model.records[&1]);
     }
 }
 
@@ -66,8 +66,8 @@ fn failures_latch() {
 fn bytes_of_a_failed_sync_are_written_again() {
     let disk = FaultBackend::new();
     let log = open(&disk);
-    let mut twin = Content::default();
-    push(&log, &mut twin, 1, 100).unwrap();
+    let mut model = Content::default();
+    push(&log, &mut model, 1, 100).unwrap();
     disk.inject(Operation::Sync, 0, FaultKind::Fails(ErrorKind::Other));
     log.sync().unwrap_err();
     drop(log);
@@ -75,7 +75,7 @@ fn bytes_of_a_failed_sync_are_written_again() {
     assert_eq!(log.last_index(), 1);
     drop(log);
     disk.crash(|_| false);
-    twin.matches(&open(&disk)).unwrap();
+    model.matches(&open(&disk)).unwrap();
 }
 
 /// A full disk refuses what needs a new segment, keeps serving reads, loses nothing, and goes on once there is room.
@@ -83,21 +83,21 @@ fn bytes_of_a_failed_sync_are_written_again() {
 fn full_disk() {
     let disk = FaultBackend::new();
     let log = open(&disk);
-    let mut twin = Content::default();
-    push(&log, &mut twin, 1, 100).unwrap();
+    let mut model = Content::default();
+    push(&log, &mut model, 1, 100).unwrap();
     log.sync().unwrap();
     disk.set_capacity(Some(disk.used() + 1000));
     let mut next = 2;
     let error = loop {
-        match push(&log, &mut twin, next, 20_000) {
+        match push(&log, &mut model, next, 20_000) {
             Ok(()) => next += 1,
             Err(e) => break e,
         }
     };
     assert!(error.is_full() && next > 2, "{error}");
     assert!(log.reset(100, 1).unwrap_err().is_full());
-    twin.matches(&log).unwrap();
-    push(&log, &mut twin, next, 10).unwrap();
+    model.matches(&log).unwrap();
+    push(&log, &mut model, next, 10).unwrap();
     log.sync().unwrap();
     assert!(
         log.append(
@@ -108,7 +108,7 @@ fn full_disk() {
         .unwrap_err()
         .is_full()
     );
-    twin.matches(&log).unwrap();
+    model.matches(&log).unwrap();
     assert!(
         disk.list()
             .unwrap()
@@ -116,18 +116,18 @@ fn full_disk() {
             .all(|name| !name.ends_with(".filling"))
     );
     disk.set_capacity(None);
-    push(&log, &mut twin, next + 1, 60_000).unwrap();
+    push(&log, &mut model, next + 1, 60_000).unwrap();
     log.sync().unwrap();
-    twin.matches(&log).unwrap();
+    model.matches(&log).unwrap();
     drop(log);
     disk.crash(|_| false);
-    twin.matches(&open(&disk)).unwrap();
+    model.matches(&open(&disk)).unwrap();
 }
 
 /// No room in the middle of a write in place, or of beginning a segment: the append is refused, what was half written
 /// does not turn up after any crash, reads go on, and so does the log once there is room. A second failure stops it.
 #[test]
-fn no_room_in_place() {
+fn disk_full_during_an_in_place_write() {
     let full = ErrorKind::StorageFull;
     for (kind, len, operation) in [
         (FaultKind::Fails(full), 100, Operation::Write),
@@ -142,10 +142,10 @@ fn no_room_in_place() {
     ] {
         let disk = FaultBackend::new();
         let log = open(&disk);
-        let mut twin = Content::default();
-        push(&log, &mut twin, 1, 10_000).unwrap();
+        let mut model = Content::default();
+        push(&log, &mut model, 1, 10_000).unwrap();
         log.sync().unwrap();
-        push(&log, &mut twin, 2, 10).unwrap();
+        push(&log, &mut model, 2, 10).unwrap();
         log.prepare().unwrap();
         log.sync().unwrap();
         // In place the first two are whole after half of the write; large ones go into a new segment.
@@ -162,7 +162,7 @@ fn no_room_in_place() {
         disk.inject(operation, 0, kind);
         let error = log.append(&batch).unwrap_err();
         assert!(error.is_full(), "{error}");
-        twin.matches(&log).unwrap();
+        model.matches(&log).unwrap();
         for keep in [true, false] {
             let fork = disk.fork();
             fork.crash(|_| keep);
@@ -171,27 +171,27 @@ fn no_room_in_place() {
             assert!(log.last_index() <= 2, "a refused entry is there");
         }
         // The first of them alone, then something else: nothing of the refused write follows it.
-        push(&log, &mut twin, 3, batch[0].payload.len()).unwrap();
+        push(&log, &mut model, 3, batch[0].payload.len()).unwrap();
         log.sync().unwrap();
         let fork = disk.fork();
         fork.crash(|_| true);
-        twin.matches(&open(&fork)).unwrap();
-        push(&log, &mut twin, 4, 33).unwrap();
-        push(&log, &mut twin, 5, 70_000).unwrap();
+        model.matches(&open(&fork)).unwrap();
+        push(&log, &mut model, 4, 33).unwrap();
+        push(&log, &mut model, 5, 70_000).unwrap();
         log.sync().unwrap();
-        twin.matches(&log).unwrap();
+        model.matches(&log).unwrap();
         drop(log);
         disk.crash(|_| false);
-        twin.matches(&open(&disk)).unwrap();
+        model.matches(&open(&disk)).unwrap();
     }
 
     let disk = FaultBackend::new();
     let log = open(&disk);
-    let mut twin = Content::default();
-    push(&log, &mut twin, 1, 10).unwrap();
+    let mut model = Content::default();
+    push(&log, &mut model, 1, 10).unwrap();
     disk.inject(Operation::Write, 0, FaultKind::HalfFails(full));
     disk.inject(Operation::Write, 1, FaultKind::Fails(full));
-    let error = push(&log, &mut twin, 2, 1000).unwrap_err();
+    let error = push(&log, &mut model, 2, 1000).unwrap_err();
     assert!(!error.is_full(), "{error}");
     assert_eq!(log.entry(1).unwrap_err().to_string(), error.to_string());
 
@@ -214,17 +214,17 @@ fn no_room_in_place() {
 
 /// While a sync is on its way, entries are read and appended; what came after its beginning is not promised by it.
 #[test]
-fn a_late_sync_holds_up_nobody() {
+fn a_slow_sync_blocks_neither_reads_nor_appends() {
     let disk = FaultBackend::new();
     let log = open(&disk);
-    let mut twin = Content::default();
-    push(&log, &mut twin, 1, 100).unwrap();
+    let mut model = Content::default();
+    push(&log, &mut model, 1, 100).unwrap();
     disk.inject(Operation::Sync, 0, FaultKind::Late);
     std::thread::scope(|scope| {
         let sync = scope.spawn(|| log.sync().unwrap());
         disk.wait_until_late(1);
-        push(&log, &mut twin, 2, 100).unwrap();
-        twin.matches(&log).unwrap();
+        push(&log, &mut model, 2, 100).unwrap();
+        model.matches(&log).unwrap();
         let fork = disk.fork();
         fork.crash(|_| false);
         assert_eq!(open(&fork).last_index(), 0);
@@ -234,7 +234,7 @@ fn a_late_sync_holds_up_nobody() {
     log.sync().unwrap();
     drop(log);
     disk.crash(|_| false);
-    twin.matches(&open(&disk)).unwrap();
+    model.matches(&open(&disk)).unwrap();
 }
 
 /// A batch costs one write and one sync, however many entries it has; the note of how far the log is durable is a write
@@ -265,14 +265,14 @@ fn one_write_and_one_sync_a_batch() {
 fn syncs_are_shared() {
     let disk = FaultBackend::new();
     let log = open(&disk);
-    let mut twin = Content::default();
-    push(&log, &mut twin, 1, 100).unwrap();
+    let mut model = Content::default();
+    push(&log, &mut model, 1, 100).unwrap();
     disk.inject(Operation::Sync, 0, FaultKind::Late);
     let waiting = Barrier::new(9);
     let before = std::thread::scope(|scope| {
         let first = scope.spawn(|| log.sync().unwrap());
         disk.wait_until_late(1);
-        push(&log, &mut twin, 2, 100).unwrap();
+        push(&log, &mut model, 2, 100).unwrap();
         let others: Vec<_> = (0..8)
             .map(|_| {
                 scope.spawn(|| {
@@ -292,7 +292,7 @@ fn syncs_are_shared() {
     assert_eq!(disk.changes() - before, 3);
     drop(log);
     disk.crash(|_| false);
-    twin.matches(&open(&disk)).unwrap();
+    model.matches(&open(&disk)).unwrap();
 }
 
 /// The power goes while a sync is on its way: its caller is told that it failed.
@@ -300,8 +300,8 @@ fn syncs_are_shared() {
 fn a_crash_during_a_late_sync() {
     let disk = FaultBackend::new();
     let log = open(&disk);
-    let mut twin = Content::default();
-    push(&log, &mut twin, 1, 100).unwrap();
+    let mut model = Content::default();
+    push(&log, &mut model, 1, 100).unwrap();
     disk.inject(Operation::Sync, 0, FaultKind::Late);
     std::thread::scope(|scope| {
         let sync = scope.spawn(|| log.sync());
@@ -317,9 +317,9 @@ fn a_crash_during_a_late_sync() {
 fn bad_reads() {
     let disk = FaultBackend::new();
     let log = open(&disk);
-    let mut twin = Content::default();
+    let mut model = Content::default();
     for index in 1..=3 {
-        push(&log, &mut twin, index, 600).unwrap();
+        push(&log, &mut model, index, 600).unwrap();
     }
     disk.inject(Operation::Read, 0, FaultKind::Fails(ErrorKind::Other));
     assert!(matches!(log.entry(2), Err(Error::Io { .. })));
@@ -351,10 +351,10 @@ fn bad_reads() {
     disk.flip_bit(name, 8 * (4096 + 48 + 7));
     log.entry(1).unwrap();
     disk.inject(Operation::Write, 0, FaultKind::Misdirected(8));
-    push(&log, &mut twin, 4, 40).unwrap();
+    push(&log, &mut model, 4, 40).unwrap();
     let error = log.entry(4).unwrap_err();
     assert!(error.is_damaged() && !error.is_full(), "{error}");
-    assert_eq!(log.entry(3).unwrap(), twin.records[&3]);
+    assert_eq!(log.entry(3).unwrap(), model.records[&3]);
 }
 
 /// A disk that says it wrote what it did not is found out at the next opening.
@@ -362,11 +362,11 @@ fn bad_reads() {
 fn lying_disk_is_found_out() {
     let disk = FaultBackend::new();
     let log = open(&disk);
-    let mut twin = Content::default();
-    push(&log, &mut twin, 1, 100).unwrap();
+    let mut model = Content::default();
+    push(&log, &mut model, 1, 100).unwrap();
     log.sync().unwrap();
     disk.inject(Operation::Write, 0, FaultKind::Lost);
-    push(&log, &mut twin, 2, 100).unwrap();
+    push(&log, &mut model, 2, 100).unwrap();
     disk.inject(Operation::Sync, 0, FaultKind::Lost);
     log.sync().unwrap();
     // The hint in the file beside it did reach the disk, as the system writes it now and then.
@@ -379,7 +379,7 @@ fn lying_disk_is_found_out() {
         panic!("{recovery:?}")
     };
     assert_eq!((range.first, range.last), (2, None));
-    assert_eq!(log.entry(1).unwrap(), twin.records[&1]);
+    assert_eq!(log.entry(1).unwrap(), model.records[&1]);
 }
 
 /// A reader that goes on while the log is written, dropped and its files reused never sees another entry's bytes.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ferrolite_wal::backend::{Backend, MemBackend, read_exact_at};
 use ferrolite_wal::frames::{Base, Part, PartWriter, Placed, Previous, TransactionId, resolve};
-use ferrolite_wal::view::FramePlace;
+use ferrolite_wal::view::FrameLocation;
 use ferrolite_wal::{Log, LogOptions, Record, SlotFile, SlotKind};
 
 const PAGE: u32 = 512;
@@ -89,8 +89,8 @@ fn images() -> (Vec<u8>, Vec<u8>) {
     (before, after)
 }
 
-fn place(index: u64, placed: Placed) -> FramePlace {
-    FramePlace {
+fn place(index: u64, placed: Placed) -> FrameLocation {
+    FrameLocation {
         index,
         offset: placed.offset,
         len: placed.len,
@@ -105,7 +105,7 @@ fn records() -> Vec<Record> {
     let (placed, _) = whole.push(3, &before).unwrap();
     whole.push(9, &noise(2)).unwrap();
     let change = PartWriter::new("app", PAGE, TransactionId(2, 8)).unwrap();
-    let mut change = change.leaning(3);
+    let mut change = change.with_deltas(3);
     let base = Base {
         place: place(2, placed),
         depth: 0,
@@ -157,7 +157,7 @@ fn a_log() {
     assert_eq!(log.read(1, 5, usize::MAX).unwrap(), records);
     let part = Part::decode(log.entry(3).unwrap().payload).unwrap();
     let frame = part.frames().next().unwrap();
-    assert!(frame.difference(PAGE).unwrap().is_some());
+    assert!(frame.delta(PAGE).unwrap().is_some());
     assert_eq!(resolve(&log, 3, frame, PAGE).unwrap(), images().1);
 }
 

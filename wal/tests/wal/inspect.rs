@@ -40,7 +40,7 @@ fn look(disk: &FaultBackend) -> LogReport {
 /// Every segment is told with what it holds, and a log without damage is called sound.
 #[test]
 fn a_sound_log() {
-    let (disk, twin) = small_log();
+    let (disk, model) = small_log();
     let report = look(&disk);
     assert!(report.is_sound(), "{report:?}");
     assert_eq!((report.first_index, report.last_index), (1, 14));
@@ -67,7 +67,7 @@ fn a_sound_log() {
         }]
     );
     let records: u64 = report.segments.iter().map(|s| s.records).sum();
-    assert_eq!(records, twin.records.len() as u64 + 2);
+    assert_eq!(records, model.records.len() as u64 + 2);
     let all: u64 = report.segments.iter().map(|s| s.allocated_bytes).sum();
     assert_eq!(report.allocated_bytes, all);
     assert!(report.used_bytes < all);

@@ -11,14 +11,14 @@ fn open(disk: &FaultBackend) -> (Log, Recovery) {
     Log::open(Arc::new(disk.clone()), options()).unwrap()
 }
 
-fn append(log: &Log, twin: &mut Content, first: u64, last: u64, term: u64, len: usize) {
+fn append(log: &Log, model: &mut Content, first: u64, last: u64, term: u64, len: usize) {
     let records: Vec<_> = (first..=last)
         .map(|index| record(index, term, len))
         .collect();
     log.append(&records).unwrap();
     log.sync().unwrap();
     for record in records {
-        twin.apply(&Event::Push(record));
+        model.apply(&Event::Push(record));
     }
 }
 
@@ -26,12 +26,12 @@ fn append(log: &Log, twin: &mut Content, first: u64, last: u64, term: u64, len: 
 fn four_segments() -> (FaultBackend, Content) {
     let disk = FaultBackend::new();
     let (log, _) = open(&disk);
-    let mut twin = Content::default();
+    let mut model = Content::default();
     for (first, last) in [(1, 6), (7, 12), (13, 18), (19, 20)] {
-        append(&log, &mut twin, first, last, 1, 10_000);
+        append(&log, &mut model, first, last, 1, 10_000);
     }
     assert_eq!(segments(&disk).len(), 4);
-    (disk, twin)
+    (disk, model)
 }
 
 fn segments(disk: &FaultBackend) -> Vec<String> {
@@ -53,92 +53,92 @@ fn names_and_last(recovery: &Recovery) -> (u64, usize) {
 
 /// One, two or three lost segments at the end: the entries before them are as good after the log went on as before.
 #[test]
-fn going_on_after_a_lost_end_keeps_what_was_good() {
+fn appending_after_a_lost_tail_keeps_intact_entries() {
     for (lost, last) in [(1, 18), (2, 12), (3, 6)] {
-        let (disk, mut twin) = four_segments();
+        let (disk, mut model) = four_segments();
         for name in segments(&disk).iter().rev().take(lost) {
             overwrite(&disk, name, 64 << 10);
         }
         let (log, recovery) = open(&disk);
         assert_eq!(names_and_last(&recovery), (last, 1));
-        twin.records.split_off(&(last + 1));
-        twin.matches(&log).unwrap();
-        append(&log, &mut twin, last + 1, last + 3, 2, 100);
+        model.records.split_off(&(last + 1));
+        model.matches(&log).unwrap();
+        append(&log, &mut model, last + 1, last + 3, 2, 100);
         drop(log);
         for _ in 0..2 {
             let (log, recovery) = open(&disk);
             assert_eq!(recovery.damaged, [], "{lost} lost");
-            twin.matches(&log).unwrap();
+            model.matches(&log).unwrap();
         }
         // And once more: the segment that came after the loss is lost too.
         let newest = segments(&disk).pop().unwrap();
         overwrite(&disk, &newest, 64 << 10);
         let (log, recovery) = open(&disk);
         assert_eq!(names_and_last(&recovery), (last, 1));
-        append(&log, &mut twin, last, last + 4, 3, 100);
+        append(&log, &mut model, last, last + 4, 3, 100);
         drop(log);
         let (log, recovery) = open(&disk);
         assert_eq!(recovery.damaged, [], "{lost} lost, and one more");
-        twin.matches(&log).unwrap();
+        model.matches(&log).unwrap();
     }
 }
 
 /// A log that lost all its segments and went on from its beginning reports no damage that there is not.
 #[test]
-fn going_on_after_all_was_lost() {
-    let (disk, mut twin) = four_segments();
+fn appending_after_all_segments_were_lost() {
+    let (disk, mut model) = four_segments();
     for name in segments(&disk) {
         overwrite(&disk, &name, 64 << 10);
     }
     let (log, recovery) = open(&disk);
     assert_eq!(names_and_last(&recovery), (0, 1));
-    twin.records.clear();
-    append(&log, &mut twin, 1, 5, 2, 100);
+    model.records.clear();
+    append(&log, &mut model, 1, 5, 2, 100);
     drop(log);
     let (log, recovery) = open(&disk);
     assert_eq!(recovery.damaged, []);
-    twin.matches(&log).unwrap();
+    model.matches(&log).unwrap();
 }
 
 /// A segment that nobody could place when the log went on does not come back once there is one after it to place it by.
 #[test]
-fn what_the_log_went_on_without_stays_away() {
-    let (disk, mut twin) = four_segments();
+fn an_orphaned_segment_stays_discarded() {
+    let (disk, mut model) = four_segments();
     let names = segments(&disk);
     overwrite(&disk, &names[2], 64 << 10);
     // Its header alone; the first record is whole.
     overwrite(&disk, &names[3], 4096);
     let (log, recovery) = open(&disk);
     assert_eq!(names_and_last(&recovery), (12, 1));
-    twin.records.split_off(&13);
-    append(&log, &mut twin, 13, 14, 2, 100);
+    model.records.split_off(&13);
+    append(&log, &mut model, 13, 14, 2, 100);
     drop(log);
     let (log, recovery) = open(&disk);
     assert_eq!(recovery.damaged, []);
-    twin.matches(&log).unwrap();
+    model.matches(&log).unwrap();
 }
 
 /// The first segment is lost, and a later one supersedes entries of it: the log begins with what superseded them, and goes on.
 #[test]
 fn what_superseded_lost_entries_stays() {
-    let (disk, mut twin) = four_segments();
+    let (disk, mut model) = four_segments();
     let (log, _) = open(&disk);
-    append(&log, &mut twin, 4, 5, 2, 100);
+    append(&log, &mut model, 4, 5, 2, 100);
     drop(log);
     overwrite(&disk, &segments(&disk)[0], 64 << 10);
     let (log, recovery) = open(&disk);
     assert_eq!((recovery.first_index, recovery.last_index), (4, 5));
     assert_eq!((log.base(), log.damaged().len()), ((3, 1), 1));
-    append(&log, &mut twin, 6, 7, 3, 100);
+    append(&log, &mut model, 6, 7, 3, 100);
     for index in 4..=7 {
-        assert_eq!(log.entry(index).unwrap(), twin.records[&index]);
+        assert_eq!(log.entry(index).unwrap(), model.records[&index]);
     }
 }
 
 /// When nothing at all could be placed, the log starts over, and what it went on without stays away.
 #[test]
-fn what_an_empty_log_went_on_without_stays_away() {
-    let (disk, mut twin) = four_segments();
+fn an_orphaned_segment_of_an_empty_log_stays_discarded() {
+    let (disk, mut model) = four_segments();
     let names = segments(&disk);
     names[..3]
         .iter()
@@ -147,12 +147,12 @@ fn what_an_empty_log_went_on_without_stays_away() {
     overwrite(&disk, &names[3], 4096);
     let (log, recovery) = open(&disk);
     assert_eq!(names_and_last(&recovery), (0, 1));
-    twin.records.clear();
-    append(&log, &mut twin, 1, 2, 2, 100);
+    model.records.clear();
+    append(&log, &mut model, 1, 2, 2, 100);
     drop(log);
     let (log, recovery) = open(&disk);
     assert_eq!(recovery.damaged, []);
-    twin.matches(&log).unwrap();
+    model.matches(&log).unwrap();
 }
 
 /// Random logs that supersede, lose their end, and go on: opening one again shows what it showed; and when a segment
@@ -162,26 +162,26 @@ fn random_losses() {
     for seed in 0..150 {
         let mut rng = Rng(seed);
         let disk = FaultBackend::new();
-        let mut twin = Content::default();
+        let mut model = Content::default();
         for term in 1..=10 {
             let (log, recovery) = open(&disk);
             if recovery.damaged.is_empty() {
-                twin.matches(&log).unwrap_or_else(|reason| {
+                model.matches(&log).unwrap_or_else(|reason| {
                     panic!("seed {seed}, term {term}: {reason}; {recovery:?}")
                 });
             } else {
                 assert_eq!(recovery.damaged.len(), 1, "seed {seed}: {recovery:?}");
                 assert_eq!(recovery.damaged[0].last, None, "seed {seed}: {recovery:?}");
-                twin = Content::default();
+                model = Content::default();
                 for record in log.read(1, u64::MAX, usize::MAX).unwrap() {
-                    twin.apply(&Event::Push(record));
+                    model.apply(&Event::Push(record));
                 }
-                assert_eq!(twin.last().0, log.last_index());
+                assert_eq!(model.last().0, log.last_index());
             }
             let last = log.last_index();
             let first = last + 1 - (rng.next() % 4).min(last);
             let count = rng.next() % 6;
-            append(&log, &mut twin, first, first + count, term, 9000);
+            append(&log, &mut model, first, first + count, term, 9000);
             drop(log);
 
             let names = segments(&disk);
@@ -194,7 +194,7 @@ fn random_losses() {
                     match log.entry(index) {
                         Ok(found) => assert_eq!(
                             Some(&found),
-                            twin.records.get(&index),
+                            model.records.get(&index),
                             "seed {seed}, term {term}: {recovery:?}"
                         ),
                         Err(e) => assert!(e.is_damaged(), "{e}"),

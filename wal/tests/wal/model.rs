@@ -31,7 +31,7 @@ enum Step {
     /// The disk has all the room that it wants.
     Free,
     /// The next write finds no room, when half of it is written.
-    NoRoom,
+    DiskFull,
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -48,7 +48,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Step::PowerCut),
         1 => (0u64..200_000).prop_map(Step::Fill),
         1 => Just(Step::Free),
-        1 => Just(Step::NoRoom),
+        1 => Just(Step::DiskFull),
     ]
 }
 
@@ -74,28 +74,28 @@ proptest! {
     /// Whatever is done to a log, it holds what its twin holds, also after it was opened again, and what was synced
     /// also after a power cut.
     #[test]
-    fn log_is_its_twin(steps in prop::collection::vec(step(), 1..50)) {
+    fn log_matches_the_model(steps in prop::collection::vec(step(), 1..50)) {
         let simulated = FaultBackend::new();
         let disk: Arc<dyn Backend> = Arc::new(simulated.clone());
         let mut log = open(&disk);
         let mut history = History::default();
-        let mut twin = Content::default();
+        let mut model = Content::default();
         let mut full = false;
         for step in steps {
             match step {
                 Step::Append { count, len, back, newer } => {
-                    let (last, _) = twin.last();
+                    let (last, _) = model.last();
                     let first = (last + 1).saturating_sub(back).max(log.first_index());
-                    let before = twin.records.get(&(first - 1)).map_or(log.base().1, |r| r.term);
+                    let before = model.records.get(&(first - 1)).map_or(log.base().1, |r| r.term);
                     let term = (before + newer).max(1);
                     let records: Vec<_> = (first..first + count).map(|i| record(i, term, len)).collect();
                     if taken(history.append(&log, &records), full)? {
-                        records.into_iter().for_each(|r| twin.apply(&Event::Push(r)));
+                        records.into_iter().for_each(|r| model.apply(&Event::Push(r)));
                     }
                 }
                 Step::Sync => {
-                    prop_assert_eq!(log.sync().unwrap(), twin.last().0);
-                    history.promise();
+                    prop_assert_eq!(log.sync().unwrap(), model.last().0);
+                    history.acknowledge();
                 }
                 Step::Drop(ahead) => {
                     let first = log.first_index() + ahead;
@@ -107,13 +107,13 @@ proptest! {
                     let erased = history.erase_prefix(&log, first);
                     if taken(erased.map(|erased| assert!(erased)), full)? {
                         prop_assert_eq!(log.first_index(), first.min(log.last_index() + 1));
-                        prop_assert!(!log.has_remains());
+                        prop_assert!(!log.has_unerased_entries());
                     }
                 }
                 Step::Reset(ahead) => {
-                    let (index, term) = (twin.last().0 + ahead, twin.last().1.max(1));
+                    let (index, term) = (model.last().0 + ahead, model.last().1.max(1));
                     if taken(history.reset(&log, index, term), full)? {
-                        twin.apply(&Event::Reset(index, term));
+                        model.apply(&Event::Reset(index, term));
                     }
                 }
                 Step::Prepare => {
@@ -127,31 +127,31 @@ proptest! {
                     simulated.set_capacity(None);
                     full = false;
                 }
-                Step::NoRoom => {
+                Step::DiskFull => {
                     let half = FaultKind::HalfFails(ErrorKind::StorageFull);
                     simulated.inject(Operation::Write, 0, half);
                     let index = log.last_index() + 1;
-                    let term = twin.last().1.max(1);
+                    let term = model.last().1.max(1);
                     let records = [record(index, term, 50), record(index + 1, term, 50)];
                     // It may also hit the hint of a sync on the way: that is not missed.
                     if taken(history.append(&log, &records), true)? {
-                        records.into_iter().for_each(|r| twin.apply(&Event::Push(r)));
+                        records.into_iter().for_each(|r| model.apply(&Event::Push(r)));
                     }
                 }
                 Step::Reopen => {
                     drop(log);
                     log = open(&disk);
-                    history.promise();
+                    history.acknowledge();
                 }
                 Step::PowerCut => {
                     drop(log);
                     simulated.crash(|_| false);
                     log = open(&disk);
-                    twin = history.find(&log).map_err(TestCaseError::fail)?;
-                    history = History::from(&twin);
+                    model = history.find(&log).map_err(TestCaseError::fail)?;
+                    history = History::from(&model);
                 }
             }
-            prop_assert_eq!(twin.matches(&log), Ok(()));
+            prop_assert_eq!(model.matches(&log), Ok(()));
         }
     }
 

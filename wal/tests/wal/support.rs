@@ -154,7 +154,7 @@ pub struct History {
     /// The disk that it happens on, if that is to fail on the way.
     pub disk: FaultBackend,
     /// How many of the events are promised.
-    promised: usize,
+    acknowledged: usize,
     /// The log's front was given up at most to here.
     dropped_to: u64,
 }
@@ -172,7 +172,7 @@ impl History {
 
     pub fn sync(&mut self, log: &Log) -> Result<(), Error> {
         log.sync()?;
-        self.promise();
+        self.acknowledge();
         Ok(())
     }
 
@@ -183,7 +183,7 @@ impl History {
                 self.events.pop();
             }
         })?;
-        self.promise();
+        self.acknowledge();
         Ok(())
     }
 
@@ -197,7 +197,7 @@ impl History {
         self.dropped_to = self.dropped_to.max(first);
         let erased = log.erase_prefix(first)?;
         if erased {
-            self.promise();
+            self.acknowledge();
         }
         Ok(erased)
     }
@@ -211,35 +211,35 @@ impl History {
             .collect();
         History {
             disk: FaultBackend::new(),
-            promised: events.len(),
+            acknowledged: events.len(),
             events,
             dropped_to: u64::MAX,
         }
     }
 
     /// What the log held when it was last promised.
-    fn promised(&self) -> Content {
+    fn acknowledged(&self) -> Content {
         let mut content = Content::default();
         self.events
             .iter()
-            .take(self.promised)
+            .take(self.acknowledged)
             .for_each(|event| content.apply(event));
         content
     }
 
     /// Everything so far is promised.
-    pub fn promise(&mut self) {
-        self.promised = self.events.len();
+    pub fn acknowledge(&mut self) {
+        self.acknowledged = self.events.len();
     }
 
     /// The state that `log` is in: one since the last promise.
     pub fn find(&self, log: &Log) -> Result<Content, String> {
-        let mut content = self.promised();
+        let mut content = self.acknowledged();
         let mut reasons = Vec::new();
         let later = self
             .events
             .iter()
-            .skip(self.promised)
+            .skip(self.acknowledged)
             .map(Some)
             .chain([None]);
         for event in later {

@@ -20,7 +20,7 @@ use machine::Machine;
 type Answer = Result<String, Box<dyn Error>>;
 
 #[derive(Default)]
-pub struct Scene {
+pub struct ScenarioRunner {
     voters: Vec<NodeId>,
     machines: BTreeMap<NodeId, Machine>,
     messages: Vec<Message>,
@@ -34,7 +34,7 @@ fn number(text: &str) -> Result<u64, Box<dyn Error>> {
         .map_err(|_| format!("{text} is no number").into())
 }
 
-impl Runner for Scene {
+impl Runner for ScenarioRunner {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _: &Context) -> Answer {
@@ -59,7 +59,7 @@ impl Runner for Scene {
     }
 }
 
-impl Scene {
+impl ScenarioRunner {
     fn command(
         &mut self,
         name: &str,
@@ -214,7 +214,7 @@ impl Scene {
             )?,
             "tell" => {
                 let peer = number(&words[1])?;
-                self.raft(id()?)?.tell_commit(peer);
+                self.raft(id()?)?.send_commit(peer);
                 self.drain(id()?)?;
             }
             "transfer" => {

@@ -13,7 +13,7 @@ use super::{Check, Nodes, Observation};
 #[derive(Default)]
 pub struct Monotonic {
     running: HashMap<NodeId, (Term, Option<NodeId>, Index, Index)>,
-    spoken: HashMap<(NodeId, Incarnation), Term>,
+    sent_terms: HashMap<(NodeId, Incarnation), Term>,
     votes: HashMap<(NodeId, Incarnation, Term), NodeId>,
 }
 
@@ -25,14 +25,14 @@ impl Monotonic {
                 let Some(raft) = nodes.get(node).and_then(|node| node.raft.as_ref()) else {
                     return Ok(());
                 };
-                let spoken = self
-                    .spoken
+                let sent_terms = self
+                    .sent_terms
                     .get(&(*node, raft.options().incarnation))
                     .copied()
                     .unwrap_or(0);
-                if raft.term() < spoken {
+                if raft.term() < sent_terms {
                     return Err(format!(
-                        "n{node} starts in term {}, having spoken in {spoken}",
+                        "n{node} starts in term {}, having spoken in {sent_terms}",
                         raft.term()
                     ));
                 }
@@ -62,8 +62,8 @@ impl Monotonic {
                     Body::VoteRequest { pre: true, .. } | Body::VoteResponse { pre: true, .. }
                 );
                 if !promise {
-                    let spoken = self.spoken.entry(source).or_insert(0);
-                    *spoken = (*spoken).max(message.term);
+                    let sent_terms = self.sent_terms.entry(source).or_insert(0);
+                    *sent_terms = (*sent_terms).max(message.term);
                 }
                 Ok(())
             }

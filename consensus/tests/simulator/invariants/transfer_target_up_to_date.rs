@@ -17,7 +17,8 @@ pub fn check(nodes: &Nodes, seen: &Observation<'_>) -> Check {
     };
     let target = nodes.get(&message.to);
     let meant = |target: &&super::super::node::Node| {
-        raft.configuration().is_some_and(|c| target.is_meant_by(c))
+        raft.configuration()
+            .is_some_and(|c| target.matches_incarnation(c))
     };
     let Some(target) = target.filter(meant) else {
         return Ok(());

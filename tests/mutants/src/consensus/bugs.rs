@@ -68,8 +68,8 @@ pub const BUGS: &[Bug] = &[
             defect: "a pre-vote request makes the leader step down",
             edits: &[text(
                 "consensus/src/election.rs",
-                "let disloyal = self.is_loyal() && !transfer; if pre {",
-                "let disloyal = self.is_loyal() && !transfer; if pre { if ON && term > self.hard.term { self.become_follower(term, None); }",
+                "let leader_is_active = self.has_recent_leader() && !transfer; if pre {",
+                "let leader_is_active = self.has_recent_leader() && !transfer; if pre { if ON && term > self.hard.term { self.become_follower(term, None); }",
             )],
         },
     },
@@ -179,13 +179,13 @@ pub const BUGS: &[Bug] = &[
             edits: &[
                 text(
                     "consensus/src/replication.rs",
-                    "self.commit_to(commit.min(self.shared)); if end",
-                    "self.commit_to(commit.min(if ON { self.log.last().index } else { self.shared })); if end",
+                    "self.commit_to(commit.min(self.leader_match)); if end",
+                    "self.commit_to(commit.min(if ON { self.log.last().index } else { self.leader_match })); if end",
                 ),
                 text(
                     "consensus/src/replication.rs",
-                    "self.commit_to(commit.min(self.shared)); if core",
-                    "self.commit_to(commit.min(if ON { self.log.last().index } else { self.shared })); if core",
+                    "self.commit_to(commit.min(self.leader_match)); if core",
+                    "self.commit_to(commit.min(if ON { self.log.last().index } else { self.leader_match })); if core",
                 ),
             ],
         },
@@ -288,8 +288,8 @@ pub const BUGS: &[Bug] = &[
             defect: "a removed voter with the best log refuses to lead for the last time",
             edits: &[text(
                 "consensus/src/election.rs",
-                ".undecided(self.commit)",
-                ".undecided(if ON { u64::MAX } else { self.commit })",
+                ".possibly_active(self.commit)",
+                ".possibly_active(if ON { u64::MAX } else { self.commit })",
             )],
         },
     },
@@ -373,7 +373,7 @@ pub const BUGS: &[Bug] = &[
                 ),
                 expression(
                     "consensus/src/replication.rs",
-                    "self.log.last_agreeable(prev)",
+                    "self.log.find_conflict_by_term(prev)",
                     "self.log.position(prev.index).unwrap_or(self.log.last())",
                 ),
             ],
@@ -410,8 +410,8 @@ pub const BUGS: &[Bug] = &[
             defect: "a read joins a round that began before it",
             edits: &[statements(
                 "consensus/src/reads.rs",
-                "self.reads.gathered.push_back((token, index));",
-                "if self.reads.asked.is_empty() { self.reads.gathered.push_back((token, index)); } else { let round = self.reads.round; self.reads.asked.push_back((round, token, index)); }",
+                "self.reads.queued.push_back((token, index));",
+                "if self.reads.inflight.is_empty() { self.reads.queued.push_back((token, index)); } else { let round = self.reads.round; self.reads.inflight.push_back((round, token, index)); }",
             )],
         },
     },
@@ -482,8 +482,8 @@ pub const BUGS: &[Bug] = &[
             defect: "a node that restarts elects itself at once, for its configuration names no other voter but is not committed",
             edits: &[text(
                 "consensus/src/raft.rs",
-                ".undecided(commit)",
-                ".undecided(if ON { u64::MAX } else { commit })",
+                ".possibly_active(commit)",
+                ".possibly_active(if ON { u64::MAX } else { commit })",
             )],
         },
     },
@@ -554,8 +554,8 @@ pub const BUGS: &[Bug] = &[
             defect: "a chunk of a snapshot is taken for the one that was lost before it",
             edits: &[text(
                 "consensus/src/snapshot/receiving.rs",
-                "} else if offset == incoming.next && has_room {",
-                "} else if (offset == incoming.next || ON && offset >= incoming.next) && has_room {",
+                "} else if offset == incoming.next && has_capacity {",
+                "} else if (offset == incoming.next || ON && offset >= incoming.next) && has_capacity {",
             )],
         },
     },
@@ -566,8 +566,8 @@ pub const BUGS: &[Bug] = &[
             defect: "a snapshot is installed while the log is being written",
             edits: &[text(
                 "consensus/src/snapshot/receiving.rs",
-                "if !self.log.is_quiet() || !self.chunk_writes.is_empty() {",
-                "if (!ON && !self.log.is_quiet()) || !self.chunk_writes.is_empty() {",
+                "if !self.log.is_fully_persisted() || !self.chunk_writes.is_empty() {",
+                "if (!ON && !self.log.is_fully_persisted()) || !self.chunk_writes.is_empty() {",
             )],
         },
     },
@@ -590,8 +590,8 @@ pub const BUGS: &[Bug] = &[
             defect: "what a node had been given of a snapshot before it refused a chunk counts for the next one",
             edits: &[text(
                 "consensus/src/snapshot/receiving.rs",
-                "let is_of_it = |incoming: &mut Incoming| write.token >= incoming.since;",
-                "let is_of_it = |incoming: &mut Incoming| !ON && write.token >= incoming.since;",
+                "let is_same_stream = |incoming: &mut IncomingSnapshot| write.token >= incoming.since;",
+                "let is_same_stream = |incoming: &mut IncomingSnapshot| !ON && write.token >= incoming.since;",
             )],
         },
     },
@@ -668,7 +668,7 @@ pub const IMPOSSIBLE: &[(&str, &str, &str)] = &[
         "a late acknowledgement counts after the follower's log went back",
         "openraft cecb5de",
         "a follower's log goes back only by damage, and then it is bound by its claim: it votes as though it held what it \
-         acknowledged. The numbers of appends (`least_seq`) keep such an answer from misleading replication besides",
+         acknowledged. The numbers of appends (`min_seq`) keep such an answer from misleading replication besides",
     ),
     (
         "a change of one server without a committed entry of the term",

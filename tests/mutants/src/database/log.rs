@@ -65,7 +65,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "recovery keeps what a torn write has left at the log's end",
         edits: &[expression(
             "wal/src/log/assemble.rs",
-            "cut_of(&header, &found, self.durable)",
+            "torn_offset(&header, &found, self.durable)",
             "None",
         )],
     },

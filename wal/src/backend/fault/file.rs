@@ -11,7 +11,7 @@ use super::{Change, FaultKind, Inode, Operation, Shared, stopped};
 pub(super) struct FaultFile {
     pub(super) disk: Arc<Shared>,
     pub(super) file: usize,
-    pub(super) life: u64,
+    pub(super) epoch: u64,
 }
 
 impl FaultFile {
@@ -21,14 +21,14 @@ impl FaultFile {
         operation: Operation,
         body: impl FnOnce(&mut Inode, Option<FaultKind>, Option<u64>) -> io::Result<T>,
     ) -> io::Result<T> {
-        let (mut disk, fault) = self.disk.begin(operation, Some(self.life))?;
+        let (mut disk, fault) = self.disk.begin(operation, Some(self.epoch))?;
         // At the operation where the machine stops, the write has begun and its caller never learns how it went.
         let stops = disk.stop_after.is_some_and(|limit| disk.changes > limit);
-        let room = disk
+        let free_bytes = disk
             .capacity
             .map(|capacity| capacity.saturating_sub(disk.used()));
         let file = disk.files.get_mut(self.file).ok_or_else(stopped)?;
-        let result = body(file, fault, room);
+        let result = body(file, fault, free_bytes);
         if stops && operation != Operation::Read {
             Err(stopped())
         } else {
@@ -38,9 +38,9 @@ impl FaultFile {
 }
 
 /// Whether the file may grow to `end`.
-fn check_room(file: &Inode, end: u64, room: Option<u64>) -> io::Result<()> {
-    let growth = end.saturating_sub(file.seen.len() as u64);
-    if room.is_some_and(|room| growth > room) {
+fn check_capacity(file: &Inode, end: u64, free_bytes: Option<u64>) -> io::Result<()> {
+    let growth = end.saturating_sub(file.visible.len() as u64);
+    if free_bytes.is_some_and(|free_bytes| growth > free_bytes) {
         Err(io::ErrorKind::StorageFull.into())
     } else {
         Ok(())
@@ -49,7 +49,7 @@ fn check_room(file: &Inode, end: u64, room: Option<u64>) -> io::Result<()> {
 
 impl BackendFile for FaultFile {
     fn len(&self) -> io::Result<u64> {
-        self.run(Operation::Read, |file, _, _| Ok(file.seen.len() as u64))
+        self.run(Operation::Read, |file, _, _| Ok(file.visible.len() as u64))
     }
 
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
@@ -60,7 +60,7 @@ impl BackendFile for FaultFile {
                 buf.len()
             };
             Ok(read_from(
-                &file.seen,
+                &file.visible,
                 offset,
                 buf.get_mut(..wanted).unwrap_or_default(),
             ))
@@ -68,10 +68,10 @@ impl BackendFile for FaultFile {
     }
 
     fn write_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
-        self.run(Operation::Write, |file, fault, room| {
+        self.run(Operation::Write, |file, fault, free_bytes| {
             let (offset, bytes) = match fault {
                 Some(FaultKind::Lost) => {
-                    return write_into(Arc::make_mut(&mut file.seen), offset, buf);
+                    return write_into(Arc::make_mut(&mut file.visible), offset, buf);
                 }
                 Some(FaultKind::Half | FaultKind::HalfFails(_)) => {
                     (offset, buf.get(..buf.len() / 2).unwrap_or_default())
@@ -79,8 +79,8 @@ impl BackendFile for FaultFile {
                 Some(FaultKind::Misdirected(by)) => (offset.saturating_add(by), buf),
                 _ => (offset, buf),
             };
-            check_room(file, offset.saturating_add(bytes.len() as u64), room)?;
-            write_into(Arc::make_mut(&mut file.seen), offset, bytes)?;
+            check_capacity(file, offset.saturating_add(bytes.len() as u64), free_bytes)?;
+            write_into(Arc::make_mut(&mut file.visible), offset, bytes)?;
             file.unsynced.push(Change::Write {
                 offset,
                 bytes: bytes.to_vec(),
@@ -94,9 +94,9 @@ impl BackendFile for FaultFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.run(Operation::SetLen, |file, _, room| {
-            check_room(file, len, room)?;
-            Arc::make_mut(&mut file.seen).resize(memory_len(len)?, 0);
+        self.run(Operation::SetLen, |file, _, free_bytes| {
+            check_capacity(file, len, free_bytes)?;
+            Arc::make_mut(&mut file.visible).resize(memory_len(len)?, 0);
             file.unsynced.push(Change::SetLen(len));
             Ok(())
         })

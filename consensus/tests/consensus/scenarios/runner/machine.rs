@@ -9,7 +9,7 @@ use ferrolite_consensus::{
     Raft, Recovered, SnapshotMeta,
 };
 
-use super::Scene;
+use super::ScenarioRunner;
 use super::format::members;
 
 /// A node and its disk.
@@ -51,7 +51,7 @@ impl Machine {
     }
 }
 
-impl Scene {
+impl ScenarioRunner {
     pub fn drain(&mut self, id: NodeId) -> Result<(), Box<dyn Error>> {
         loop {
             let now = self.now;
