@@ -24,7 +24,6 @@ mod descriptors;
 mod dir;
 #[cfg(any(test, feature = "testing"))]
 mod fault;
-mod lock;
 mod mem;
 mod read_only;
 

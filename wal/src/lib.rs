@@ -46,6 +46,7 @@ mod record;
 mod report;
 mod segment;
 pub mod slot;
+mod sys;
 pub mod view;
 
 pub use error::Error;

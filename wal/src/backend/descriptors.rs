@@ -10,8 +10,8 @@ use std::io;
 use std::thread::sleep;
 use std::time::Duration;
 
-/// The system has no descriptor left (ENFILE), and this process has none (EMFILE): the same numbers on every Unix.
-const NO_DESCRIPTOR: [i32; 2] = [23, 24];
+use crate::sys::{EMFILE, ENFILE};
+
 /// Pause before the second try; it doubles from try to try.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(1);
 const MAX_BACKOFF: Duration = Duration::from_millis(100);
@@ -21,7 +21,7 @@ const MAX_BACKOFF: Duration = Duration::from_millis(100);
 pub fn is_out_of_descriptors(error: &io::Error) -> bool {
     error
         .raw_os_error()
-        .is_some_and(|number| NO_DESCRIPTOR.contains(&number))
+        .is_some_and(|number| [ENFILE, EMFILE].contains(&number))
 }
 
 /// Calls `open`, again and again for as long as there is no descriptor for it, and returns what it answers then.

@@ -1,14 +1,13 @@
 //! Real files in a real directory, held by one process at a time.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::lock::LockedFile;
 use super::{Backend, BackendFile, wait_for_descriptor};
 use crate::error::Error;
+use crate::sys::{self, LockedFile};
 
 /// Name of the file whose lock says that a live process has the directory.
 pub(super) const LOCK_FILE: &str = "LOCK";
@@ -50,14 +49,8 @@ impl DirBackend {
         };
         make_directory(&path).map_err(|e| failed("make directory", e))?;
         let lock_path = path.join(LOCK_FILE);
-        let mut lock = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .mode(0o600)
-            .open(&lock_path)
-            .map_err(|e| failed("open lock file of", e))?;
+        let mut lock =
+            sys::open_file(&lock_path, true).map_err(|e| failed("open lock file of", e))?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -136,20 +129,6 @@ pub(super) fn list(directory: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Reads until `buf` is full or the file ends.
-pub(super) fn read_fully(file: &File, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-    let mut done = 0;
-    while let Some(rest) = buf.get_mut(done..).filter(|rest| !rest.is_empty()) {
-        match file.read_at(rest, offset + done as u64) {
-            Ok(0) => break,
-            Ok(n) => done += n,
-            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-            Err(e) => return Err(e),
-        }
-    }
-    Ok(done)
-}
-
 /// Makes `path` and makes its name durable. Parents that are missing too are made the same way.
 fn make_directory(path: &Path) -> io::Result<()> {
     if path.is_dir() {
@@ -162,11 +141,15 @@ fn make_directory(path: &Path) -> io::Result<()> {
         }
         _ => Path::new("."),
     };
-    match DirBuilder::new().mode(0o700).create(path) {
+    match sys::create_directory(path) {
         Err(e) if e.kind() != io::ErrorKind::AlreadyExists => return Err(e),
         _ => {}
     }
-    wait_for_descriptor(|| File::open(parent))?.sync_all()
+    sync_directory(parent)
+}
+
+fn sync_directory(path: &Path) -> io::Result<()> {
+    sys::sync_directory(&wait_for_descriptor(|| sys::open_directory(path))?)
 }
 
 impl Backend for DirBackend {
@@ -176,26 +159,20 @@ impl Backend for DirBackend {
 
     fn open(&self, name: &str, create: bool) -> io::Result<Arc<dyn BackendFile>> {
         let path = child_path(&self.path, name)?;
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(create)
-            .truncate(false)
-            .mode(0o600)
-            .open(path)?;
+        let file = sys::open_file(&path, create)?;
         Ok(Arc::new(DirFile { file }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(child_path(&self.path, from)?, child_path(&self.path, to)?)
+        sys::rename(&child_path(&self.path, from)?, &child_path(&self.path, to)?)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(child_path(&self.path, name)?)
+        sys::remove_file(&child_path(&self.path, name)?)
     }
 
     fn sync(&self) -> io::Result<()> {
-        wait_for_descriptor(|| File::open(&self.path))?.sync_all()
+        sync_directory(&self.path)
     }
 }
 
@@ -210,11 +187,11 @@ impl BackendFile for DirFile {
     }
 
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        read_fully(&self.file, offset, buf)
+        sys::read_fully(&self.file, offset, buf)
     }
 
     fn write_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(buf, offset)
+        sys::write_all_at(&self.file, offset, buf)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -222,6 +199,6 @@ impl BackendFile for DirFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        sys::sync_file(&self.file)
     }
 }

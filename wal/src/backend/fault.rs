@@ -20,8 +20,6 @@ use self::file::FaultFile;
 use super::mem::write_into;
 use super::{Backend, BackendFile};
 
-/// What Unix systems call a process that has too much open (EMFILE).
-const NO_DESCRIPTOR: i32 = 24;
 /// A write reaches the disk, or does not, in units of this many bytes.
 pub const SECTOR_BYTES: usize = 512;
 
@@ -459,7 +457,7 @@ impl Disk {
             });
         match kind {
             Some(FaultKind::Fails(error)) if operation != Operation::Sync => Err(error.into()),
-            Some(FaultKind::NoDescriptor) => Err(io::Error::from_raw_os_error(NO_DESCRIPTOR)),
+            Some(FaultKind::NoDescriptor) => Err(io::Error::from_raw_os_error(crate::sys::EMFILE)),
             kind => Ok(kind),
         }
     }

@@ -5,10 +5,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::dir::{LOCK_FILE, child_path, holder_pid, list, read_fully};
-use super::lock::LockedFile;
+use super::dir::{LOCK_FILE, child_path, holder_pid, list};
 use super::{Backend, BackendFile};
 use crate::error::Error;
+use crate::sys::{LockedFile, read_fully};
 
 /// Files of a directory that nobody else may change meanwhile, and that are not changed either: every operation that
 /// would is answered with [`io::ErrorKind::ReadOnlyFilesystem`].

@@ -7,7 +7,7 @@ use std::fs::File;
 
 /// A file that is locked until this is dropped.
 #[derive(Debug)]
-pub(super) struct LockedFile(pub(super) File);
+pub(crate) struct LockedFile(pub(crate) File);
 
 impl Drop for LockedFile {
     fn drop(&mut self) {

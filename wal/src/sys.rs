@@ -1,0 +1,94 @@
+//! Operating system interface: every platform-specific call of this crate.
+//!
+//! The log's durability depends on the guarantees below. A port to another platform must provide all of them, and the
+//! function of the same name there is often weaker. Only Linux is implemented and tested.
+//!
+//! | operation | required guarantee | on Linux |
+//! |---|---|---|
+//! | [`sync_file`] | On success, all earlier writes to the file, and its length, survive a power failure. They must have left the device's volatile cache. | `fdatasync` |
+//! | [`sync_directory`] | On success, all earlier creations, renames and removals in the directory survive a power failure. Syncing a file does not make its name durable. | `fsync` on the directory |
+//! | [`rename`] | Atomic, also across a crash: the target name refers to either the old file or the new one. Replaces an existing target, and works while either file is open. | `rename` |
+//! | [`remove_file`] | Works while the file is open. The name is free for reuse at once, and open handles keep access to the data until they are closed. | `unlink` |
+//! | [`read_fully`], [`write_all_at`] | Use no shared file position, so threads may call them concurrently on one handle. A write is visible at once through every handle. | `pread`, `pwrite` |
+//! | [`LockedFile`] | The lock excludes other handles in the same process too, and is released when the process exits for any reason. | `flock` |
+//!
+//! The crate does **not** assume that:
+//!
+//! - unsynced writes reach the disk in order, or that a write is atomic;
+//! - a failed sync can be retried. Linux may discard the dirty pages and mark them clean, so a second sync can succeed
+//!   although the data is lost. Callers treat a failed sync as fatal, and recovery rewrites the records that were not
+//!   known to be durable.
+
+mod lock;
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::path::Path;
+
+pub(crate) use lock::LockedFile;
+
+/// Error number: the system has reached its limit of open files. The same on every Unix.
+pub(crate) const ENFILE: i32 = 23;
+/// Error number: the process has reached its limit of open files. The same on every Unix.
+pub(crate) const EMFILE: i32 = 24;
+
+/// Opens a file for reading and writing. With `create`, a missing file is created, accessible to its owner only.
+pub(crate) fn open_file(path: &Path, create: bool) -> io::Result<File> {
+    OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create(create)
+        .truncate(false)
+        .mode(0o600)
+        .open(path)
+}
+
+/// Creates a directory that is accessible to its owner only. The parent must exist.
+pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(path)
+}
+
+/// Reads at `offset` until `buf` is full or the file ends. Returns the number of bytes read.
+pub(crate) fn read_fully(file: &File, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
+    let mut done = 0;
+    while let Some(rest) = buf.get_mut(done..).filter(|rest| !rest.is_empty()) {
+        match file.read_at(rest, offset + done as u64) {
+            Ok(0) => break,
+            Ok(n) => done += n,
+            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+            Err(e) => return Err(e),
+        }
+    }
+    Ok(done)
+}
+
+/// Writes all of `buf` at `offset`.
+pub(crate) fn write_all_at(file: &File, offset: u64, buf: &[u8]) -> io::Result<()> {
+    file.write_all_at(buf, offset)
+}
+
+/// Makes the contents and the length of a file durable.
+pub(crate) fn sync_file(file: &File) -> io::Result<()> {
+    file.sync_data()
+}
+
+/// Opens a directory for [`sync_directory`]. This is a separate step because it may be retried, unlike the sync.
+pub(crate) fn open_directory(path: &Path) -> io::Result<File> {
+    File::open(path)
+}
+
+/// Makes the entries of a directory durable.
+pub(crate) fn sync_directory(directory: &File) -> io::Result<()> {
+    directory.sync_all()
+}
+
+/// Renames a file atomically, replacing `to` if it exists.
+pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)
+}
+
+/// Removes the name of a file. Open handles remain valid.
+pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
+    fs::remove_file(path)
+}
