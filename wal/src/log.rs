@@ -31,10 +31,9 @@
 //! be read.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{
-    Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard,
-    RwLockWriteGuard,
-};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::{Condvar, Mutex, RwLock};
 
 use crate::backend::Backend;
 use crate::error::Error;
@@ -257,7 +256,7 @@ impl Log {
     /// [`Error::Compacted`], [`Error::PastEnd`], or [`Error::Damaged`].
     pub fn payload_len(&self, index: u64) -> Result<u32, Error> {
         self.check()?;
-        Ok(self.map().locate(index)?.len)
+        Ok(self.map.read().locate(index)?.len)
     }
 
     /// Term of entry `index`, or of the entry just before the log's first.
@@ -266,37 +265,37 @@ impl Log {
     /// [`Error::Compacted`], [`Error::PastEnd`], or [`Error::Damaged`] when it is not known.
     pub fn term(&self, index: u64) -> Result<u64, Error> {
         self.check()?;
-        self.map().term(index)
+        self.map.read().term(index)
     }
 
     /// The terms of all entries, in ascending order, beginning with the log's first entry.
     #[must_use]
     pub fn term_runs(&self) -> Vec<TermRun> {
-        self.map().term_runs()
+        self.map.read().term_runs()
     }
 
     /// Index of the first entry; one more than [`last_index`](Log::last_index) when the log is empty.
     #[must_use]
     pub fn first_index(&self) -> u64 {
-        self.map().first_index()
+        self.map.read().first_index()
     }
 
     /// Index of the last entry; one less than [`first_index`](Log::first_index) when the log is empty.
     #[must_use]
     pub fn last_index(&self) -> u64 {
-        self.map().last_index()
+        self.map.read().last_index()
     }
 
     /// Index and term of the entry just before the log's first: (0, 0) for a log from its beginning.
     #[must_use]
     pub fn base(&self) -> (u64, u64) {
-        self.map().base()
+        self.map.read().base()
     }
 
     /// Entries that were once durable and cannot be read, as far as no later append has superseded them.
     #[must_use]
     pub fn damaged(&self) -> Vec<DamagedRange> {
-        self.map().damaged().to_vec()
+        self.map.read().damaged().to_vec()
     }
 
     /// Bytes that the records of the entries from `index` on take, headers included: what a restart has to go through,
@@ -304,7 +303,7 @@ impl Log {
     /// each segment, and at each entry only of those with damage.
     #[must_use]
     pub fn bytes_from(&self, index: u64) -> u64 {
-        self.map().bytes_from(index)
+        self.map.read().bytes_from(index)
     }
 
     /// Gives up entries before `first`, as far as whole segments hold nothing else, and returns the index of the
@@ -335,7 +334,8 @@ impl Log {
     #[must_use]
     pub fn has_unerased_entries(&self) -> bool {
         !self
-            .map()
+            .map
+            .read()
             .oldest()
             .is_some_and(|oldest| oldest.header.start)
     }
@@ -370,22 +370,6 @@ impl Log {
     /// Stops the log with `error`, and returns the error that it stopped with first.
     fn stop(&self, error: Error) -> Error {
         self.failed.get_or_init(|| error).clone()
-    }
-
-    fn map(&self) -> RwLockReadGuard<'_, Map> {
-        self.map.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn map_mut(&self) -> RwLockWriteGuard<'_, Map> {
-        self.map.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn writer(&self) -> MutexGuard<'_, Writer> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn spares(&self) -> MutexGuard<'_, Vec<Spare>> {
-        self.spares.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn durable_position(&self) -> u64 {

@@ -16,7 +16,9 @@
 //! Each copy begins with a prefix of its own checksum, so that *a newer program's file* (the prefix is right, the
 //! version is higher) and *a damaged file* are told apart by any version of the program.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::backend::{Backend, BackendFile};
 use crate::bytes_le::{get_u32, get_u64, slice};
@@ -176,7 +178,7 @@ impl SlotFile {
     }
 
     fn write(&self, payload: &[u8], durable: bool) -> Result<(), Error> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if let Some(error) = &state.failed {
             return Err(error.clone());
         }

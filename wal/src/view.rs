@@ -48,8 +48,10 @@
 //! Frame layout: <https://www.sqlite.org/fileformat2.html#walformat>.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+use parking_lot::{Mutex, RwLock};
 
 use crate::backend::{BackendFile, read_exact_at};
 
@@ -149,6 +151,7 @@ pub struct WalView {
     limit_bytes: u64,
     /// Maximum bytes of pages in memory.
     memory_limit_bytes: u64,
+    /// Every update is complete before the guard is dropped, so a panic elsewhere leaves the frames consistent.
     frames: Mutex<Frames>,
     /// Commits that the engine has written; see [`commits`](Self::commits).
     commits: AtomicU64,
@@ -160,7 +163,7 @@ pub struct WalView {
 
 impl fmt::Debug for WalView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let frames = self.frames();
+        let frames = self.frames.lock();
         f.debug_struct("WalView")
             .field("frames", &frames.len())
             .field("taken", &frames.taken)
@@ -192,14 +195,8 @@ impl WalView {
     #[must_use]
     pub fn with_spill(mut self, file: Arc<dyn BackendFile>, memory_limit_bytes: u64) -> Self {
         self.memory_limit_bytes = memory_limit_bytes;
-        self.frames().spill = Some(Spill::new(file, self.page_size));
+        self.frames.lock().spill = Some(Spill::new(file, self.page_size));
         self
-    }
-
-    fn frames(&self) -> MutexGuard<'_, Frames> {
-        // Every change below is complete before the guard is dropped, so a panic elsewhere leaves
-        // nothing half done.
-        self.frames.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn frame_bytes(&self) -> usize {
@@ -226,7 +223,7 @@ impl WalView {
     /// Length of the file that the engine sees, in bytes.
     #[must_use]
     pub fn len(&self) -> u64 {
-        let frames = self.frames();
+        let frames = self.frames.lock();
         if frames.header.is_none() {
             return 0;
         }
@@ -254,39 +251,39 @@ impl WalView {
     /// Bytes of memory that the view takes: its pages, and what it knows of each frame.
     #[cfg(test)]
     fn memory_bytes(&self) -> u64 {
-        self.frames().memory_bytes()
+        self.frames.lock().memory_bytes()
     }
 
     /// Bytes of pages in the file that takes what does not fit into memory.
     #[cfg(test)]
     fn spilled_bytes(&self) -> u64 {
-        self.frames().spill.as_ref().map_or(0, Spill::bytes)
+        self.frames.lock().spill.as_ref().map_or(0, Spill::bytes)
     }
 
     /// Number of frames in the view.
     #[must_use]
     pub fn frame_count(&self) -> u64 {
-        self.frames().len() as u64
+        self.frames.lock().len() as u64
     }
 
     /// Number of frames that were not [handed out](Self::take): those of a transaction under way, or just committed.
     #[must_use]
     pub fn staged_frames(&self) -> u64 {
-        let frames = self.frames();
+        let frames = self.frames.lock();
         (frames.len() - frames.taken) as u64
     }
 
     /// Number of frames that are in the database file already.
     #[must_use]
     pub fn backfilled(&self) -> u64 {
-        self.frames().backfilled as u64
+        self.frames.lock().backfilled as u64
     }
 
     /// The lowest log index that a frame still has its only image in, if there is one. The log may drop
     /// what comes before it.
     #[must_use]
     pub fn oldest_needed_index(&self) -> Option<u64> {
-        let frames = self.frames();
+        let frames = self.frames.lock();
         frames
             .from(frames.backfilled)
             .find_map(|slot| match slot.body {
@@ -322,7 +319,7 @@ impl WalView {
     /// Reads what lies at `pos` up to the end of the header or page that it falls into.
     fn read_partial(&self, pos: u64, buf: &mut [u8]) -> Result<usize, ViewError> {
         let (nth, within, slot) = {
-            let frames = self.frames();
+            let frames = self.frames.lock();
             let Some(header) = frames.header else {
                 return Ok(0);
             };
@@ -369,7 +366,7 @@ impl WalView {
                 Body::Log(location) => {
                     let read = self.source.read_from_log(slot.page_no(), location, page);
                     // It may have come into the file meanwhile, and the log may have let go of it.
-                    match self.frames().get(nth) {
+                    match self.frames.lock().get(nth) {
                         Some(now) if read.is_err() && matches!(now.body, Body::File) => {
                             slot = now.clone();
                             continue;
@@ -379,7 +376,7 @@ impl WalView {
                 }
                 Body::File => return Ok(self.source.read_from_file(slot.page_no(), page)?),
                 Body::Dead { .. } => {
-                    let frames = self.frames();
+                    let frames = self.frames.lock();
                     let latest = frames.successor(nth, slot.page_no());
                     let Some((latest, now)) = latest.and_then(|nth| Some((nth, frames.get(nth)?)))
                     else {
@@ -391,7 +388,8 @@ impl WalView {
                 Body::Spilled(location) => location,
             };
             let spill = self
-                .frames()
+                .frames
+                .lock()
                 .spill
                 .as_ref()
                 .map(|spill| (spill.file(), spill.offset(location)));
@@ -400,7 +398,7 @@ impl WalView {
             };
             let read = read_exact_at(&*file, offset, page);
             // The place may have been given up and used again meanwhile. If the frame is still there, it was not.
-            slot = match self.frames().get(nth) {
+            slot = match self.frames.lock().get(nth) {
                 Some(Slot {
                     body: Body::Spilled(now),
                     ..
@@ -417,7 +415,7 @@ impl WalView {
     /// # Errors
     /// [`ViewError::Closed`].
     pub fn while_open<T>(&self, read: impl FnOnce() -> T) -> Result<T, ViewError> {
-        let closed = self.closed.read().unwrap_or_else(PoisonError::into_inner);
+        let closed = self.closed.read();
         if *closed {
             Err(ViewError::Closed)
         } else {
@@ -428,8 +426,8 @@ impl WalView {
     /// Gives the view up: from here on every read and write fails with [`ViewError::Closed`]. Returns
     /// once no read is under way any more.
     pub fn close(&self) {
-        *self.closed.write().unwrap_or_else(PoisonError::into_inner) = true;
-        let mut frames = self.frames();
+        *self.closed.write() = true;
+        let mut frames = self.frames.lock();
         frames.clear();
         frames.header = None;
     }

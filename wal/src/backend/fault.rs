@@ -14,7 +14,9 @@ mod file;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use self::file::FaultFile;
 use super::mem::write_into;
@@ -320,11 +322,7 @@ impl FaultBackend {
     pub fn wait_until_late(&self, operations: usize) {
         let mut disk = self.disk();
         while disk.late < operations {
-            disk = self
-                .disk
-                .wakeup
-                .wait(disk)
-                .unwrap_or_else(PoisonError::into_inner);
+            self.disk.wakeup.wait(&mut disk);
         }
     }
 
@@ -359,7 +357,7 @@ impl FaultBackend {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Disk> {
-        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+        self.disk.lock()
     }
 
     /// Begins an operation, finds out what goes wrong with it, and waits if it is to be late.
@@ -378,10 +376,7 @@ impl Shared {
         self.wakeup.notify_all();
         let releases = disk.releases;
         while disk.releases == releases {
-            disk = self
-                .wakeup
-                .wait(disk)
-                .unwrap_or_else(PoisonError::into_inner);
+            self.wakeup.wait(&mut disk);
         }
         disk.late -= 1;
         if disk.epoch == epoch {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::{Backend, BackendFile};
 
@@ -18,10 +20,6 @@ impl MemBackend {
     pub fn new() -> MemBackend {
         MemBackend::default()
     }
-
-    fn files(&self) -> MutexGuard<'_, BTreeMap<String, Arc<MemFile>>> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 fn not_found(name: &str) -> io::Error {
@@ -30,11 +28,11 @@ fn not_found(name: &str) -> io::Error {
 
 impl Backend for MemBackend {
     fn list(&self) -> io::Result<Vec<String>> {
-        Ok(self.files().keys().cloned().collect())
+        Ok(self.files.lock().keys().cloned().collect())
     }
 
     fn open(&self, name: &str, create: bool) -> io::Result<Arc<dyn BackendFile>> {
-        let mut files = self.files();
+        let mut files = self.files.lock();
         if let Some(file) = files.get(name) {
             return Ok(Arc::clone(file) as Arc<dyn BackendFile>);
         }
@@ -47,14 +45,15 @@ impl Backend for MemBackend {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let mut files = self.files();
+        let mut files = self.files.lock();
         let file = files.remove(from).ok_or_else(|| not_found(from))?;
         files.insert(to.to_owned(), file);
         Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.files()
+        self.files
+            .lock()
             .remove(name)
             .map(|_| ())
             .ok_or_else(|| not_found(name))
@@ -70,27 +69,23 @@ struct MemFile {
     bytes: Mutex<Vec<u8>>,
 }
 
-impl MemFile {
-    fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.bytes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl MemFile {}
 
 impl BackendFile for MemFile {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.bytes().len() as u64)
+        Ok(self.bytes.lock().len() as u64)
     }
 
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        Ok(read_from(&self.bytes(), offset, buf))
+        Ok(read_from(&self.bytes.lock(), offset, buf))
     }
 
     fn write_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
-        write_into(&mut self.bytes(), offset, buf)
+        write_into(&mut self.bytes.lock(), offset, buf)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.bytes().resize(memory_len(len)?, 0);
+        self.bytes.lock().resize(memory_len(len)?, 0);
         Ok(())
     }
 

@@ -5,8 +5,8 @@
 //! ([`rotate`](super::rotate)).
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, MutexGuard};
 
 use super::encode::{Encoder, Placed};
 use super::rotate::{Purpose, single_batch};
@@ -66,7 +66,7 @@ impl Log {
         let Some(first) = records.first() else {
             return Ok(());
         };
-        let mut writer = self.writer();
+        let mut writer = self.writer.lock();
         let mut prev = self.check_records(first.index, records)?;
         let runs = self.plan(&writer, records)?;
         let mut ready = self.ready(&runs)?;
@@ -86,7 +86,7 @@ impl Log {
                 self.write_run(&mut writer, run.records, prev.1)
             };
             if let Err(e) = written {
-                self.spares().extend(ready);
+                self.spares.lock().extend(ready);
                 return Err(if begun { self.stop_halfway(e) } else { e });
             }
             begun = true;
@@ -118,7 +118,7 @@ impl Log {
 
     /// Checks that the records can go on the log, and returns index and term of the entry before the first.
     fn check_records(&self, first: u64, records: &[Record]) -> Result<(u64, u64), Error> {
-        let map = self.map();
+        let map = self.map.read();
         let out_of_order = |record: &Record, reason| {
             Err(Error::OutOfOrder {
                 index: record.index,
@@ -223,7 +223,7 @@ impl Log {
             match self.take_spare(len) {
                 Ok(spare) => ready.push_back(spare),
                 Err(e) => {
-                    self.spares().extend(ready);
+                    self.spares.lock().extend(ready);
                     return Err(e);
                 }
             }
@@ -283,7 +283,7 @@ impl Log {
         if buffer.capacity() > KEPT_BUFFER_BYTES {
             *buffer = Vec::new();
         }
-        let mut map = self.map_mut();
+        let mut map = self.map.write();
         map.push_entries(&placed);
         active.next_index += records.len() as u64;
         debug_assert_eq!(
@@ -316,18 +316,15 @@ impl Log {
     pub(super) fn sync_appended(&self) -> Result<u64, Error> {
         // What this call is to make durable, before it waits for its turn: so one sync serves all that wait meanwhile.
         let (wanted, last) = {
-            let writer = self.writer();
-            (writer.end, self.map().last_index())
+            let writer = self.writer.lock();
+            (writer.end, self.map.read().last_index())
         };
         if wanted <= self.durable_position() {
             return Ok(last);
         }
-        let mut syncing = self.lock_syncing();
+        let mut syncing = self.syncing.lock();
         while *syncing && wanted > self.durable_position() {
-            syncing = self
-                .synced
-                .wait(syncing)
-                .unwrap_or_else(std::sync::PoisonError::into_inner);
+            self.synced.wait(&mut syncing);
         }
         if wanted <= self.durable_position() {
             return Ok(last);
@@ -336,20 +333,14 @@ impl Log {
         *syncing = true;
         drop(syncing);
         let result = self.sync_active();
-        *self.lock_syncing() = false;
+        *self.syncing.lock() = false;
         self.synced.notify_all();
         result.map(|()| last)
     }
 
-    fn lock_syncing(&self) -> MutexGuard<'_, bool> {
-        self.syncing
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
-    }
-
     /// Makes everything durable that is appended at this moment, while more is appended.
     fn sync_active(&self) -> Result<(), Error> {
-        let writer = self.writer();
+        let writer = self.writer.lock();
         let end = writer.end;
         let Some(active) = writer
             .active

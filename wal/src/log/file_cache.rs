@@ -9,7 +9,9 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::backend::{Backend, BackendFile, is_out_of_descriptors, wait_for_descriptor};
 use crate::segment::segment_name;
@@ -61,10 +63,6 @@ impl FileCache {
         })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The file of segment `number`, to be opened when it is used.
     pub fn segment(self: &Arc<Self>, number: u64) -> Arc<dyn BackendFile> {
         Arc::new(SegmentFile {
@@ -79,7 +77,7 @@ impl FileCache {
         number: u64,
         file: Arc<dyn BackendFile>,
     ) -> Arc<dyn BackendFile> {
-        let closed = self.state().keep(number, file);
+        let closed = self.state.lock().keep(number, file);
         drop(closed);
         self.segment(number)
     }
@@ -87,7 +85,7 @@ impl FileCache {
     /// The open file of segment `number`.
     pub fn get(&self, number: u64) -> io::Result<Arc<dyn BackendFile>> {
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if let Some(file) = state.take(number) {
                 state.open.push_back((number, Arc::clone(&file)));
                 return Ok(file);
@@ -97,26 +95,26 @@ impl FileCache {
         let file = wait_for_descriptor(|| {
             let opened = self.backend.open(&name, false);
             if opened.as_ref().is_err_and(is_out_of_descriptors) {
-                let oldest = self.state().open.pop_front();
+                let oldest = self.state.lock().open.pop_front();
                 drop(oldest);
             }
             opened
         })?;
-        let closed = self.state().keep(number, Arc::clone(&file));
+        let closed = self.state.lock().keep(number, Arc::clone(&file));
         drop(closed);
         Ok(file)
     }
 
     /// Hands over the file of segment `number`, which becomes something else, and no longer keeps it open.
     pub fn release(&self, number: u64) -> io::Result<Arc<dyn BackendFile>> {
-        let open = self.state().take(number);
+        let open = self.state.lock().take(number);
         open.map_or_else(|| self.backend.open(&segment_name(number), false), Ok)
     }
 
     /// Segments before `first` are gone.
     pub fn forget_before(&self, first: u64) {
         let gone: VecDeque<_> = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.first = state.first.max(first);
             let (gone, kept) = std::mem::take(&mut state.open)
                 .into_iter()

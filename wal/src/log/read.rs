@@ -15,12 +15,12 @@ use crate::record::{HEADER_BYTES, Record, RecordAddress, RecordHeader};
 impl Log {
     pub(super) fn read_entry(&self, index: u64) -> Result<Record, Error> {
         loop {
-            let location = self.map().locate(index)?;
+            let location = self.map.read().locate(index)?;
             let len = HEADER_BYTES as usize + location.len as usize;
             let read = self
                 .read_bytes(&location, len)
                 .and_then(|bytes| check(index, &location, &bytes));
-            if self.map().still_at(index, &location) {
+            if self.map.read().still_at(index, &location) {
                 return read.map_err(|e| self.with_term(e));
             }
         }
@@ -60,7 +60,7 @@ impl Log {
         max_bytes: usize,
         at_least_one: bool,
     ) -> Result<Vec<Record>, Error> {
-        let map = self.map();
+        let map = self.map.read();
         let location = map.locate(lo)?;
         let mut left = max_bytes;
         let mut extents = Vec::new();
@@ -104,7 +104,7 @@ impl Log {
                 &bytes.slice(start.min(bytes.len())..end.min(bytes.len())),
             );
             match checked {
-                Ok(record) if self.map().still_at(index, &own) => records.push(record),
+                Ok(record) if self.map.read().still_at(index, &own) => records.push(record),
                 // Superseded, dropped or damaged: found out one by one.
                 _ if records.is_empty() => records.push(self.read_entry(index)?),
                 _ => break,
@@ -120,7 +120,7 @@ impl Log {
         buf: &mut [u8],
     ) -> Result<(), Error> {
         loop {
-            let location = self.map().locate(index)?;
+            let location = self.map.read().locate(index)?;
             let end = u64::from(offset) + buf.len() as u64;
             if end > u64::from(location.len) {
                 return Err(Error::TooLarge {
@@ -133,7 +133,7 @@ impl Log {
                 u64::from(location.address.offset) + u64::from(HEADER_BYTES) + u64::from(offset);
             let read = read_exact_at(&*location.file, at, buf)
                 .map_err(|e| Error::at("read", &location.name, e));
-            if self.map().still_at(index, &location) {
+            if self.map.read().still_at(index, &location) {
                 return read;
             }
         }
@@ -162,7 +162,7 @@ impl Log {
                 file,
                 offset,
                 index: Some(index),
-                term: self.map().term(index).ok(),
+                term: self.map.read().term(index).ok(),
             },
             other => other,
         }

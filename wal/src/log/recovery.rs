@@ -25,7 +25,9 @@ use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::io;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::{Condvar, Mutex, RwLock};
 
 use super::assemble::{Mode, assemble};
 use super::file_cache::FileCache;
@@ -236,7 +238,11 @@ impl Log {
         self.backend
             .sync()
             .map_err(|e| self.stop(Error::at("sync", "the log's directory", e)))?;
-        let oldest = self.map().oldest().map(|segment| segment.header.number);
+        let oldest = self
+            .map
+            .read()
+            .oldest()
+            .map(|segment| segment.header.number);
         if let Some(oldest) = oldest.filter(|_| !obsolete.is_empty()) {
             self.save_mark(oldest)?;
         }

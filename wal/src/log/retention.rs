@@ -8,7 +8,8 @@
 //! with the entries that are kept, in one new segment, and all other files are removed.
 
 use std::borrow::Cow;
-use std::sync::{MutexGuard, PoisonError};
+
+use parking_lot::MutexGuard;
 
 use super::Log;
 use super::append::Writer;
@@ -25,18 +26,15 @@ const COPY_BATCH_BYTES: usize = 1 << 20;
 
 impl Log {
     pub(super) fn drop_segments_below(&self, first: u64) -> Result<u64, Error> {
-        let _guard = self
-            .retention_lock
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.retention_lock.lock();
         let (dropped, oldest) = {
-            let writer = self.writer();
-            if !self.map().can_take_front(first) {
+            let writer = self.writer.lock();
+            if !self.map.read().can_take_front(first) {
                 return Ok(self.first_index());
             }
             // A segment may be of no use only because later entries supersede its own. Those must be durable first.
             self.sync_held(&writer)?;
-            let mut map = self.map_mut();
+            let mut map = self.map.write();
             let dropped = map.take_front(first);
             debug_assert!(map.is_consistent(), "{map:?}");
             (
@@ -50,7 +48,7 @@ impl Log {
     }
 
     pub(super) fn remove_spares(&self) -> Result<(), Error> {
-        let mut spares = self.spares();
+        let mut spares = self.spares.lock();
         // One of the usual length serves the next segment.
         let usual = |spare: &Spare| spare.len == self.options.segment_bytes;
         let kept = spares.iter().position(usual);
@@ -77,22 +75,21 @@ impl Log {
                 reason,
             });
         }
-        let _guard = self
-            .retention_lock
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.retention_lock.lock();
         let len = self.options.segment_bytes;
-        self.start_with(self.writer(), (index, term), len, &mut std::iter::empty())
+        self.start_with(
+            self.writer.lock(),
+            (index, term),
+            len,
+            &mut std::iter::empty(),
+        )
     }
 
     pub(super) fn erase_front(&self, first: u64) -> Result<bool, Error> {
-        let _guard = self
-            .retention_lock
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let writer = self.writer();
+        let _guard = self.retention_lock.lock();
+        let writer = self.writer.lock();
         let (base, last, bytes) = {
-            let map = self.map();
+            let map = self.map.read();
             let first = first.clamp(map.first_index(), map.last_index() + 1);
             let is_kept = |last: Option<u64>| last.is_none_or(|last| last >= first);
             if map.damaged().iter().any(|damage| is_kept(damage.last)) {
@@ -133,16 +130,16 @@ impl Log {
         len: u32,
         entries: &mut Batches<'_>,
     ) -> Result<(), Error> {
-        let (blank, used) = std::mem::take(&mut *self.spares())
+        let (blank, used) = std::mem::take(&mut *self.spares.lock())
             .into_iter()
             .partition(|spare| spare.is_blank);
-        *self.spares() = blank;
+        *self.spares.lock() = blank;
         self.remove_files(Vec::into_iter(used).map(|spare| spare.name))?;
         let spare = self.take_spare(len)?;
         // From the moment the new segment has its name, the old ones do not count. Readers see them until then.
         let placed = self.begin_segment(&mut writer, spare, base, Purpose::Start, entries)?;
         let dropped = {
-            let mut map = self.map_mut();
+            let mut map = self.map.write();
             let dropped = map.restart(base);
             map.push_entries(&placed);
             debug_assert!(map.is_consistent(), "{map:?}");
@@ -160,7 +157,7 @@ impl Log {
     fn recycle(&self, segments: Vec<Segment>, first: u64) -> Result<(), Error> {
         for Segment { header, name, .. } in segments {
             let len = header.file_len;
-            let mut spares = self.spares();
+            let mut spares = self.spares.lock();
             let is_wanted = len == self.options.segment_bytes && spares.len() < self.options.spares;
             // One that cannot be opened now is not worth the trouble.
             let file = is_wanted.then(|| self.files.release(header.number).ok());

@@ -107,7 +107,7 @@ impl Log {
         });
         if let Err(e) = named {
             // The next opening removes it at the latest.
-            self.spares().push(Spare {
+            self.spares.lock().push(Spare {
                 is_blank: false,
                 ..spare
             });
@@ -119,7 +119,7 @@ impl Log {
         writer.next_position += u64::from(header.file_len);
         writer.end = header.position + u64::from(encoder.offset);
         writer.link = encoder.link;
-        let mut map = self.map_mut();
+        let mut map = self.map.write();
         let file = self.files.opened(header.number, Arc::clone(&spare.file));
         map.push_segment(header, name.clone(), file);
         match purpose {
@@ -145,7 +145,7 @@ impl Log {
     }
 
     pub(super) fn take_spare(&self, len: u32) -> Result<Spare, Error> {
-        let mut spares = self.spares();
+        let mut spares = self.spares.lock();
         if let Some(at) = spares.iter().position(|spare| spare.len == len) {
             return Ok(spares.swap_remove(at));
         }
@@ -163,7 +163,7 @@ impl Log {
     pub(super) fn prepare_spare(&self) -> Result<(), Error> {
         let len = self.options.segment_bytes;
         let spare = self.take_spare(len)?;
-        self.spares().push(spare);
+        self.spares.lock().push(spare);
         Ok(())
     }
 }

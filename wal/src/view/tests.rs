@@ -297,7 +297,7 @@ fn a_page_counts_once_however_often_it_is_written() {
         let page_no = 1 + u32::from(nth % 3);
         view.write_at(at(u64::from(nth) + 1), &frame(page_no, 0, nth))
             .unwrap();
-        assert!(view.frames().image_bytes() <= 2 * PAGE as u64);
+        assert!(view.frames.lock().image_bytes() <= 2 * PAGE as u64);
         assert!(view.spilled_bytes() <= PAGE as u64);
         assert_eq!(page_of(&view, u64::from(nth) + 1), nth);
     }
@@ -387,16 +387,16 @@ fn numbered(number: u64) -> Vec<u8> {
 
 impl BackendFile for Stub {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.pages.lock().unwrap().len() as u64 * self.page_bytes)
+        Ok(self.pages.lock().len() as u64 * self.page_bytes)
     }
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
-        let number = self.pages.lock().unwrap()[(offset / self.page_bytes) as usize];
+        let number = self.pages.lock()[(offset / self.page_bytes) as usize];
         buf.copy_from_slice(&number.repeat(buf.len() / 8));
         Ok(buf.len())
     }
     fn write_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
         assert!(offset.is_multiple_of(self.page_bytes) && buf.len() as u64 == self.page_bytes);
-        let mut pages = self.pages.lock().unwrap();
+        let mut pages = self.pages.lock();
         let nth = (offset / self.page_bytes) as usize;
         let len = pages.len().max(nth + 1);
         pages.resize(len, [0; 8]);
@@ -406,7 +406,6 @@ impl BackendFile for Stub {
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.pages
             .lock()
-            .unwrap()
             .resize((len / self.page_bytes) as usize, [0; 8]);
         Ok(())
     }
@@ -667,7 +666,7 @@ proptest! {
             prop_assert_eq!(unbounded.oldest_needed_index(), tight.oldest_needed_index());
             let slots = tight.memory_bytes() - unbounded.memory_bytes().min(tight.memory_bytes());
             prop_assert!(slots <= 2048, "what is held beside pages is the same, but for a list of free places");
-            prop_assert!(tight.frames().image_bytes() <= limit);
+            prop_assert!(tight.frames.lock().image_bytes() <= limit);
             for nth in 1..=unbounded.frame_count() {
                 let (mut a, mut b) = ([0; FRAME], [0; FRAME]);
                 let (found, expected) = (tight.read_at(at(nth), &mut b), unbounded.read_at(at(nth), &mut a));

@@ -55,7 +55,7 @@ impl WalView {
     /// transaction writes.
     #[must_use]
     pub fn take(&self) -> Option<TakenTransaction> {
-        let mut frames = self.frames();
+        let mut frames = self.frames.lock();
         let first = frames.taken;
         // Frames after the last one that commits are an abandoned spill.
         let after = frames
@@ -106,7 +106,7 @@ impl WalView {
     /// The page of a frame; none if it was replaced.
     fn page_of(&self, frame: u64) -> Result<Option<StagedPage>, ViewError> {
         let nth = usize::try_from(frame - 1).unwrap_or(usize::MAX);
-        let Some(slot) = self.frames().get(nth).cloned() else {
+        let Some(slot) = self.frames.lock().get(nth).cloned() else {
             return Err(ViewError::Refused("a dropped frame was read"));
         };
         let page_no = slot.page_no();
@@ -129,7 +129,7 @@ impl WalView {
     /// Says where the log holds the pages of taken frames, so that the view can let go of its copies.
     /// Frames that are in the database file already stay as they are.
     pub fn bind(&self, locations: impl IntoIterator<Item = (u64, FrameLocation)>) {
-        let mut frames = self.frames();
+        let mut frames = self.frames.lock();
         let (backfilled, taken) = (frames.backfilled, frames.taken);
         for (frame, location) in locations {
             let nth = usize::try_from(frame)
@@ -146,7 +146,7 @@ impl WalView {
 
     /// Says that frames 1 to `frame` are in the database file, and synced there.
     pub fn set_backfilled(&self, frame: u64) {
-        let mut frames = self.frames();
+        let mut frames = self.frames.lock();
         let to = usize::try_from(frame)
             .unwrap_or(usize::MAX)
             .min(frames.taken);

@@ -19,7 +19,7 @@ impl WalView {
     }
 
     fn write_open(&self, pos: u64, data: &[u8]) -> Result<(), ViewError> {
-        let mut frames = self.frames();
+        let mut frames = self.frames.lock();
         if pos == 0 {
             let Ok(header) = <[u8; WAL_HEADER_BYTES]>::try_from(data) else {
                 return Err(ViewError::Refused("a header of another length"));
@@ -114,7 +114,7 @@ impl WalView {
     }
 
     fn truncate_open(&self, len: u64) -> Result<(), ViewError> {
-        let mut frames = self.frames();
+        let mut frames = self.frames.lock();
         if len > WAL_HEADER_BYTES as u64 {
             return Err(ViewError::Refused("truncation to some frames"));
         }

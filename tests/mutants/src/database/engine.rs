@@ -44,8 +44,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "a database goes on serving its sessions once it is closed",
         edits: &[statements(
             "wal/src/view.rs",
-            "*self.closed.write().unwrap_or_else(PoisonError::into_inner) = true;
-            let mut frames = self.frames();
+            "*self.closed.write() = true;
+            let mut frames = self.frames.lock();
             frames.clear();
             frames.header = None;",
             "",
