@@ -1,9 +1,8 @@
-//! What a node wants done: the outputs of [`Raft::take_actions`](crate::Raft::take_actions).
+//! Actions: the outputs of [`Raft::take_actions`](crate::Raft::take_actions), which the driver executes.
 //!
-//! Storage actions ([`Append`](Action::Append), [`SaveHardState`](Action::SaveHardState)) are started in the order in
-//! which they are given and may complete in any. A driver may put as many of them as it likes under one sync. Messages
-//! that depend on a write are held back by the core until that write has completed, so everything that is handed out
-//! can be done at once.
+//! Storage actions ([`Append`](Action::Append), [`SaveHardState`](Action::SaveHardState)) must be started in order and
+//! may complete in any order. The driver may cover any number of them with one sync. The core withholds messages that
+//! depend on a write until that write completes, so every returned action can be executed immediately.
 
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -12,204 +11,208 @@ use crate::configuration::Configuration;
 use crate::entry::{Entry, HardState, Index, NodeId, Term};
 use crate::message::{Message, SnapshotMeta};
 
-/// What a node is in its term (paper §5.1).
+/// A node's Raft state (paper §5.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum State {
-    /// Follows a leader, or waits for one.
+    /// Follows a leader, or is waiting for one.
     #[default]
     Follower,
-    /// Asks whether it would be elected, without disturbing anyone (PreVote, dissertation §9.6).
+    /// Polls the voters before starting an election, without changing any term (PreVote, dissertation §9.6).
     PreCandidate,
-    /// Stands for election.
+    /// Has started an election.
     Candidate,
-    /// Leads.
+    /// Has won the election of the current term.
     Leader,
 }
 
-/// Why a read was not confirmed.
+/// The reason why a linearizable read failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ReadError {
-    /// This node does not lead, or has ceased to; go to the leader.
+    /// This node is not the leader, or has stepped down. Retry on the leader.
     NotLeader,
-    /// Too many reads wait already; try again later.
+    /// Too many reads are pending. Retry later.
     Full,
 }
 
-/// How a transfer of leadership ended.
+/// The result of a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TransferOutcome {
-    /// The target leads.
+    /// The target is the new leader.
     Done,
-    /// Time ran out, or another node was elected.
+    /// The transfer timed out, or another node was elected.
     Failed,
 }
 
-/// One output. Done in order, except that sends and storage may overlap.
+/// An operation for the driver to execute. Actions are executed in order, but sends and storage may overlap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Action {
-    /// Send a message to [`message.to`](Message::to). It may be lost.
+    /// Send a message to [`message.to`](Message::to). Delivery need not be reliable.
     Send(Message),
-    /// Write entries to the log, as one atomic write. If the first index is not after the log's last, everything from
-    /// it on is superseded. Answered by [`Event::Persisted`](crate::Event::Persisted).
+    /// Append entries to the log in one atomic write. Existing entries at or after the first index are replaced. Report
+    /// completion with [`Event::Persisted`](crate::Event::Persisted).
     Append {
-        /// Number of the write, ascending.
+        /// Increasing sequence number of the write.
         seq: u64,
-        /// Consecutive entries, at least one.
+        /// One or more consecutive entries.
         entries: Vec<Entry>,
     },
-    /// Save the hard state, replacing the former. Answered by [`Event::HardStateSaved`](crate::Event::HardStateSaved).
+    /// Replace the saved hard state. Report completion with [`Event::HardStateSaved`](crate::Event::HardStateSaved).
     SaveHardState {
-        /// Number of the write, ascending.
+        /// Increasing sequence number of the write.
         seq: u64,
-        /// What to save.
+        /// The state to save.
         state: HardState,
     },
-    /// The cluster has committed everything up to this index: replies that wait for it may go. It may be ahead of what
-    /// this node has on disk.
+    /// The commit index has advanced, so replies that wait for it may be sent. The index may exceed this node's durable
+    /// index.
     Commit {
-        /// The commit index.
+        /// The new commit index.
         index: Index,
     },
-    /// Apply these entries; they are committed, and on this node's disk. Answered, at any later time and for several
-    /// at once, by [`Event::Applied`](crate::Event::Applied).
+    /// Apply entries that are committed and durable on this node. Report completion at any later time with
+    /// [`Event::Applied`](crate::Event::Applied); one event may cover several actions.
     Apply {
-        /// Index of the first.
+        /// Index of the first entry.
         first: Index,
-        /// Index of the last.
+        /// Index of the last entry.
         last: Index,
-        /// The entries if all of them are still in memory, else none: then read them from the log.
+        /// The entries, if all of them are still cached. If this is empty, read them from the log.
         entries: Vec<Entry>,
     },
-    /// Read entries from the log, for a peer that lacks them. Answered by [`Event::LogRead`](crate::Event::LogRead).
+    /// Read entries from the log for a lagging peer. Respond with [`Event::LogRead`](crate::Event::LogRead).
     ReadLog {
-        /// To be given back.
+        /// Token to return in the response.
         token: u64,
-        /// The peer they are for.
+        /// The peer that needs the entries.
         peer: NodeId,
         /// Index of the first entry.
         lo: Index,
-        /// Index of the last entry.
+        /// Index of the last entry, inclusive.
         hi: Index,
-        /// Stop before the total of payloads passes this, but read at least one entry.
+        /// Limit on the total payload size, in bytes. Read at least one entry regardless.
         max_bytes: u64,
     },
-    /// The read may be served once the application has applied `index`.
+    /// The read may be served once the state machine has applied `index`.
     ReadReady {
-        /// The read's token.
+        /// The token from [`Event::Read`](crate::Event::Read).
         token: u64,
-        /// What must be applied first.
+        /// The read index.
         index: Index,
     },
     /// The read cannot be served.
     ReadFailed {
-        /// The read's token.
+        /// The token from [`Event::Read`](crate::Event::Read).
         token: u64,
-        /// Why.
+        /// The reason for the failure.
         error: ReadError,
     },
-    /// State, term or leader have changed. After leaving [`State::Leader`] the outcome of every proposal that is not
-    /// committed is unknown until its index is committed with its term, or superseded.
+    /// The state, term or leader has changed. After the node leaves [`State::Leader`], the outcome of an uncommitted
+    /// proposal is unknown until its index is either committed with its term or overwritten.
     StateChanged {
-        /// The state now.
+        /// The new state.
         state: State,
-        /// The term now.
+        /// The current term.
         term: Term,
-        /// The leader of the term, if it is known.
+        /// The leader of the term, if known.
         leader: Option<NodeId>,
     },
-    /// This leader has committed and applied the no-op of its own term: it may serve clients.
+    /// This leader has committed and applied the no-op entry of its term, and may now serve clients.
     Serving {
-        /// Its term.
+        /// The leader's term.
         term: Term,
     },
-    /// Another configuration is in effect: connect to the new members, or, when an uncommitted one is undone, to the
-    /// former.
+    /// The active configuration has changed; connect to its members. This is also emitted when an uncommitted
+    /// configuration is rolled back.
     ConfigurationChanged {
-        /// Index of its entry.
+        /// Index of the configuration entry.
         index: Index,
-        /// The configuration.
+        /// The active configuration.
         configuration: Configuration,
     },
-    /// The configuration in effect is committed.
+    /// The active configuration is committed.
     ConfigurationCommitted {
-        /// Index of its entry.
+        /// Index of the configuration entry.
         index: Index,
     },
-    /// Read a chunk of a snapshot for a peer. Answered by [`Event::SnapshotRead`](crate::Event::SnapshotRead). The end of a
-    /// stream is read when everything before it has arrived, and not only then: what it says of the rest has to hold
-    /// when it is read last.
+    /// Read a snapshot chunk for a peer. Respond with [`Event::SnapshotRead`](crate::Event::SnapshotRead).
+    ///
+    /// The final chunk may be read several times, and is always read again after all earlier chunks have been
+    /// acknowledged. Anything that it states about the rest of the stream must be true at the time of that last read.
     ReadSnapshot {
-        /// To be given back.
+        /// Token to return in the response.
         token: u64,
-        /// The peer it is for.
+        /// The peer that needs the snapshot.
         peer: NodeId,
-        /// The stream to go on with; `None` to begin one with the newest snapshot.
+        /// The stream to continue, or `None` to open a stream of the latest snapshot.
         id: Option<u64>,
-        /// Where the chunk starts, as the peer says: beyond the stream's end if the peer lies, and then to be answered by
-        /// [`Event::SnapshotUnavailable`](crate::Event::SnapshotUnavailable).
+        /// Offset of the chunk, as reported by the peer. A faulty peer can report an offset past the end of the stream;
+        /// respond with [`Event::SnapshotUnavailable`](crate::Event::SnapshotUnavailable) in that case.
         offset: u64,
-        /// The longest chunk, in bytes.
+        /// Maximum chunk size, in bytes.
         max_bytes: u64,
-        /// What the peer has applied, as far as is known: a stream may hold only what changed since.
+        /// The peer's last known applied index. A stream may be limited to the changes since that index.
         peer_applied: Index,
     },
-    /// No peer needs more of this stream; what was opened for it can be closed.
+    /// No peer needs this stream any more. Release its resources.
     CloseSnapshot {
-        /// The stream.
+        /// The stream ID.
         id: u64,
     },
-    /// Write a chunk of a snapshot that a leader sends. Several are handed out before the first is answered. Chunks of one
-    /// id come in order, without gaps, and are written in that order; a chunk at offset 0 starts over. With `done`, which
-    /// comes when all others are answered, the whole is to be installed, atomically and durably, in place of the
-    /// application's state and of the log. Answered by [`Event::SnapshotWritten`](crate::Event::SnapshotWritten) or
+    /// Write a snapshot chunk received from the leader. Respond with
+    /// [`Event::SnapshotWritten`](crate::Event::SnapshotWritten) or
     /// [`Event::SnapshotRefused`](crate::Event::SnapshotRefused).
+    ///
+    /// Several chunks may be outstanding. The chunks of a stream are emitted in order and without gaps, and must be
+    /// written in that order. A chunk at offset 0 restarts the stream. The chunk with `done` set is emitted only after
+    /// all others have completed. The driver must then install the snapshot atomically and durably, replacing both the
+    /// state machine and the log.
     WriteSnapshot {
-        /// To be given back; ascending.
+        /// Increasing token to return in the response.
         token: u64,
-        /// The leader that sends it.
+        /// The leader that sent the chunk.
         from: NodeId,
-        /// What the snapshot is of.
+        /// The snapshot's metadata.
         meta: SnapshotMeta,
-        /// Where the chunk starts.
+        /// Offset of the chunk in the stream, in bytes.
         offset: u64,
-        /// The chunk.
+        /// The chunk's data.
         data: Bytes,
-        /// Install it.
+        /// Whether this is the final chunk, which triggers installation.
         done: bool,
     },
-    /// A transfer of leadership that was asked for has ended.
+    /// A requested leadership transfer has ended.
     TransferEnded {
-        /// The node that was to lead.
+        /// The intended leader.
         target: NodeId,
-        /// How it ended.
+        /// The result of the transfer.
         outcome: TransferOutcome,
     },
-    /// An answer of a known member came from another incarnation of its data directory, or a message from another
-    /// cluster, and was refused.
+    /// A message was rejected because it came from another cluster, or because it was a response from a different
+    /// incarnation of a known member.
     PeerRefused {
         /// The sender.
         peer: NodeId,
-        /// Why, for the log.
+        /// The reason, for logging.
         reason: RefusedReason,
     },
-    /// The leader has committed entries that contradict those committed here, so some node's storage has lost durable writes. This
-    /// node has halted with its log unchanged, and should not be started on it again.
+    /// The leader has committed entries that conflict with entries committed on this node, so some node's storage has
+    /// lost durable writes. This node has halted with its log unchanged, and should not be restarted on that log.
     Diverged {
         /// The two logs differ at this entry, and possibly earlier.
         index: Index,
     },
 }
 
-/// Why a peer's message is not taken.
+/// The reason why a peer's message was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RefusedReason {
-    /// It belongs to another cluster, or to what this one was before a configuration was forced.
+    /// The peer belongs to another cluster, or to this cluster as it was before a forced reconfiguration.
     OtherCluster,
-    /// Its data directory is not the one that the cluster knows under its number.
+    /// The peer's data directory is not the one that the configuration records for its node ID.
     OtherIncarnation,
 }

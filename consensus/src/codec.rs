@@ -1,29 +1,29 @@
-//! Reading bytes that may come from anyone.
+//! Bounds-checked decoding of untrusted bytes.
 //!
-//! Every format of this crate is little-endian, starts with a version byte, and is read by a [`Reader`] that checks
-//! each length against what is really there before it allocates or slices, so that no input can make it panic or
-//! take more memory than the input itself is long.
+//! Every format in this crate is little-endian and starts with a version byte. [`Reader`] checks each length against
+//! the remaining input before it allocates or slices, so no input can cause a panic or an allocation larger than the
+//! input.
 
 use alloc::string::String;
 use bytes::{Buf, Bytes};
 use core::fmt;
 
-/// Why some bytes are not what they were taken for.
+/// An error from decoding a message, configuration or hard state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// The bytes end before the value does.
+    /// The input ends before the value does.
     Truncated,
-    /// Bytes are left over after the value.
+    /// The input continues after the value.
     TrailingBytes,
-    /// Written by a version of the format that this program does not know.
+    /// The format version is not supported.
     Version {
-        /// The version that was found.
+        /// The version in the input.
         found: u8,
-        /// The highest version that can be read.
+        /// The highest supported version.
         known: u8,
     },
-    /// A field holds a value that has no meaning; the text names the field.
+    /// The named field has an invalid value.
     Invalid(&'static str),
 }
 
@@ -45,7 +45,7 @@ impl fmt::Display for DecodeError {
 
 impl core::error::Error for DecodeError {}
 
-/// A cursor over shared bytes; what it hands out as [`Bytes`] is a slice of the input, not a copy.
+/// A cursor over shared bytes. The [`Bytes`] that it returns are slices of the input, not copies.
 pub(crate) struct Reader {
     rest: Bytes,
 }
@@ -83,7 +83,7 @@ impl Reader {
             .map_err(|_| DecodeError::Truncated)
     }
 
-    /// A byte that must be 0 or 1.
+    /// Reads a byte that must be 0 or 1.
     pub(crate) fn flag(&mut self) -> Result<bool, DecodeError> {
         match self.u8()? {
             0 => Ok(false),
@@ -92,7 +92,7 @@ impl Reader {
         }
     }
 
-    /// The leading version byte, which must be `known`.
+    /// Reads the version byte, which must equal `known`.
     pub(crate) fn version(&mut self, known: u8) -> Result<(), DecodeError> {
         match self.u8()? {
             found if found == known => Ok(()),
@@ -100,7 +100,7 @@ impl Reader {
         }
     }
 
-    /// Bytes led by their length as a `u32`.
+    /// Reads bytes with a `u32` length prefix.
     pub(crate) fn bytes(&mut self) -> Result<Bytes, DecodeError> {
         let length = usize::try_from(self.u32()?).map_err(|_| DecodeError::Truncated)?;
         if length > self.rest.len() {
@@ -109,7 +109,7 @@ impl Reader {
         Ok(self.rest.split_to(length))
     }
 
-    /// UTF-8 text led by its length as a `u16`.
+    /// Reads a UTF-8 string with a `u16` length prefix.
     pub(crate) fn text(&mut self) -> Result<String, DecodeError> {
         let length = usize::from(self.u16()?);
         if length > self.rest.len() {
@@ -121,12 +121,12 @@ impl Reader {
             .map_err(|_| DecodeError::Invalid("text"))
     }
 
-    /// How many bytes are still unread.
+    /// Returns the number of unread bytes.
     pub(crate) fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// A count of values that take at least `min_bytes` each; more than could be there is refused at once.
+    /// Reads a count of items that take at least `min_bytes` each. Fails if the remaining input cannot hold them.
     pub(crate) fn count(&mut self, min_bytes: usize) -> Result<usize, DecodeError> {
         let count = usize::try_from(self.u32()?).map_err(|_| DecodeError::Truncated)?;
         match count.checked_mul(min_bytes) {
@@ -135,7 +135,7 @@ impl Reader {
         }
     }
 
-    /// The end: nothing may be left.
+    /// Checks that the input is fully consumed.
     pub(crate) fn finish(&self) -> Result<(), DecodeError> {
         if self.rest.is_empty() {
             Ok(())

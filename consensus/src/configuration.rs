@@ -1,17 +1,17 @@
-//! Who belongs to the cluster, and what each member does.
+//! Cluster configuration: the members and their roles.
 //!
-//! A [`Configuration`] is a value: it is encoded into an entry of kind [`Config`](crate::EntryKind::Config) and is in
-//! effect on a node from the moment that entry is appended there, committed or not (paper §6). While it is *joint* it
-//! names two sets of voters, and every election and every commit needs a majority of both.
+//! A [`Configuration`] is stored in a log entry of kind [`Config`](crate::EntryKind::Config). It becomes active on a
+//! node as soon as that entry is appended, whether or not it is committed (paper §6). A *joint* configuration has two
+//! sets of voters, and every election and commit requires a majority of both.
 //!
-//! | role | gets the log | votes | counts for commit |
+//! | role | receives the log | grants votes | counts towards a quorum |
 //! |---|---|---|---|
 //! | voter | yes | yes | yes |
-//! | standby | yes | if asked | no |
-//! | spare | no | if asked | no |
+//! | standby | yes | on request | no |
+//! | spare | no | on request | no |
 //!
-//! A node answers a vote request whatever its own configuration says of it, because its configuration may be older
-//! than the candidate's; only the candidate's configuration decides which answers count.
+//! A node responds to vote requests regardless of its own role, because its configuration may be older than the
+//! candidate's. The candidate's configuration alone determines which votes count.
 
 use alloc::{string::String, vec::Vec};
 use bytes::{BufMut, Bytes};
@@ -21,15 +21,15 @@ use crate::codec::{DecodeError, Reader};
 use crate::entry::{Incarnation, NodeId};
 use crate::quorum::{self, VoteResult};
 
-/// What a member does for the cluster.
+/// The role of a cluster member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Role {
-    /// Holds the log, votes, and counts for commit.
+    /// Replicates the log, votes, and counts towards a quorum.
     Voter,
-    /// Holds the log, so that it can become a voter at once (a learner in the dissertation's words, §4.2.1).
+    /// Replicates the log, so it can be promoted to voter without delay. A learner in the dissertation (§4.2.1).
     Standby,
-    /// Is known by number and address only.
+    /// Is registered with an ID and an address, but does not replicate the log.
     Spare,
 }
 
@@ -52,23 +52,23 @@ impl Role {
     }
 }
 
-/// One member of the cluster.
+/// A member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Member {
-    /// The member's number, not zero.
+    /// The node ID. Must not be zero.
     pub id: NodeId,
-    /// What it does.
+    /// The member's role.
     pub role: Role,
-    /// Where its peers reach it; opaque here.
+    /// The address at which peers reach the member. Opaque to this crate.
     pub address: String,
-    /// The incarnation of its data directory, or zero while it is not known. Answers of another incarnation do not
-    /// count once it is known; it always is for a member that was promoted to voter.
+    /// The incarnation of the member's data directory, or zero if unknown. Once it is known, responses from other
+    /// incarnations are rejected. It is always known for a member that was promoted to voter.
     pub incarnation: Incarnation,
 }
 
 impl Member {
-    /// A member of the given role whose incarnation is not known yet.
+    /// Creates a member whose incarnation is unknown.
     #[must_use]
     pub fn new(id: NodeId, role: Role, address: impl Into<String>) -> Self {
         Self {
@@ -79,35 +79,36 @@ impl Member {
         }
     }
 
-    /// The same member with a known incarnation.
+    /// Returns the member with the given incarnation.
     #[must_use]
     pub fn with_incarnation(mut self, incarnation: Incarnation) -> Self {
         self.incarnation = incarnation;
         self
     }
 
-    /// Whether an answer from `incarnation` comes from this member and not from one that was wiped.
+    /// Returns whether a response from `incarnation` may be attributed to this member, and not to a wiped node with the
+    /// same ID.
     #[must_use]
     pub const fn accepts(&self, incarnation: Incarnation) -> bool {
         self.incarnation == 0 || self.incarnation == incarnation
     }
 }
 
-/// Why some members do not make a configuration.
+/// The reason why a set of members is not a valid configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConfigurationError {
     /// There is no voter.
     NoVoter,
-    /// Two members have one number.
+    /// Two members have the same ID.
     DuplicateId(NodeId),
-    /// A member has the number zero.
+    /// A member has ID zero.
     ZeroId,
-    /// More members than [`Configuration::MAX_MEMBERS`].
+    /// There are more than [`Configuration::MAX_MEMBERS`] members.
     TooManyMembers,
     /// An address is longer than [`Configuration::MAX_ADDRESS_BYTES`].
     AddressTooLong(NodeId),
-    /// A member of the outgoing voters that was no voter.
+    /// A member of the outgoing set is not a voter.
     OutgoingNotVoter(NodeId),
 }
 
@@ -132,35 +133,35 @@ impl fmt::Display for ConfigurationError {
 
 impl core::error::Error for ConfigurationError {}
 
-/// The members of a cluster, and while its voters change also the outgoing ones.
+/// The members of a cluster and, during joint consensus, the outgoing voters.
 ///
-/// Invariants, kept by every constructor and by decoding: there is a voter, numbers are unique and not zero, members
-/// and outgoing voters are sorted by number.
+/// All constructors and decoding enforce these invariants: there is at least one voter, IDs are unique and non-zero,
+/// and both lists are sorted by ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(into = "Parts", try_from = "Parts"))]
 pub struct Configuration {
     members: Vec<Member>,
     outgoing: Vec<Member>,
-    /// Numbers of the voters among `members`, sorted: kept beside them because every quorum question needs it.
+    /// Sorted IDs of the voters in `members`. Cached because every quorum calculation needs them.
     voter_ids: Vec<NodeId>,
-    /// Numbers of `outgoing`, sorted.
+    /// Sorted IDs of `outgoing`.
     outgoing_ids: Vec<NodeId>,
 }
 
 impl Configuration {
-    /// The most members that a configuration may have.
+    /// The maximum number of members.
     pub const MAX_MEMBERS: usize = 1024;
-    /// The longest address, in bytes.
+    /// The maximum length of an address, in bytes.
     pub const MAX_ADDRESS_BYTES: usize = 1024;
     const VERSION: u8 = 1;
-    /// The least bytes that a member takes when encoded; see [`encode`](Self::encode).
+    /// The minimum encoded size of a member; see [`encode`](Self::encode).
     const MIN_MEMBER_BYTES: usize = 19;
 
-    /// The plain configuration of these members.
+    /// Creates a non-joint configuration.
     ///
     /// # Errors
-    /// [`ConfigurationError`] if they break one of the invariants.
+    /// Returns a [`ConfigurationError`] if `members` violates an invariant or exceeds a limit.
     pub fn new(members: Vec<Member>) -> Result<Self, ConfigurationError> {
         Self::build(members, Vec::new())
     }
@@ -193,7 +194,7 @@ impl Configuration {
         })
     }
 
-    /// No members at all: what a node knows before it has a configuration. Never encoded, never in a log.
+    /// Returns the empty placeholder that a node uses before it has a configuration. Never encoded or logged.
     pub(crate) const fn none() -> Self {
         Self {
             members: Vec::new(),
@@ -221,56 +222,56 @@ impl Configuration {
         Ok(())
     }
 
-    /// The members, sorted by number.
+    /// Returns the members, sorted by ID.
     #[must_use]
     pub fn members(&self) -> &[Member] {
         &self.members
     }
 
-    /// The outgoing voters, with their addresses; empty unless the configuration is joint.
+    /// Returns the outgoing voters. Empty unless the configuration is joint.
     #[must_use]
     pub fn outgoing(&self) -> &[Member] {
         &self.outgoing
     }
 
-    /// Numbers of the (incoming) voters.
+    /// Returns the IDs of the incoming voters.
     #[must_use]
     pub fn voter_ids(&self) -> &[NodeId] {
         &self.voter_ids
     }
 
-    /// Numbers of the outgoing voters.
+    /// Returns the IDs of the outgoing voters.
     #[must_use]
     pub fn outgoing_ids(&self) -> &[NodeId] {
         &self.outgoing_ids
     }
 
-    /// Whether two sets of voters must agree.
+    /// Returns whether this is a joint configuration.
     #[must_use]
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
-    /// The member of that number; while joint also an outgoing voter that is no member any more.
+    /// Returns the member with this ID. In a joint configuration this includes outgoing voters that are being removed.
     #[must_use]
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         find(&self.members, id).or_else(|| find(&self.outgoing, id))
     }
 
-    /// Whether the node votes in either set of voters.
+    /// Returns whether the node is an incoming or outgoing voter.
     #[must_use]
     pub fn is_voter(&self, id: NodeId) -> bool {
         self.voter_ids.binary_search(&id).is_ok() || self.outgoing_ids.binary_search(&id).is_ok()
     }
 
-    /// Whether the node is to be sent the log: voters of either set, and standbys.
+    /// Returns whether the node receives the log, that is, whether it is a standby or a voter of either set.
     #[must_use]
     pub fn replicates_to(&self, id: NodeId) -> bool {
         find(&self.members, id).is_some_and(|m| m.role != Role::Spare)
             || self.outgoing_ids.binary_search(&id).is_ok()
     }
 
-    /// Every node that is to be sent the log, each once, in no particular order.
+    /// Returns each member that receives the log once, in no particular order.
     pub fn replicating(&self) -> impl Iterator<Item = &Member> {
         let only_outgoing = self
             .outgoing
@@ -282,27 +283,28 @@ impl Configuration {
             .chain(only_outgoing)
     }
 
-    /// Counts votes in this configuration.
+    /// Tallies an election. `answer` returns a voter's vote, or `None` if the voter has not responded.
     pub fn vote_result(&self, answer: impl Fn(NodeId) -> Option<bool>) -> VoteResult {
         quorum::joint_vote(&self.voter_ids, &self.outgoing_ids, answer)
     }
 
-    /// The greatest value that a quorum of this configuration has reached.
+    /// Returns the greatest value that a quorum has reached, given each voter's `value`.
     pub fn quorum_reached(&self, value: impl Fn(NodeId) -> u64) -> u64 {
         quorum::joint_reached(&self.voter_ids, &self.outgoing_ids, value)
     }
 
-    /// Whether this node alone is a quorum.
+    /// Returns whether the node is the only voter, and therefore a quorum by itself.
     #[must_use]
     pub fn is_only_voter(&self, id: NodeId) -> bool {
         let alone = |ids: &[NodeId]| ids.iter().all(|&voter| voter == id);
         alone(&self.voter_ids) && alone(&self.outgoing_ids)
     }
 
-    /// The configuration on the way from this one to one with `members`: joint if the voters differ, else plain.
+    /// Returns the next configuration on the way to `members`: a joint configuration if the voters differ, otherwise
+    /// the target itself.
     ///
     /// # Errors
-    /// [`ConfigurationError`] if `members` are no configuration.
+    /// Returns a [`ConfigurationError`] if `members` is not a valid configuration.
     pub fn transition_to(&self, members: Vec<Member>) -> Result<Self, ConfigurationError> {
         let target = Self::new(members)?;
         let voters = |c: &Self| -> Vec<(NodeId, Incarnation)> {
@@ -324,7 +326,7 @@ impl Configuration {
         Self::build(target.members, outgoing)
     }
 
-    /// The plain configuration that a joint one leads to.
+    /// Returns the final configuration that follows a joint one: the same members, without outgoing voters.
     #[must_use]
     pub fn leave_joint(&self) -> Self {
         Self {
@@ -335,7 +337,7 @@ impl Configuration {
         }
     }
 
-    /// The configuration as bytes, the payload of a [`Config`](crate::EntryKind::Config) entry.
+    /// Encodes the configuration as the payload of a [`Config`](crate::EntryKind::Config) entry.
     ///
     /// ```text
     /// u8 version = 1, u32 members, members…, u32 outgoing, outgoing…
@@ -346,7 +348,7 @@ impl Configuration {
         let mut out = Vec::with_capacity(64);
         out.put_u8(Self::VERSION);
         for list in [&self.members, &self.outgoing] {
-            // Both casts are exact: the invariants bound the lists and the addresses.
+            // Neither conversion can fail: the invariants limit the list and address lengths.
             out.put_u32_le(u32::try_from(list.len()).unwrap_or(u32::MAX));
             for member in list {
                 out.put_u64_le(member.id);
@@ -359,10 +361,10 @@ impl Configuration {
         Bytes::from(out)
     }
 
-    /// Reads what [`encode`](Self::encode) wrote.
+    /// Decodes the output of [`encode`](Self::encode). Allocation is bounded by the input length.
     ///
     /// # Errors
-    /// [`DecodeError`] if the bytes are no configuration; nothing is allocated beyond the length of the input.
+    /// Returns a [`DecodeError`] if the bytes are not a valid configuration.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(Bytes::copy_from_slice(bytes));
         reader.version(Self::VERSION)?;
@@ -394,7 +396,7 @@ impl Configuration {
     }
 }
 
-/// What is serialised of a configuration: what its invariants can be checked by when it comes back.
+/// The serde representation of a configuration. Deserializing through it checks the invariants.
 #[cfg(feature = "serde")]
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Parts {
@@ -428,38 +430,38 @@ fn find(sorted: &[Member], id: NodeId) -> Option<&Member> {
         .and_then(|at| sorted.get(at))
 }
 
-/// One wish about the membership, as [`Raft::change_membership`](crate::Raft::change_membership) takes it.
+/// A membership change, for [`Raft::change_membership`](crate::Raft::change_membership).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
-    /// Add a member, as standby or spare. A voter is added as standby first and promoted once it has caught up. What is a
-    /// member already is removed by a change of its own before.
+    /// Adds a standby or a spare. To add a voter, add a standby and promote it once it has caught up. To re-add an
+    /// existing member, first remove it in a separate request.
     Add(Member),
-    /// Give a member another role.
+    /// Changes a member's role.
     SetRole {
-        /// Which member.
+        /// The member's ID.
         id: NodeId,
-        /// Its new role.
+        /// The new role.
         role: Role,
     },
-    /// Tell the cluster that a member is reached elsewhere now.
+    /// Changes a member's address.
     SetAddress {
-        /// Which member.
+        /// The member's ID.
         id: NodeId,
-        /// Its new address.
+        /// The new address.
         address: String,
     },
-    /// Name the data directory of a member without a vote, or with zero none. Answers of another one count no more. A voter's
-    /// is named when it is promoted, and stays.
+    /// Sets the incarnation of a non-voter, or clears it with zero. Responses from other incarnations are then
+    /// rejected. A voter's incarnation is recorded at promotion and cannot change.
     SetIncarnation {
-        /// Which member.
+        /// The member's ID.
         id: NodeId,
-        /// The incarnation of its data directory.
+        /// The incarnation of the member's data directory.
         incarnation: Incarnation,
     },
-    /// Remove a member.
+    /// Removes a member.
     Remove {
-        /// Which member.
+        /// The member's ID.
         id: NodeId,
     },
 }

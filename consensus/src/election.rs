@@ -1,23 +1,23 @@
-//! Elections (paper §5.2, §5.4.1; PreVote and CheckQuorum: dissertation §9.6, §4.2.3).
+//! Leader election (paper §5.2, §5.4.1) with PreVote and CheckQuorum (dissertation §9.6, §4.2.3).
 //!
-//! A node that hears of no leader for a randomly drawn time first *asks* whether it would be elected. Nobody's term
-//! changes by that, so a node that comes back from behind a partition disturbs no one. If a quorum would elect it, it
-//! takes the next term, votes for itself, and asks for votes. It leads once a quorum has voted for it, itself included
-//! only after its own vote is on disk.
+//! When its randomized election timeout expires, a node first runs a pre-vote. A pre-vote changes no term, so a node
+//! that returns from a partition does not disrupt the cluster. If a quorum grants the pre-vote, the node increments its
+//! term, votes for itself and requests votes. It becomes leader when a quorum has voted for it. Its own vote counts
+//! only after it is persisted.
 //!
-//! A voter decides about a request of term *t*:
+//! A voter handles a request for term *t* as follows:
 //!
-//! | | pre-vote | vote |
+//! | condition | pre-vote | vote |
 //! |---|---|---|
-//! | *t* below its term | no, and says its term | no, and says its term |
-//! | *t* equal to its term | no, and says its term | as below, if it has voted for no other and knows no leader |
-//! | heard of a leader within the least timeout, no transfer | no | not answered |
-//! | candidate's log not as good as its own (or as its claim) | no | no; but it takes the term |
-//! | else | yes; nothing changes | yes; takes the term and saves its vote before it answers |
+//! | *t* is below the voter's term | rejected with the voter's term | rejected with the voter's term |
+//! | *t* equals the voter's term | rejected with the voter's term | as below, unless it voted for another node or knows the leader |
+//! | leader contact within the minimum election timeout, and no transfer | rejected | ignored |
+//! | the candidate's log is less up to date than the voter's log or claim | rejected | rejected, but the voter adopts *t* |
+//! | otherwise | granted; no state changes | granted after term and vote are persisted |
 //!
-//! The lower row of "heard of a leader" makes leases possible; a node that has just started counts as having heard of
-//! one, for it may have forgotten that it did. A leader in turn gives up when no quorum has answered for the greatest
-//! timeout. Giving up leaves the vote of the term as it was.
+//! The third row is *leader stickiness*, on which leases depend. A node that has just started behaves as if it had
+//! leader contact, because it may have had contact just before the restart. Conversely, a leader steps down if no
+//! quorum has responded within the maximum election timeout. Stepping down does not clear the vote of the term.
 
 use crate::action::{State, TransferOutcome};
 use crate::configuration::Configuration;
@@ -27,11 +27,11 @@ use crate::quorum::VoteResult;
 use crate::raft::Raft;
 use bytes::Bytes;
 
-/// The most units of weight that count.
+/// Weights above this value do not lengthen the election timeout further.
 const MAX_WEIGHT: u32 = 8;
 
 impl Raft {
-    /// Draws how long to wait for a leader from now on.
+    /// Restarts the election timer with a new random timeout.
     pub(crate) fn reset_election_timer(&mut self) {
         let minimum = self.options.election_timeout_min_ms;
         let range = self.options.election_timeout_max_ms.saturating_sub(minimum);
@@ -42,12 +42,15 @@ impl Raft {
         self.election_at = self.now.saturating_add(wait);
     }
 
-    /// Whether this node may stand for election at all: it belongs to a cluster, its log is whole, and it votes in a
-    /// configuration that may still decide. That can be an older one than the one in effect: a voter that was sent the
-    /// entry by which it is removed may be the only one whose log is good enough, and must then lead until that entry is
-    /// committed (dissertation §4.2.2). It does not count itself in that.
+    /// Returns whether this node may start an election. It must belong to a cluster, have an intact log, and be a voter
+    /// in a configuration that may still be active somewhere.
     ///
-    /// A node whose number another directory has by now stands for nothing: it would be counted as that one.
+    /// That configuration can be older than the latest one. A voter that has received the entry that removes it may be
+    /// the only node with a sufficiently up-to-date log, and must then lead until that entry is committed (dissertation
+    /// §4.2.2). It does not count its own vote in that election.
+    ///
+    /// A node whose ID now belongs to another incarnation never campaigns, because it would be counted as that
+    /// incarnation.
     pub(crate) fn can_campaign(&self) -> bool {
         let id = self.options.id;
         let current = self.configurations.current().member(id);
@@ -61,7 +64,7 @@ impl Raft {
                         .member(id)
                         .is_some_and(|member| member.accepts(self.options.incarnation))
             });
-        // In the last term that can be counted the vote may be given already.
+        // At `Term::MAX` the term cannot be incremented, and the vote for it may already be cast.
         let has_next_term = self.hard.term < Term::MAX;
         has_next_term
             && self.hard.cluster != 0
@@ -94,7 +97,7 @@ impl Raft {
         self.count_votes();
     }
 
-    /// Takes the next term and asks for votes in it.
+    /// Increments the term and requests votes.
     pub(crate) fn campaign(&mut self, transfer: bool) {
         self.enter_term(self.hard.term.saturating_add(1));
         self.hard.vote = Some(self.options.id);
@@ -139,7 +142,8 @@ impl Raft {
         }
     }
 
-    /// Whether this node owes a leader its loyalty: it has heard of one so recently that the leader may hold a lease.
+    /// Returns whether leader stickiness applies: the last leader contact is so recent that the leader may hold a
+    /// lease.
     fn has_recent_leader(&self) -> bool {
         let leader_seen_at = if self.state == State::Leader {
             Some(self.quorum_contact())
@@ -150,7 +154,8 @@ impl Raft {
             .is_some_and(|at| self.now < at.saturating_add(self.options.election_timeout_min_ms))
     }
 
-    /// The end of the log that this node votes by: its own, or what it held before part of it was damaged.
+    /// Returns the position that candidates' logs are compared with: the end of the log, or the claim if that is
+    /// greater.
     fn vote_position(&self) -> Position {
         self.log
             .last()
@@ -217,7 +222,7 @@ impl Raft {
         }
     }
 
-    /// Acts on the votes so far.
+    /// Tallies the votes and changes state if the election is decided.
     pub(crate) fn count_votes(&mut self) {
         let votes = &self.votes;
         match (
@@ -245,7 +250,8 @@ impl Raft {
         self.answered = 0;
     }
 
-    /// Follows `leader`, or waits for one, in `term`, which is not below the current one. Within a term the vote stays.
+    /// Becomes a follower in `term`, which must not be below the current term. The vote is kept if the term is
+    /// unchanged.
     pub(crate) fn become_follower(&mut self, term: Term, leader: Option<NodeId>) {
         if term > self.hard.term {
             self.enter_term(term);
@@ -281,7 +287,7 @@ impl Raft {
         self.begin_round();
     }
 
-    /// Gives up everything that only a leader has. Does nothing on other nodes.
+    /// Clears all leader-only state. Does nothing on other nodes.
     pub(crate) fn leave_leadership(&mut self) {
         if self.state != State::Leader {
             return;
@@ -297,7 +303,7 @@ impl Raft {
         self.fail_reads();
     }
 
-    /// The latest time at which a quorum (this node counts as answering now) had answered.
+    /// Returns the latest time by which a quorum had responded. This node counts as responding now.
     pub(crate) fn quorum_contact(&self) -> u64 {
         let configuration: &Configuration = self.configurations.current();
         configuration.quorum_reached(|id| {
@@ -310,7 +316,7 @@ impl Raft {
         })
     }
 
-    /// CheckQuorum: a leader that no quorum answers stops leading, so that its clients look elsewhere.
+    /// CheckQuorum: steps down if no quorum responds, so that clients look for the new leader.
     pub(crate) fn check_quorum(&mut self) {
         let limit = self
             .quorum_contact()

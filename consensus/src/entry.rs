@@ -1,29 +1,29 @@
-//! The words every other module speaks: node, term, index, position, entry, hard state.
+//! Basic types: node IDs, terms, indexes, log entries and the hard state.
 //!
-//! A log is a sequence of [`Entry`] values numbered from 1. The pair of an entry's index and term is its
-//! [`Position`]; Raft's Log Matching property (paper §5.3) says that two logs holding the same position hold the
-//! same entries up to it, which is why a position is all that is ever compared.
+//! A log is a sequence of [`Entry`] values numbered from 1. An entry's index and term form its [`Position`]. By the Log
+//! Matching property (paper §5.3), two logs that contain the same position are identical up to it, so logs are compared
+//! by position only.
 
 use alloc::vec::Vec;
 use bytes::{BufMut, Bytes};
 
 use crate::codec::{DecodeError, Reader};
 
-/// A node's number in its cluster. Zero is never a node.
+/// A node's ID within its cluster. Zero is not a valid ID.
 pub type NodeId = u64;
-/// A term: the logical clock of elections (paper §5.1). Zero is before the first election.
+/// A term, Raft's logical clock (paper §5.1). Zero precedes the first election.
 pub type Term = u64;
-/// The place of an entry in the log. Entries start at 1; zero is "before the first entry".
+/// A log index. The first entry has index 1; zero means "before the first entry".
 pub type Index = u64;
-/// Which cluster a node belongs to; drawn at random when a cluster is founded. Zero is "none yet".
+/// A cluster's ID, generated randomly at bootstrap. Zero means that the node has not joined a cluster.
 pub type ClusterId = u128;
-/// Drawn at random when a data directory is made, so that a wiped node is not taken for its former self.
-/// Zero is "not known".
+/// A random ID generated when a data directory is created. It distinguishes a wiped node from the earlier node with the
+/// same node ID. Zero means unknown.
 pub type Incarnation = u64;
 
-/// A place in some node's log: an index and the term of the entry there.
+/// The index and term of a log entry.
 ///
-/// The order is the one by which voters compare logs (paper §5.4.1): the higher term wins, then the higher index.
+/// Positions are ordered by term, then by index. This is the "up-to-date" comparison that voters use (paper §5.4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Position {
@@ -37,27 +37,27 @@ impl Position {
     /// The position before the first entry of every log.
     pub const ZERO: Self = Self { term: 0, index: 0 };
 
-    /// The position of the entry of `term` at `index`.
+    /// Creates a position.
     #[must_use]
     pub const fn new(index: Index, term: Term) -> Self {
         Self { term, index }
     }
 }
 
-/// What an entry is for.
+/// The type of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum EntryKind {
-    /// The empty entry by which a new leader commits what it inherited (paper §5.4.2, §8).
+    /// The empty entry that a new leader appends to commit the entries of earlier terms (paper §5.4.2, §8).
     Noop,
-    /// The application's bytes.
+    /// An application command.
     Normal,
-    /// An encoded [`Configuration`](crate::Configuration), in effect from the moment it is appended.
+    /// An encoded [`Configuration`](crate::Configuration), active as soon as it is appended.
     Config,
 }
 
 impl EntryKind {
-    /// The byte that stands for this kind on the wire and on disk.
+    /// Returns the byte that represents this kind on the wire and on disk.
     #[must_use]
     pub const fn to_byte(self) -> u8 {
         match self {
@@ -67,7 +67,7 @@ impl EntryKind {
         }
     }
 
-    /// The kind that a byte stands for, or `None` for a byte of no known kind.
+    /// Returns the kind that `byte` represents, or `None` if it is unknown.
     #[must_use]
     pub const fn from_byte(byte: u8) -> Option<Self> {
         match byte {
@@ -79,37 +79,37 @@ impl EntryKind {
     }
 }
 
-/// One entry of the replicated log.
+/// An entry of the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Entry {
-    /// Its place in the log, from 1.
+    /// The entry's index, starting at 1.
     pub index: Index,
-    /// The term of the leader that made it.
+    /// The term of the leader that created the entry.
     pub term: Term,
-    /// What it is for.
+    /// The entry's type.
     pub kind: EntryKind,
-    /// The application's bytes, or an encoded configuration; empty for [`EntryKind::Noop`].
+    /// The command or encoded configuration. Empty for [`EntryKind::Noop`].
     pub payload: Bytes,
 }
 
 impl Entry {
-    /// Bytes that an entry costs beside its payload, in caches and messages.
+    /// Bytes charged per entry in addition to its payload, in caches and messages.
     pub(crate) const OVERHEAD_BYTES: u64 = 32;
 
-    /// Index and term together.
+    /// Returns the entry's index and term.
     #[must_use]
     pub const fn position(&self) -> Position {
         Position::new(self.index, self.term)
     }
 
-    /// What the entry counts for in every limit that is stated in bytes.
+    /// Returns the size that the entry contributes to all byte limits.
     pub(crate) fn cost_bytes(&self) -> u64 {
         Self::OVERHEAD_BYTES.saturating_add(self.payload.len() as u64)
     }
 }
 
-/// A stretch of entries of one term: it starts at `first` and ends before the next run starts.
+/// A run of consecutive entries with the same term. It extends from `first` to the start of the next run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct TermRun {
@@ -119,31 +119,30 @@ pub struct TermRun {
     pub term: Term,
 }
 
-/// What a node must find again after a crash, beside its log (paper §5.1, figure 2, "persistent state").
+/// The state that must survive a crash in addition to the log (paper §5.1; "persistent state" in figure 2).
 ///
-/// It is saved as a whole by [`Action::SaveHardState`](crate::Action::SaveHardState).
+/// It is saved as a unit by [`Action::SaveHardState`](crate::Action::SaveHardState).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct HardState {
     /// The latest term the node has seen.
     pub term: Term,
-    /// The candidate that got this node's vote in `term`.
+    /// The candidate that this node voted for in `term`.
     pub vote: Option<NodeId>,
-    /// An index known to be committed *and* durable on this node when the state was saved. A hint: recovery may
-    /// apply up to it at once; nothing depends on its being recent.
+    /// An index that was both committed and durable on this node when the state was saved. Recovery may apply entries
+    /// up to it immediately. It is only a hint and may be stale.
     pub commit: Index,
-    /// The cluster this node belongs to; zero until a leader has adopted it. Messages of another cluster are refused.
+    /// The node's cluster, or zero until a leader first contacts the node. Messages from other clusters are rejected.
     pub cluster: ClusterId,
-    /// Set while part of the log is lost to damage: the last position that the log had. Until the log has reached
-    /// that position again (in the order of [`Position`]) the node votes as though it still held everything, and does
-    /// not campaign.
+    /// The position at which the log ended before part of it was lost to corruption. Until the log is at least as up to
+    /// date again (see [`Position`]), the node votes as if it still held the lost entries, and does not campaign.
     pub claim: Option<Position>,
 }
 
 impl HardState {
     const VERSION: u8 = 1;
 
-    /// The state as bytes, little-endian, led by a version, for a driver that keeps it as an opaque record.
+    /// Encodes the state in a versioned little-endian format, for drivers that store it as an opaque record.
     ///
     /// ```text
     /// 0      version = 1
@@ -167,10 +166,10 @@ impl HardState {
         Bytes::from(out)
     }
 
-    /// Reads what [`encode`](Self::encode) wrote.
+    /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
-    /// [`DecodeError`] if the bytes are of another version, too short, too long, or hold an impossible flag.
+    /// Returns a [`DecodeError`] if the input has an unsupported version, the wrong length or an invalid flag.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(Bytes::copy_from_slice(bytes));
         reader.version(Self::VERSION)?;

@@ -1,4 +1,4 @@
-//! The crate's one error. Its predicates tell the caller what it may do next.
+//! The crate's error type. Its predicates classify errors by how the caller should react.
 
 use core::fmt;
 
@@ -6,63 +6,63 @@ use crate::codec::DecodeError;
 use crate::configuration::ConfigurationError;
 use crate::entry::{Index, NodeId};
 
-/// Why a request to the core was refused. A refused request has changed nothing.
+/// The reason why a request was rejected. A rejected request has no effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Error {
-    /// The settings do not make sense; the text says which.
+    /// The options are invalid. The string describes the problem.
     InvalidOptions(&'static str),
-    /// What was read from storage does not fit together; the text says what.
+    /// The recovered state is inconsistent. The string describes the problem.
     InvalidRecovery(&'static str),
-    /// Only the leader can do this.
+    /// The request requires the leader.
     NotLeader {
-        /// The leader, if this node knows it.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
-    /// More is proposed than the cluster has committed; wait for commits.
+    /// The limit on uncommitted bytes is reached. Retry after more entries are committed.
     Full,
-    /// A payload is larger than an entry may be.
+    /// A payload exceeds the maximum entry size.
     TooLarge {
-        /// The largest payload, in bytes.
+        /// The maximum payload size, in bytes.
         limit_bytes: u64,
     },
-    /// Leadership is being handed over.
+    /// A leadership transfer is in progress.
     Transferring,
-    /// The leader has not committed an entry of its own term yet.
+    /// The leader has not yet committed an entry of its own term.
     NotReady,
-    /// Another configuration change is not finished.
+    /// Another membership change is in progress.
     ChangeInProgress,
-    /// The standby lacks too much of the log to become a voter.
+    /// The standby lags too far behind to be promoted to voter.
     NotCaughtUp {
-        /// Which standby.
+        /// The standby's ID.
         id: NodeId,
-        /// The last index it is known to hold.
+        /// The standby's match index.
         matched: Index,
-        /// The index it must reach first.
+        /// The match index required for promotion.
         needed: Index,
     },
     /// There is no such member.
     UnknownMember(NodeId),
-    /// The change asks for something that is not done in one step; the text says what.
+    /// The change is not allowed in a single step. The string describes the problem.
     InvalidChange(&'static str),
-    /// The change would lead to an impossible configuration.
+    /// The change would produce an invalid configuration.
     InvalidConfiguration(ConfigurationError),
-    /// Leadership cannot go to this node: it is no other voter that answers.
+    /// The transfer target is not another voter that has responded recently.
     InvalidTarget(Option<NodeId>),
-    /// Storage failed; the node has stopped for good.
+    /// Storage failed, and the node has halted permanently.
     Halted,
-    /// Bytes could not be read.
+    /// Decoding failed.
     Decode(DecodeError),
 }
 
 impl Error {
-    /// Whether the caller should go to another node.
+    /// Returns whether the caller should retry on another node.
     #[must_use]
     pub const fn is_not_leader(&self) -> bool {
         matches!(self, Self::NotLeader { .. })
     }
 
-    /// The leader to go to, if the answer names one.
+    /// Returns the leader to retry on, if the error names one.
     #[must_use]
     pub const fn leader(&self) -> Option<NodeId> {
         match self {
@@ -71,7 +71,7 @@ impl Error {
         }
     }
 
-    /// Whether the same request may succeed on this node a little later.
+    /// Returns whether the same request may succeed on this node later.
     #[must_use]
     pub const fn is_retryable(&self) -> bool {
         matches!(
@@ -84,7 +84,7 @@ impl Error {
         )
     }
 
-    /// Whether the node must be stopped: its storage failed or did not make sense.
+    /// Returns whether the node cannot run: it has halted, or its recovered state or options are invalid.
     #[must_use]
     pub const fn is_fatal(&self) -> bool {
         matches!(

@@ -1,4 +1,4 @@
-//! What happens to a node: the inputs of [`Raft::step`](crate::Raft::step).
+//! Events: the inputs of [`Raft::step`](crate::Raft::step).
 
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -6,87 +6,89 @@ use bytes::Bytes;
 use crate::entry::{Entry, Index, NodeId, Term};
 use crate::message::{Message, SnapshotMeta};
 
-/// One input. All of them are harmless when late, doubled or unexpected: what does not fit is dropped and counted in
+/// An input to the node. Late, duplicate and unexpected events are harmless. Invalid ones are dropped and counted in
 /// [`Metrics`](crate::Metrics).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Time has passed. Needed no earlier than [`Raft::deadline`](crate::Raft::deadline); more often does no harm.
+    /// Time has advanced. Required at [`Raft::deadline`](crate::Raft::deadline); additional ticks are harmless.
     Tick,
-    /// A message came from a peer.
+    /// A message arrived from a peer.
     Message(Message),
-    /// A linearizable read begins; answered by [`Action::ReadReady`](crate::Action::ReadReady) or
+    /// Starts a linearizable read. The result is an [`Action::ReadReady`](crate::Action::ReadReady) or
     /// [`Action::ReadFailed`](crate::Action::ReadFailed) with the same token.
     Read {
-        /// Chosen by the driver; not looked at.
+        /// An opaque value chosen by the driver.
         token: u64,
     },
-    /// An [`Action::Append`](crate::Action::Append) is on disk.
+    /// An [`Action::Append`](crate::Action::Append) is durable.
     Persisted {
-        /// Which one.
+        /// The action's sequence number.
         seq: u64,
-        /// Index of its last entry.
+        /// Index of the action's last entry.
         index: Index,
-        /// Term of its last entry.
+        /// Term of the action's last entry.
         term: Term,
     },
-    /// An [`Action::SaveHardState`](crate::Action::SaveHardState) is on disk.
+    /// An [`Action::SaveHardState`](crate::Action::SaveHardState) is durable.
     HardStateSaved {
-        /// Which one.
+        /// The action's sequence number.
         seq: u64,
     },
-    /// A write or a sync failed. The node says nothing more, whatever happens; stop it, and never retry the sync.
+    /// A write or sync failed. The node halts and sends no further messages. Shut it down, and never retry the sync.
     StorageFailed,
-    /// Answers [`Action::ReadLog`](crate::Action::ReadLog).
+    /// The response to [`Action::ReadLog`](crate::Action::ReadLog).
     LogRead {
-        /// Which one.
+        /// The action's token.
         token: u64,
-        /// Consecutive entries from the `lo` that was asked for, as many as fit; none if `lo` is not there any more.
+        /// Consecutive entries from `lo`, up to the size limit. Empty if `lo` is no longer in the log.
         entries: Vec<Entry>,
     },
-    /// The application's state holds all entries up to this one.
+    /// The state machine has applied all entries up to `index`.
     Applied {
         /// Index of the last applied entry.
         index: Index,
     },
-    /// The driver has dropped a prefix of the log: all of it durable, applied, and in a snapshot that it can send.
+    /// The driver has compacted the log. All removed entries must be durable, applied, and covered by a snapshot that
+    /// the driver can send.
     LogPurged {
-        /// Index of the first entry that is left (or would be).
+        /// Index of the first retained entry, or of the next entry if the log is now empty.
         first: Index,
     },
-    /// Answers [`Action::ReadSnapshot`](crate::Action::ReadSnapshot).
+    /// The response to [`Action::ReadSnapshot`](crate::Action::ReadSnapshot).
     SnapshotRead {
-        /// Which one.
+        /// The action's token.
         token: u64,
-        /// What the snapshot is of: [`Raft::snapshot_meta`](crate::Raft::snapshot_meta) makes it.
+        /// The snapshot's metadata, from [`Raft::snapshot_meta`](crate::Raft::snapshot_meta).
         meta: SnapshotMeta,
-        /// Where the chunk starts. If the stream that was asked for is gone, start a new one (another `meta.id`) at 0.
+        /// Offset of the chunk. If the requested stream no longer exists, start a new one at offset 0 with a different
+        /// `meta.id`.
         offset: u64,
-        /// The chunk.
+        /// The chunk's data.
         data: Bytes,
-        /// Whether the stream ends with it.
+        /// Whether this is the final chunk.
         done: bool,
     },
-    /// [`Action::ReadSnapshot`](crate::Action::ReadSnapshot) cannot be answered now; it is asked again later.
+    /// An [`Action::ReadSnapshot`](crate::Action::ReadSnapshot) cannot be served now. The core retries later.
     SnapshotUnavailable {
-        /// Which one.
+        /// The action's token.
         token: u64,
     },
-    /// An [`Action::WriteSnapshot`](crate::Action::WriteSnapshot) is done, and every one before it that was not answered.
-    /// If it was the last chunk, the snapshot is installed, durably: the application's state is the snapshot's, and the
-    /// log is empty and starts after `meta.position.index`.
+    /// An [`Action::WriteSnapshot`](crate::Action::WriteSnapshot) has completed, along with all earlier outstanding
+    /// ones. After the final chunk, the snapshot is durably installed: it has replaced the state machine, and the log
+    /// is empty and starts after `meta.position.index`.
     SnapshotWritten {
-        /// Which one.
+        /// The action's token.
         token: u64,
     },
-    /// A chunk could not be used (its checksum is wrong, the stream makes no sense): the transfer starts over. Chunks of the
-    /// same stream that were handed out after it are of no use either, and refused as well.
+    /// A chunk is unusable, for example because of a bad checksum or a malformed stream, and the transfer restarts. The
+    /// driver also rejects the later outstanding chunks of the same stream.
     SnapshotRefused {
-        /// Which one.
+        /// The action's token.
         token: u64,
     },
-    /// The connection to a peer broke, or was made again: what was on its way may be lost.
+    /// The connection to a peer was lost or re-established, so in-flight messages may have been dropped.
     PeerUnreachable {
-        /// Which peer.
+        /// The peer's ID.
         peer: NodeId,
     },
 }

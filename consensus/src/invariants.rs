@@ -1,26 +1,26 @@
-//! What holds after every call, whatever comes from outside.
+//! Debug assertions for the invariants of a single node.
 //!
-//! In a build with debug assertions each of these is checked after every event; other builds leave them out. A failure is
-//! a bug of this crate, since no message, completion or number from a driver can cause one. What also needs peers that
-//! follow the protocol can only be seen from above all nodes, by the simulator (`tests/simulator/invariants`).
+//! Builds with debug assertions check these after every event. A failure is a bug in this crate: no message or driver
+//! input can cause one. Invariants that span nodes, and so depend on correct peers, are checked by the simulator
+//! (`tests/simulator/invariants`).
 
 use crate::action::State;
 use crate::entry::{Index, NodeId, Term};
 use crate::raft::Raft;
 use crate::replication::progress::Progress;
 
-/// The values that an event may raise and never lowers.
+/// The monotonic values of a node, recorded before an event.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PreviousState {
     term: Term,
     vote: Option<NodeId>,
     commit: Index,
-    /// The last index of a leader.
+    /// The last log index, if the node was the leader.
     leader_last_index: Option<Index>,
 }
 
 impl Raft {
-    /// What [`check`](Self::check) compares with.
+    /// Records the values that [`check`](Self::check) compares against.
     pub(crate) fn before(&self) -> PreviousState {
         PreviousState {
             term: self.hard.term,
@@ -30,7 +30,7 @@ impl Raft {
         }
     }
 
-    /// Checks the node after something has happened to it.
+    /// Asserts the invariants after an event.
     pub(crate) fn check(&self, before: PreviousState) {
         if cfg!(debug_assertions) {
             self.check_since(before);
@@ -56,7 +56,7 @@ impl Raft {
         );
     }
 
-    /// The order of the indexes.
+    /// Asserts the ordering of the indexes.
     fn check_order(&self) {
         let last = self.log.last().index;
         self.log.check();
@@ -74,7 +74,7 @@ impl Raft {
         );
     }
 
-    /// What only a leader has, no other node does.
+    /// Asserts that a leader's state is consistent, and that other nodes have no leader-only state.
     fn check_leadership(&self) {
         if self.state != State::Leader {
             debug_assert!(
@@ -102,8 +102,8 @@ impl Raft {
         }
     }
 
-    /// Whether more than half of each set of voters hold the log up to `index`: counted in another way than the
-    /// [quorum](crate::quorum) that decides it.
+    /// Returns whether a majority of each voter set holds the log up to `index`. Deliberately computed independently of
+    /// [`quorum`](crate::quorum), whose result it checks.
     pub(crate) fn is_held_by_quorum(&self, index: Index) -> bool {
         let holds = |voter: &&NodeId| match self.progress_of(**voter) {
             Some(progress) => progress.matched >= index,
@@ -120,7 +120,7 @@ impl Raft {
 }
 
 impl Progress {
-    /// Checks what a leader whose log ends at `last` knows about this peer.
+    /// Asserts that this progress is consistent with a leader's log that ends at `last`.
     fn check(&self, last: Index) {
         debug_assert!(
             self.matched < self.next && self.next <= last.saturating_add(1),

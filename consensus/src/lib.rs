@@ -1,45 +1,66 @@
-//! Raft as a pure state machine: events in, actions out.
+//! The Raft consensus algorithm as a deterministic state machine without I/O.
 //!
-//! # The problem
+//! Raft replicates a log of commands so that every node applies the same commands in the same order. A cluster stays
+//! available while a majority of its voters is running and connected. Comments in this crate cite "the paper" (Ongaro
+//! and Ousterhout, *In Search of an Understandable Consensus Algorithm*, 2014) and "the dissertation" (Ongaro,
+//! *Consensus: Bridging Theory and Practice*, 2014).
 //!
-//! Several machines are to agree on one sequence of commands, so that each of them, doing the commands in order, comes
-//! to the same state, and so that what was agreed once stays agreed while any minority of the machines is dead, slow or
-//! cut off. Raft (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014; "the paper" in this
-//! crate, and Ongaro's dissertation of the same year) solves it by letting one machine decide the order while it can.
+//! The crate has no clock, threads, sockets, files or source of entropy. The caller, called the *driver*, passes
+//! [`Event`]s and the current time to a [`Raft`] node and executes the [`Action`]s that it returns. A cluster is
+//! therefore a function of its inputs and seeds, and any execution can be replayed. Commands are opaque bytes. The
+//! crate is `no_std` and requires `alloc`.
 //!
-//! # The idea, in the order in which the files tell it
+//! # Guarantees
 //!
-//! *Terms* (`entry.rs`). Time is cut into numbered terms. In each at most one node **leads**; when terms meet, the higher
-//! one wins. Term and vote are on disk before anyone hears of them ([`HardState`]).
+//! - **Safety.** All nodes apply the same entries in the same order, and a confirmed read observes every entry that was
+//!   committed before the read began. This holds under crashes, arbitrary clocks, and loss, delay, duplication and
+//!   reordering of messages. It rests on two assumptions: a write that the driver reported as durable either survives a
+//!   crash or is reported as corrupt, and, for [`Lease`] reads only, clocks stay within the configured bounds.
+//! - **Liveness.** If a quorum of voters with intact logs can communicate for a few election timeouts, they elect a
+//!   leader and commit entries.
+//! - **Robustness.** No message or event causes a panic, and every queue and cache is bounded (see [`Options`]).
 //!
-//! *Elections* (`election.rs`). A node that hears of no leader asks the others whether they would elect it, then whether
-//! they do. A voter votes once a term, and only for a candidate whose log is at least as good as its own
-//! ([`Position`]). So a leader's log holds everything that a quorum has ever held: that is the heart of the proof. A
-//! voter that hears from a leader elects no other, and a leader that no quorum answers gives up.
+//! # The algorithm
 //!
-//! *Replication* (`replication.rs`; `progress.rs` is what the leader knows of one peer). The leader appends commands to
-//! its log and sends them on, without waiting for answers, within a window. A follower takes entries only after a
-//! position that both logs share, which by induction makes the logs equal up to there. What a quorum has on disk, up
-//! to an entry of the leader's own term, is **committed**: it will be in every later leader's log.
+//! Time is divided into numbered *terms*, each with at most one leader. A node that sees a higher term adopts it. Term
+//! and vote ([`HardState`]) are persisted before any message that depends on them is sent.
 //!
-//! *Quorums* ([`quorum`]) are majorities; while the membership changes, majorities of both the old and the new voters
-//! (`configuration.rs` is the value, [`Configuration`]; `membership.rs` is how it changes). A configuration is in effect
-//! from the moment it is appended. The one rule that makes this safe: any two quorums that could decide the same thing
-//! have a node in common.
+//! A node grants one vote per term, and only to a candidate whose log is at least as up to date as its own
+//! ([`Position`]). The leader appends commands to its log and replicates them. A follower accepts entries only after a
+//! position that both logs share, so by induction the logs are identical up to that position. An entry of the leader's
+//! own term is *committed*, together with all earlier entries, once a quorum has persisted it.
 //!
-//! *Reads* (`reads.rs`) need no log entry, only the certainty that nobody else has led meanwhile: a quorum that answers
-//! a question asked after the read began, or a [`Lease`].
+//! Any two quorums that could decide the same question have a node in common. The log of every later leader therefore
+//! contains all committed entries.
 //!
-//! *Snapshots* (`snapshot.rs`) replace a log that has been dropped; *transfer* (`transfer.rs`) replaces a leader that is
-//! alive. *Storage* (`storage.rs`; `log.rs` is the log as the core sees it) completes later than it is asked for, and
-//! everything that must wait for it waits here, not in the driver. *Recovery* (`recovery.rs`) is how a node starts, also
-//! with a damaged log ([`Recovered::damaged_from`]) or as the last of its cluster ([`force_configuration`]).
+//! | feature | reference | source |
+//! |---|---|---|
+//! | leader election with PreVote and CheckQuorum | paper §5.2; dissertation §9.6, §4.2.3 | `election.rs` |
+//! | pipelined log replication with flow control | paper §5.3, §5.4.2 | `replication.rs`, `replication/progress.rs` |
+//! | membership changes by joint consensus; learners | paper §6; dissertation §4.2.1 | `membership.rs`, [`Configuration`], [`quorum`] |
+//! | linearizable reads by ReadIndex or [`Lease`] | paper §8; dissertation §6.4 | `reads.rs` |
+//! | log compaction and streaming snapshots | paper §7 | `snapshot.rs` |
+//! | leadership transfer | dissertation §3.10 | `transfer.rs` |
+//! | asynchronous storage | | `storage.rs`, `log.rs` |
+//! | recovery from log corruption or loss of quorum | [`Recovered::damaged_from`], [`force_configuration`] | `recovery.rs` |
 //!
-//! The rest is the frame: [`message`] is what nodes say to each other and how that looks in bytes, [`Event`] and
-//! [`Action`] are the way in and the way out, `raft.rs` holds the state they meet in, `status.rs` and [`Metrics`] what can
-//! be asked about it.
+//! `raft.rs` holds the node's state and dispatches events. [`message`] defines the messages and their wire format.
+//! `status.rs` and [`Metrics`] expose the state to the driver.
 //!
-//! # One entry's way
+//! # Terms specific to this crate
+//!
+//! - A *standby* is a learner: it receives the log but does not count towards a quorum. A *spare* is a member that does
+//!   not receive the log. See [`Role`].
+//! - An [`Incarnation`] identifies a data directory, so that a wiped node is not mistaken for the node that had its ID.
+//! - The *boundary* is the position just before the first entry that remains after compaction.
+//! - A *claim* ([`HardState::claim`]) is the position at which a log ended before part of it became corrupt. The node
+//!   votes as if it still held that log.
+//!
+//! # The path of an entry
+//!
+//! The leader writes an entry to its own disk and sends it to the followers in parallel. A follower acknowledges the
+//! entry only after persisting it. The core withholds whatever depends on a pending write, so the driver does not have
+//! to.
 //!
 //! ```text
 //!   leader                                  follower
@@ -49,46 +70,35 @@
 //!      │   (at once)       ▼                              │
 //!      │               Persisted                      Persisted
 //!      │                   │                              │
-//!      └──────► a quorum holds it ◄──── Send ─────────────┘
+//!      └──────► durable on quorum ◄──── Send ─────────────┘
 //!                          │            (only now)
 //!                          ▼
-//!                    Commit, Apply ─── the next message says so ───► Commit, Apply
+//!                    Commit, Apply ─────── next message ───────────► Commit, Apply
 //! ```
 //!
-//! # What is deliberately absent
+//! # Writing a driver
 //!
-//! There is no clock, no thread, no socket, no file and no randomness in this crate: time comes with each event, seeds
-//! with [`Raft::new`], and what is to be done goes out as [`Action`]s. A cluster of these nodes is therefore a function
-//! of its inputs, and any history that was ever seen can be replayed. The crate needs `alloc` but not `std`.
-//! The application's commands are opaque bytes.
+//! The driver runs a loop:
 //!
-//! # Promises
+//! 1. Wait for a message, an I/O completion, a client request or [`Raft::deadline`].
+//! 2. Pass it to [`Raft::step`], [`Raft::propose`] or another method. Passing several inputs before the next step
+//!    produces larger batches.
+//! 3. Call [`Raft::take_actions`] and execute the actions.
 //!
-//! - *Safety*: with any loss, delay, doubling and reordering of messages, any crashes, and any clocks, all nodes apply the
-//!   same entries in the same order, and no read that was confirmed misses an entry that was committed before the read
-//!   began. Two things are assumed: what the driver reported as written survives a crash or is reported as damaged; and
-//!   for reads under a [`Lease`], that clocks keep to its bounds.
-//! - *Liveness*: whenever a quorum of undamaged voters can talk among themselves for a few election timeouts, they elect
-//!   a leader and commit.
-//! - *Robustness*: no message and no event makes it panic, and everything that can grow has a bound in [`Options`].
+//! The driver must:
 //!
-//! # Driving it
-//!
-//! A driver loops: wait for a message, a completion, a request or [`Raft::deadline`]; hand it to [`Raft::step`],
-//! [`Raft::propose`] or another method; take the actions; do them. Several events may be handed in before the actions
-//! are taken; that makes larger batches. The driver's duties:
-//!
-//! 1. start storage actions in order; report each one that has become durable ([`Event::Persisted`],
-//!    [`Event::HardStateSaved`]), and [`Event::StorageFailed`] if one has failed;
-//! 2. an [`Action::Append`] whose first index is not after the log's last supersedes the suffix, atomically;
-//! 3. send messages, each at most once if it can; keep none for later;
-//! 4. apply what [`Action::Apply`] hands out, in order, and say [`Event::Applied`];
-//! 5. answer [`Action::ReadLog`] and [`Action::ReadSnapshot`];
-//! 6. drop a prefix of the log when it likes, guided by [`Raft::purge_limit`], and say [`Event::LogPurged`].
+//! - Start storage actions in order. Report each durable write with [`Event::Persisted`] or [`Event::HardStateSaved`],
+//!   and any failure with [`Event::StorageFailed`].
+//! - Atomically replace the log's suffix when an [`Action::Append`] starts at or before the last index.
+//! - Send each message at most once, where possible, and drop messages that it cannot send instead of queueing them.
+//! - Apply the entries of each [`Action::Apply`] in order, and report progress with [`Event::Applied`].
+//! - Respond to [`Action::ReadLog`] and [`Action::ReadSnapshot`].
+//! - Report log compaction with [`Event::LogPurged`]. The driver decides when to compact, guided by
+//!   [`Raft::purge_limit`].
 //!
 //! # Example
 //!
-//! A cluster of one node, on a "disk" that is done at once.
+//! A single-node cluster with in-memory storage whose writes complete immediately:
 //!
 //! ```
 //! use bytes::Bytes;
@@ -97,12 +107,12 @@
 //! };
 //!
 //! # fn main() -> Result<(), ferrolite_consensus::Error> {
-//! // Found the cluster: the configuration is the first entry of the log.
+//! // Bootstrap the cluster. The configuration is the first log entry.
 //! let voter = Member::new(1, Role::Voter, "127.0.0.1:9001").with_incarnation(77);
 //! let (hard_state, first) = bootstrap(0xC1, &Configuration::new(vec![voter])?);
 //! let mut disk: Vec<Entry> = vec![first];
 //!
-//! // Start from what is on disk.
+//! // Start the node from the persisted state.
 //! let recovered = Recovered::from_entries(hard_state, &disk, 0)?;
 //! let mut raft = Raft::new(0, Options::new(1, 77), recovered, 42)?;
 //! let mut applied: Vec<Entry> = Vec::new();
@@ -132,7 +142,7 @@
 //!     applied.len()
 //! };
 //!
-//! // The only voter need not wait for anyone: it leads at the first tick.
+//! // A sole voter becomes leader on the first tick.
 //! raft.step(0, Event::Tick);
 //! run(&mut raft, 0);
 //! assert!(raft.is_serving());

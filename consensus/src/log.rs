@@ -1,11 +1,12 @@
-//! The log as the core sees it: every term, a few payloads, and what is on disk.
+//! The in-memory view of the Raft log: all terms, recent entries and pending writes.
 //!
-//! The core needs the term of any retained entry (to compare logs), but the payload only of recent ones (to send and
-//! apply them). So it holds
+//! The core needs the term of every retained entry to compare logs, but only recent payloads to send and apply them. It
+//! holds:
 //!
-//! - the **terms** of the whole retained log as runs, a few dozen bytes however long the log is;
-//! - a **tail** of entries, bounded in bytes; what is not durable yet stays in it, because nobody else has it for sure;
-//! - the **writes** under way, in order, to know which prefix is durable.
+//! - the **terms** of all retained entries, run-length encoded;
+//! - a **tail** cache of entries, limited in bytes. Entries that are not yet durable are never evicted, because they
+//!   may exist nowhere else;
+//! - the pending **writes** in order, which determine the durable prefix.
 //!
 //! ```text
 //!    purged      |  retained: terms known                         |
@@ -14,10 +15,12 @@
 //!                                            durable^     |unflushed
 //! ```
 //!
-//! **Durability.** A write is known by its sequence number alone: two writes of one index (the second superseding the
-//! first) are two numbers, so a late completion of the first can never vouch for the second. Completions may come in any
-//! order; the durable prefix grows over completed writes at the *front* of the queue only. Superseding a suffix
-//! cuts the durable index, and the claims of older writes, back to before it.
+//! # Durability
+//!
+//! A write is identified by its sequence number. Two writes of the same index have different numbers, so a late
+//! completion of the first cannot mark the second as durable. Completions may arrive in any order, but the durable
+//! index advances only over completed writes at the *front* of the queue. Truncating a suffix lowers both the durable
+//! index and the range that earlier writes cover.
 
 mod terms;
 
@@ -28,39 +31,39 @@ use crate::entry::{Entry, Index, Position, Term};
 use crate::recovery::Recovered;
 pub(crate) use terms::Terms;
 
-/// A write of entries that was handed out and has not completed, or waits for an older one to complete.
+/// A log write that is pending, or that has completed while an earlier write is still pending.
 #[derive(Clone, Copy, Debug)]
 struct Write {
     seq: u64,
-    /// What the completion must repeat.
+    /// Position of the last entry, which the completion event must match.
     end: Position,
-    /// Up to where this write makes the log durable; cut back when part of it is superseded.
+    /// The index up to which this write makes the log durable. Lowered when the log is truncated.
     covers: Index,
     done: bool,
 }
 
-/// The log.
+/// The in-memory state of the log.
 #[derive(Debug)]
 pub(crate) struct Log {
     terms: Terms,
-    /// The newest entries, consecutive, ending at the last index.
+    /// The most recent entries, consecutive and ending at the last index.
     tail: VecDeque<Entry>,
-    /// Total cost of `tail`.
+    /// Total size of `tail`, as counted by [`Entry::cost_bytes`].
     tail_bytes: u64,
-    /// What `tail_bytes` should not exceed, as far as durability allows.
+    /// Limit for `tail_bytes`. Entries that are not yet durable may exceed it.
     tail_limit_bytes: u64,
     /// The lowest index that was appended or replaced since the last flush.
     unflushed: Option<Index>,
-    /// Writes under way, oldest first.
+    /// Pending writes, oldest first.
     writes: VecDeque<Write>,
-    /// Everything up to here is on disk.
+    /// All entries up to this index are durable.
     durable: Index,
     /// Sequence number of the next write.
     next_seq: u64,
 }
 
 impl Log {
-    /// The recovered log; from `damaged_from` on it counts as lost.
+    /// Creates the log from recovered state. Entries from `damaged_from` onwards are treated as lost.
     pub(crate) fn new(recovered: &Recovered, tail_limit_bytes: u64) -> Self {
         let mut terms = Terms::new(recovered.boundary, &recovered.terms, recovered.last_index);
         if let Some(first) = recovered.damaged_from {
@@ -98,20 +101,20 @@ impl Log {
         self.term(index).map(|term| Position::new(index, term))
     }
 
-    /// The last index up to which everything is on disk.
+    /// Returns the index up to which all entries are durable.
     pub(crate) const fn durable(&self) -> Index {
         self.durable
     }
 
-    /// The greatest position at or below `limit.index` whose term is at most `limit.term`: the last place where this log
-    /// can agree with one that holds `limit` (both sides of a conflict skip whole terms with it, so that a divergence
-    /// is found in as many round trips as it has terms, not entries).
+    /// Returns the greatest position with index ≤ `limit.index` and term ≤ `limit.term`. This is the last position at
+    /// which this log can match a log that contains `limit`. Leader and follower both use it to skip whole terms, so
+    /// resolving a conflict takes one round trip per term instead of one per entry.
     pub(crate) fn find_conflict_by_term(&self, limit: Position) -> Position {
         self.terms.find_conflict_by_term(limit)
     }
 
-    /// Appends entries; the first may replace a suffix, the rest follow it. The caller has checked that they are
-    /// consecutive and start inside the log or right after it.
+    /// Appends entries, replacing any existing suffix from the first index. The caller must ensure that they are
+    /// consecutive and leave no gap.
     pub(crate) fn append(&mut self, entries: impl IntoIterator<Item = Entry>) {
         for entry in entries {
             if entry.index <= self.last().index {
@@ -128,7 +131,7 @@ impl Log {
         self.shrink_tail();
     }
 
-    /// Drops everything from `first` on, in memory; the next flush supersedes it on disk.
+    /// Removes the entries from `first` onwards in memory. The next flush overwrites them on disk.
     fn truncate(&mut self, first: Index) {
         self.terms.truncate(first);
         while self.tail.back().is_some_and(|entry| entry.index >= first) {
@@ -164,7 +167,7 @@ impl Log {
         }
     }
 
-    /// The write to hand out now, if anything changed since the last one: its number and its entries.
+    /// Returns the sequence number and entries of the next write, if the log has changed since the last flush.
     pub(crate) fn flush(&mut self) -> Option<(u64, Vec<Entry>)> {
         let first = self.unflushed.take()?;
         let entries = self.cached(first, self.last().index, u64::MAX)?;
@@ -180,7 +183,7 @@ impl Log {
         Some((seq, entries))
     }
 
-    /// A write has completed. Returns whether that is news; an unknown or mismatched completion is not.
+    /// Records a completed write. Returns `false` if the completion is unknown or does not match.
     pub(crate) fn persisted(&mut self, seq: u64, end: Position) -> bool {
         let Some(write) = self
             .writes
@@ -198,18 +201,17 @@ impl Log {
         true
     }
 
-    /// How many writes are under way.
+    /// Returns the number of pending writes.
     pub(crate) fn outstanding(&self) -> usize {
         self.writes.len()
     }
 
-    /// Whether everything appended is on disk and nothing is being written.
+    /// Returns whether all entries are durable and no write is pending.
     pub(crate) fn is_fully_persisted(&self) -> bool {
         self.writes.is_empty() && self.unflushed.is_none()
     }
 
-    /// The entries from `lo` to `hi` as far as they fit into `max_bytes` (at least one), if the first of them is still in
-    /// memory.
+    /// Returns the entries `lo..=hi`, limited to `max_bytes` but at least one, or `None` if `lo` is not cached.
     pub(crate) fn cached(&self, lo: Index, hi: Index, max_bytes: u64) -> Option<Vec<Entry>> {
         let start = usize::try_from(lo.checked_sub(self.tail.front()?.index)?).ok()?;
         let length = usize::try_from(hi.saturating_add(1).saturating_sub(lo)).unwrap_or(usize::MAX);
@@ -230,7 +232,7 @@ impl Log {
         })
     }
 
-    /// Whether `entries` are what this log holds from `lo` on.
+    /// Returns whether `entries` match this log, starting at `lo`.
     pub(crate) fn confirms(&self, lo: Index, entries: &[Entry]) -> bool {
         let mut expected = lo;
         entries.iter().all(|entry| {
@@ -240,7 +242,7 @@ impl Log {
         })
     }
 
-    /// Checks what holds after every change.
+    /// Asserts the log's invariants.
     pub(crate) fn check(&self) {
         let last = self.last().index;
         debug_assert!(
@@ -257,7 +259,7 @@ impl Log {
         );
     }
 
-    /// Forgets everything before `first`, which must be retained or one past the last.
+    /// Discards the entries before `first`, which must be a retained index or one past the last.
     pub(crate) fn purge(&mut self, first: Index) {
         self.terms.purge(first);
         while self.tail.front().is_some_and(|entry| entry.index < first) {
@@ -265,7 +267,7 @@ impl Log {
         }
     }
 
-    /// Starts over after a snapshot.
+    /// Empties the log after a snapshot is installed.
     pub(crate) fn reset(&mut self, boundary: Position) {
         self.terms = Terms::new(boundary, &[], boundary.index);
         self.tail.clear();

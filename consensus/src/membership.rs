@@ -1,16 +1,18 @@
-//! Membership: which configuration is in effect, and how it changes (paper §6).
+//! Membership changes by joint consensus (paper §6).
 //!
-//! The latest configuration *in the log* is in effect, committed or not; when its entry is superseded, the one before
-//! it is in effect again. A change of voters goes through a joint configuration, in which both sets of voters must
-//! agree; once that is committed the leader appends the settled one by itself, and so does its successor. A change that
-//! leaves the voters alone is one plain entry, for which old and new quorums are the same.
+//! The active configuration is the latest one in the log, committed or not. If its entry is overwritten, the previous
+//! configuration becomes active again. A change to the voters goes through a joint configuration, which requires a
+//! majority of both the old and the new voters. Once that is committed, the leader or its successor appends the final
+//! configuration automatically. A change that leaves the voters unchanged takes a single entry, because the quorums
+//! stay the same.
 //!
-//! A change is refused until the leader has committed an entry of its own term (without that, two leaders could each
-//! complete a change of a configuration that the other has replaced; Ongaro's note to raft-dev of July 2015), and while
-//! another change is unfinished. A member becomes a voter by way of standby, when it has caught up and its incarnation
-//! is known; from then on the configuration names that incarnation.
+//! A change is rejected while another is in progress, and until the leader has committed an entry of its own term.
+//! Without the second rule, two leaders could each complete a change to a configuration that the other has replaced
+//! (Ongaro, raft-dev mailing list, July 2015).
 //!
-//! A leader that is no voter any more hands over once that is committed (dissertation §4.2.2).
+//! Only a standby that has caught up and whose incarnation is known can be promoted to voter. The configuration then
+//! records that incarnation. A leader that is no longer a voter transfers leadership once that change is committed
+//! (dissertation §4.2.2).
 
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -24,19 +26,19 @@ use crate::raft::Raft;
 use crate::recovery::Recovered;
 use crate::replication::progress::Progress;
 
-/// The configurations from the log's boundary on.
+/// The history of configurations from the log's boundary onwards.
 #[derive(Debug)]
 pub(crate) struct Configurations {
-    /// By index, ascending. The first is the one in effect at the boundary, if there is one.
+    /// Sorted by index. The first is the configuration that is active at the boundary, if there is one.
     list: Vec<(Index, Configuration)>,
-    /// What is in effect when the list is empty.
+    /// The empty placeholder, used while `list` is empty.
     none: Configuration,
-    /// The latest configuration that was reported as committed.
+    /// Index of the latest configuration that was reported as committed.
     committed: Index,
 }
 
 impl Configurations {
-    /// The recovered ones, as far as the log reaches to `last`.
+    /// Loads the recovered configurations up to index `last`.
     pub(crate) fn new(recovered: &Recovered, last: Index) -> Self {
         let base = recovered.configuration.iter();
         let list = base
@@ -55,30 +57,30 @@ impl Configurations {
         }
     }
 
-    /// The configuration in effect and the index of its entry.
+    /// Returns the active configuration and its index.
     pub(crate) fn latest(&self) -> Option<(Index, &Configuration)> {
         self.list
             .last()
             .map(|(index, configuration)| (*index, configuration))
     }
 
-    /// The configuration in effect; one without members if there is none.
+    /// Returns the active configuration, or an empty one if there is none.
     pub(crate) fn current(&self) -> &Configuration {
         self.latest()
             .map_or(&self.none, |(_, configuration)| configuration)
     }
 
-    /// How many are held.
+    /// Returns the number of stored configurations.
     pub(crate) const fn len(&self) -> usize {
         self.list.len()
     }
 
-    /// Index of the entry of the configuration in effect; zero if there is none.
+    /// Returns the index of the active configuration, or zero if there is none.
     pub(crate) fn index(&self) -> Index {
         self.latest().map_or(0, |(index, _)| index)
     }
 
-    /// The configuration in effect at `index`.
+    /// Returns the configuration that is active at `index`.
     pub(crate) fn at(&self, index: Index) -> Option<(Index, &Configuration)> {
         self.list
             .iter()
@@ -87,7 +89,7 @@ impl Configurations {
             .map(|(from, configuration)| (*from, configuration))
     }
 
-    /// The configurations that may still decide something: the last committed one, and all after it.
+    /// Returns the configurations that may still be active on some node: the last committed one and all later ones.
     pub(crate) fn possibly_active(&self, commit: Index) -> impl Iterator<Item = &Configuration> {
         let decided = self
             .list
@@ -103,14 +105,14 @@ impl Configurations {
         self.list.push((index, configuration));
     }
 
-    /// Undoes the configurations from `first` on. Returns whether there were any.
+    /// Removes the configurations at or after index `first`. Returns whether there were any.
     fn truncate(&mut self, first: Index) -> bool {
         let before = self.list.len();
         self.list.retain(|(index, _)| *index < first);
         self.list.len() != before
     }
 
-    /// Forgets those that were replaced at or before `boundary`.
+    /// Discards the configurations that were replaced at or before `boundary`.
     pub(crate) fn purge(&mut self, boundary: Index) {
         let replaced = self
             .list
@@ -119,7 +121,7 @@ impl Configurations {
         self.list.drain(..replaced);
     }
 
-    /// Starts over with a snapshot's.
+    /// Replaces the history with a snapshot's configuration.
     pub(crate) fn reset(&mut self, index: Index, configuration: Configuration) {
         self.list.clear();
         self.list.push((index, configuration));
@@ -128,8 +130,8 @@ impl Configurations {
 }
 
 impl Raft {
-    /// Appends entries to the log, replacing a conflicting suffix, with the configurations among them taking effect.
-    /// Returns `false`, having done nothing, if one of those cannot be read.
+    /// Appends entries to the log, replacing a conflicting suffix, and activates the configurations among them. Returns
+    /// `false` without any change if one of those configurations cannot be decoded.
     pub(crate) fn append_to_log(&mut self, entries: Vec<Entry>) -> bool {
         let Some(first) = entries.first().map(|entry| entry.index) else {
             return true;
@@ -173,7 +175,7 @@ impl Raft {
         true
     }
 
-    /// Appends one entry of this leader's own.
+    /// Appends an entry created by this leader.
     pub(crate) fn append_own(&mut self, kind: EntryKind, payload: Bytes) -> Position {
         let entry = Entry {
             index: self.log.last().index.saturating_add(1),
@@ -186,7 +188,7 @@ impl Raft {
         position
     }
 
-    /// Another configuration is in effect.
+    /// Handles a change of the active configuration.
     pub(crate) fn configuration_changed(&mut self) {
         self.metrics.configurations = self.metrics.configurations.saturating_add(1);
         if let Some((index, configuration)) = self.configurations.latest() {
@@ -201,7 +203,7 @@ impl Raft {
         }
     }
 
-    /// Makes the leader's list of peers the one that the configuration asks for.
+    /// Updates the leader's progress list to match the active configuration.
     pub(crate) fn refresh_progress(&mut self) {
         let (id, last, now) = (self.options.id, self.log.last().index, self.now);
         let next_seq = self.next_seq;
@@ -228,16 +230,18 @@ impl Raft {
         }
     }
 
-    /// Asks for a change of the membership, all of it or nothing. Returns the position of the entry that makes it; the
-    /// change is complete when a later or equal plain configuration is committed
-    /// ([`Action::ConfigurationCommitted`]).
+    /// Proposes `changes` as one atomic membership change, and returns the position of its entry.
     ///
-    /// Asking for what is already so succeeds, with the position of the configuration in effect.
+    /// The change is complete when a non-joint configuration at or after that position is committed
+    /// ([`Action::ConfigurationCommitted`]). A request that changes nothing succeeds and returns the position of the
+    /// active configuration.
     ///
     /// # Errors
-    /// [`Error::NotLeader`]; [`Error::NotReady`], [`Error::Transferring`], [`Error::ChangeInProgress`] and
-    /// [`Error::NotCaughtUp`], after which it can be tried again; [`Error::UnknownMember`], [`Error::InvalidChange`]
-    /// and [`Error::InvalidConfiguration`] if it makes no sense.
+    /// - [`Error::NotLeader`] if this node is not the leader.
+    /// - [`Error::NotReady`], [`Error::Transferring`], [`Error::ChangeInProgress`] or [`Error::NotCaughtUp`] if the
+    ///   change is not possible yet. The request can be retried.
+    /// - [`Error::UnknownMember`], [`Error::InvalidChange`] or [`Error::InvalidConfiguration`] if the change is
+    ///   invalid.
     pub fn change_membership(&mut self, now: u64, changes: &[Change]) -> Result<Position, Error> {
         self.now = self.now.max(now);
         self.require_leader()?;
@@ -271,7 +275,7 @@ impl Raft {
                     return Err(Error::InvalidChange("the member exists already"));
                 }
                 if self.configurations.current().member(member.id).is_some() {
-                    // As an outgoing voter it would be known under two incarnations at once.
+                    // An outgoing voter that is added again would have two incarnations in the joint configuration.
                     return Err(Error::InvalidChange(
                         "a member is removed by one change and added by another",
                     ));
@@ -294,7 +298,8 @@ impl Raft {
             Change::SetIncarnation { id, incarnation } => {
                 let at = position_of(members, *id).ok_or(Error::UnknownMember(*id))?;
                 if self.configurations.current().is_voter(*id) {
-                    // What it has promised was promised by that directory; as an outgoing voter it would have two.
+                    // A voter's votes and acknowledgements belong to its data directory. As an outgoing voter it would
+                    // also have two incarnations.
                     return Err(Error::InvalidChange("a voter keeps its data directory"));
                 }
                 if let Some(member) = members.get_mut(at) {
@@ -319,7 +324,7 @@ impl Raft {
         Ok(())
     }
 
-    /// The incarnation of a standby that may become a voter: it answers, and lacks little.
+    /// Returns the incarnation of a standby that can be promoted: it has responded recently and has nearly caught up.
     fn promotable(&self, id: NodeId) -> Result<u64, Error> {
         let needed = self
             .commit
@@ -341,7 +346,8 @@ impl Raft {
         }
     }
 
-    /// After the commit index has moved: reports a committed configuration, and on a leader does what follows from it.
+    /// Runs after the commit index advances. Reports a newly committed configuration and, on the leader, performs the
+    /// next step of the membership change.
     pub(crate) fn settle_configuration(&mut self) {
         let index = self.configurations.index();
         if index == 0 || index > self.commit {

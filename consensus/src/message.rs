@@ -1,16 +1,16 @@
-//! What nodes say to each other.
+//! Raft messages.
 //!
-//! Every message names its cluster, its sender, the sender's incarnation, its receiver and a term; [`Body`] says the
-//! rest. Messages may be lost, delayed, doubled and reordered at will: nothing in the protocol relies on a
-//! connection. [`codec`] gives their bytes.
+//! Every message carries the cluster ID, the sender and its incarnation, the receiver, a term and a [`Body`]. The
+//! protocol tolerates loss, delay, duplication and reordering, and does not depend on connections. [`codec`] defines
+//! the wire format.
 //!
-//! | request | answer | from |
+//! | request | response | sender |
 //! |---|---|---|
-//! | [`Body::VoteRequest`] | [`Body::VoteResponse`] | a (pre-)candidate (paper §5.2; dissertation §9.6) |
+//! | [`Body::VoteRequest`] | [`Body::VoteResponse`] | a candidate or pre-candidate (paper §5.2; dissertation §9.6) |
 //! | [`Body::Append`] | [`Body::AppendResponse`] | the leader (paper §5.3) |
-//! | [`Body::Heartbeat`] | [`Body::HeartbeatResponse`] | the leader; carries read rounds (dissertation §6.4) |
-//! | [`Body::Snapshot`] | [`Body::SnapshotResponse`] | the leader, a chunk in each, several on their way (paper §7) |
-//! | [`Body::TimeoutNow`] | a vote request | the leader that hands over (dissertation §3.10) |
+//! | [`Body::Heartbeat`] | [`Body::HeartbeatResponse`] | the leader; also confirms reads (dissertation §6.4) |
+//! | [`Body::Snapshot`] | [`Body::SnapshotResponse`] | the leader; one chunk per message, pipelined (paper §7) |
+//! | [`Body::TimeoutNow`] | a vote request | a leader that is transferring leadership (dissertation §3.10) |
 
 pub mod codec;
 
@@ -20,11 +20,11 @@ use bytes::Bytes;
 use crate::configuration::Configuration;
 use crate::entry::{ClusterId, Entry, Incarnation, Index, NodeId, Position, Term};
 
-/// One message between two nodes.
+/// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Message {
-    /// The cluster that the sender belongs to.
+    /// The sender's cluster.
     pub cluster: ClusterId,
     /// The sender.
     pub from: NodeId,
@@ -32,68 +32,69 @@ pub struct Message {
     pub incarnation: Incarnation,
     /// The receiver.
     pub to: NodeId,
-    /// The sender's term; in a pre-vote request and its granting answer the term that the election would have.
+    /// The sender's term. A pre-vote request, and a response that grants it, carry the term of the proposed election
+    /// instead.
     pub term: Term,
-    /// What it says.
+    /// The message's contents.
     pub body: Body,
 }
 
-/// What a snapshot is of.
+/// The metadata of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SnapshotMeta {
-    /// Chosen by the leader's driver: chunks of one id are parts of one stream of bytes. No two streams may share one,
-    /// whichever node sends them; draw it at random.
+    /// The stream ID, chosen by the leader's driver and shared by all chunks of the stream. It must be unique across
+    /// all nodes, so generate it randomly.
     pub id: u64,
-    /// The position of the last entry that the snapshot holds.
+    /// The position of the last entry included in the snapshot.
     pub position: Position,
     /// Index of the entry that `configuration` came from.
     pub configuration_index: Index,
-    /// The configuration in effect at `position`.
+    /// The configuration that is active at `position`.
     pub configuration: Configuration,
 }
 
-/// What a follower makes of an append.
+/// A follower's result for an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum AppendOutcome {
-    /// The follower holds the leader's log up to this index, on disk.
+    /// The follower has persisted the leader's log up to `matched`.
     Accepted {
-        /// The last index it holds.
+        /// The follower's match index.
         matched: Index,
     },
-    /// The follower has no such entry at the position before the new ones.
+    /// The follower's log does not contain the `prev` position.
     Rejected {
-        /// The last position of the follower's log that can still agree with the leader's.
+        /// The last position in the follower's log that can still match the leader's log.
         hint: Position,
     },
-    /// The message came from a leader whose term is over.
+    /// The sender's term is out of date.
     StaleTerm,
 }
 
-/// What a message says.
+/// The type and contents of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Body {
-    /// Asks for a vote, or (`pre`) whether a vote would be given.
+    /// Requests a vote or a pre-vote (the paper's RequestVote).
     VoteRequest {
-        /// The end of the candidate's log.
+        /// The last position in the candidate's log.
         last: Position,
-        /// A question only: nobody's term or vote changes.
+        /// Whether this is a pre-vote, which changes no term or vote.
         pre: bool,
-        /// The leader itself asked for this election, so that voters need not be loyal to it.
+        /// Whether the leader requested this election. If so, voters ignore leader stickiness.
         transfer: bool,
     },
-    /// Answers a vote request.
+    /// The response to a vote request.
     VoteResponse {
-        /// Whether it answers a pre-vote.
+        /// Whether this responds to a pre-vote.
         pre: bool,
-        /// Yes or no.
+        /// Whether the vote is granted.
         granted: bool,
     },
-    /// Adds entries after a position that both logs must share.
+    /// Appends entries after a position that both logs must contain (the paper's AppendEntries).
     Append {
-        /// Number of this message to this peer, ascending within a term.
+        /// Sequence number of the message, increasing for each peer within a term.
         seq: u64,
         /// The position before the first of `entries`.
         prev: Position,
@@ -102,62 +103,62 @@ pub enum Body {
         /// The entries, consecutive from `prev.index + 1`.
         entries: Vec<Entry>,
     },
-    /// Answers an append, at once when it is refused, once everything is on disk when it is accepted.
+    /// The response to an append. A rejection is sent immediately, an acceptance once the entries are durable.
     AppendResponse {
-        /// `seq` of the latest append that the follower has dealt with.
+        /// `seq` of the latest append that the follower has processed.
         seq: u64,
-        /// What came of it.
+        /// The result.
         outcome: AppendOutcome,
     },
-    /// Says that the leader lives, and asks whether it still leads: once for each round.
+    /// Maintains leadership, and requests one confirmation of it per round.
     Heartbeat {
-        /// Number of the round of heartbeats, ascending within a term. One that was answered already asks for nothing.
+        /// The heartbeat round, increasing within a term. A follower does not respond to the same round twice.
         round: u64,
-        /// The commit index, as far as the follower is known to hold it.
+        /// The commit index, capped at the follower's match index.
         commit: Index,
     },
-    /// Answers a heartbeat.
+    /// The response to a heartbeat.
     HeartbeatResponse {
-        /// The round that is answered.
+        /// The round that is acknowledged.
         round: u64,
-        /// `seq` of the latest append of this term that the follower has dealt with; zero if none.
+        /// `seq` of the latest append of this term that the follower has processed, or zero if none.
         seq: u64,
-        /// The last index known to be shared with this leader, on disk or not; zero if not known.
+        /// The last index known to match this leader's log, durable or not. Zero if unknown.
         received: Index,
-        /// The last index known to be shared with this leader and on disk.
+        /// The last index known to match this leader's log that is also durable.
         matched: Index,
         /// The last index that the follower has applied.
         applied: Index,
-        /// The follower's wish not to lead; see [`Options::weight`](crate::Options::weight).
+        /// The follower's election weight; see [`Options::weight`](crate::Options::weight).
         weight: u32,
     },
-    /// A chunk of a snapshot.
+    /// A chunk of a snapshot (the paper's InstallSnapshot).
     Snapshot {
-        /// What the snapshot is of.
+        /// The snapshot's metadata.
         meta: SnapshotMeta,
-        /// Where in the stream the chunk starts, in bytes.
+        /// Offset of the chunk in the stream, in bytes.
         offset: u64,
-        /// The bytes.
+        /// The chunk's data.
         data: Bytes,
-        /// Whether the stream ends with this chunk.
+        /// Whether this is the final chunk.
         done: bool,
     },
-    /// Answers a chunk.
+    /// The response to a snapshot chunk.
     SnapshotResponse {
-        /// Which snapshot.
+        /// The stream ID.
         id: u64,
-        /// The offset of the next chunk that is wanted: everything before it is written. Said once for each chunk that was
-        /// written, and once more when what came instead of it begins elsewhere.
+        /// Offset of the next expected chunk; all earlier bytes are written. Sent once per written chunk, and repeated
+        /// if a chunk with another offset arrives instead.
         next: u64,
-        /// The follower holds everything up to the snapshot's position, on disk.
+        /// Whether the follower has persisted everything up to the snapshot's position.
         installed: bool,
     },
-    /// Tells the receiver to stand for election at once.
+    /// Instructs the receiver to start an election immediately.
     TimeoutNow,
 }
 
 impl Body {
-    /// Whether this answers something that the receiver has sent. Answers are only taken from members.
+    /// Returns whether this is a response. Responses are accepted from members only.
     #[must_use]
     pub const fn is_response(&self) -> bool {
         matches!(
@@ -169,7 +170,7 @@ impl Body {
         )
     }
 
-    /// Whether only a leader says this.
+    /// Returns whether only a leader sends this message.
     #[must_use]
     pub const fn is_from_leader(&self) -> bool {
         matches!(

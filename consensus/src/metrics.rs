@@ -1,139 +1,140 @@
-//! Counters and gauges, for a driver to export.
+//! Counters and gauges for the driver to export.
 
 use crate::action::State;
 use crate::entry::{Index, Term};
 
-/// Counts since the node started, and the present sizes of its queues.
+/// A node's metrics.
 ///
-/// Counters only grow; gauges (named so) are what they are at the moment of the call.
+/// Counters start at zero when the node starts and never decrease. Fields marked as gauges hold the value at the time
+/// of the call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Metrics {
     // Elections.
-    /// Rounds of pre-voting begun.
+    /// Pre-vote rounds started.
     pub pre_elections: u64,
-    /// Elections begun.
+    /// Elections started.
     pub elections: u64,
     /// Elections won.
     pub elections_won: u64,
-    /// Votes given to others.
+    /// Votes granted to other nodes.
     pub votes_granted: u64,
-    /// Times that leadership was given up because no quorum answered.
+    /// Times this node stepped down because no quorum responded.
     pub quorum_lost: u64,
-    /// Transfers of leadership begun.
+    /// Leadership transfers started.
     pub transfers: u64,
-    /// Of those, ended with the target as leader.
+    /// Leadership transfers that made the target the leader.
     pub transfers_done: u64,
-    /// Of those, ended otherwise.
+    /// Leadership transfers that failed.
     pub transfers_failed: u64,
 
     // Messages.
-    /// Messages handed out for sending.
+    /// Messages emitted for sending.
     pub messages_sent: u64,
-    /// Messages taken in.
+    /// Messages received.
     pub messages_received: u64,
-    /// Messages refused: of another cluster or incarnation.
+    /// Messages rejected because they came from another cluster or incarnation.
     pub messages_refused: u64,
-    /// Messages that no correct peer sends; they were dropped.
+    /// Messages dropped because they violate the protocol.
     pub violations: u64,
-    /// Messages dropped because too many waited for a write.
+    /// Messages dropped because too many were waiting for a hard state write.
     pub messages_overflowed: u64,
 
     // The log.
-    /// Entries proposed here.
+    /// Entries proposed on this node.
     pub entries_proposed: u64,
-    /// Proposals answered `Full`.
+    /// Proposals rejected with `Full`.
     pub proposals_refused_full: u64,
     /// Entries received as a follower.
     pub entries_received: u64,
-    /// Entries of this log that were superseded by a leader's.
+    /// Local entries overwritten by a leader's entries.
     pub entries_superseded: u64,
     /// Appends that this follower rejected.
     pub appends_rejected: u64,
     /// Rejections that this leader received.
     pub rejections_received: u64,
-    /// Times that a leader found a peer to have lost messages or entries, and went back to probing.
+    /// Times this leader returned a peer to probing because the peer had lost messages or entries.
     pub probes_restarted: u64,
-    /// Reads of the log for peers.
+    /// Log reads for lagging peers.
     pub log_reads: u64,
-    /// Configurations that came into effect.
+    /// Changes of the active configuration.
     pub configurations: u64,
 
     // Snapshots.
-    /// Snapshots begun for peers.
+    /// Snapshot transfers started.
     pub snapshots_begun: u64,
-    /// Chunks of snapshots sent.
+    /// Snapshot chunks sent.
     pub snapshot_chunks_sent: u64,
-    /// Chunks of snapshots received.
+    /// Snapshot chunks received.
     pub snapshot_chunks_received: u64,
-    /// Times that chunks were sent again, from where the peer was known to stand.
+    /// Times a snapshot transfer was resumed from the peer's last acknowledged offset.
     pub snapshots_resumed: u64,
     /// Snapshots installed.
     pub snapshots_installed: u64,
 
     // Reads.
-    /// Rounds of heartbeats begun.
+    /// Heartbeat rounds started.
     pub heartbeat_rounds: u64,
-    /// Reads confirmed by a round or a lease.
+    /// Reads confirmed by a heartbeat round or a lease.
     pub reads_confirmed: u64,
-    /// Of those, under a lease.
+    /// Reads confirmed by a lease.
     pub reads_leased: u64,
-    /// Reads refused.
+    /// Reads that failed.
     pub reads_failed: u64,
 
-    // Gauges: the state.
-    /// Gauge: what the node is.
+    // State gauges.
+    /// Gauge: the Raft state.
     pub state: State,
-    /// Gauge: its term.
+    /// Gauge: the current term.
     pub term: Term,
-    /// Gauge: index of the first entry that is retained, or will be.
+    /// Gauge: index of the first retained entry, or of the next entry if the log is empty.
     pub first_index: Index,
-    /// Gauge: index of the last entry that is applied.
+    /// Gauge: the applied index.
     pub applied: Index,
-    /// Gauge: index of the last entry that is known to be committed.
+    /// Gauge: the commit index.
     pub commit: Index,
-    /// Gauge: index of the last entry that is on this node's disk.
+    /// Gauge: index of the last entry that is durable on this node.
     pub durable: Index,
     /// Gauge: index of the last entry.
     pub last_index: Index,
-    /// Gauge: peers whose log the leader compares with its own.
+    /// Gauge: peers whose match index the leader is probing for.
     pub peers_probing: u64,
-    /// Gauge: peers that get entries as they come.
+    /// Gauge: peers in pipelined replication.
     pub peers_replicating: u64,
-    /// Gauge: peers that get a snapshot.
+    /// Gauge: peers that are receiving a snapshot.
     pub peers_in_snapshot: u64,
 
-    // Gauges: the queues.
-    /// Gauge: writes of entries not completed.
+    // Queue gauges.
+    /// Gauge: pending log writes.
     pub appends_outstanding: u64,
-    /// Gauge: writes of the hard state not completed.
+    /// Gauge: pending hard state writes.
     pub saves_outstanding: u64,
-    /// Gauge: messages that wait for a write.
+    /// Gauge: messages waiting for a hard state write.
     pub messages_held: u64,
-    /// Gauge: entries handed out to be applied, and not reported as applied.
+    /// Gauge: entries emitted for applying and not yet reported as applied.
     pub applies_outstanding: u64,
-    /// Gauge: bytes of entries in memory.
+    /// Gauge: size of the cached entries, in bytes.
     pub tail_cache_bytes: u64,
-    /// Gauge: entries in memory.
+    /// Gauge: number of cached entries.
     pub tail_cache_entries: u64,
-    /// Gauge: runs of terms held for the retained log.
+    /// Gauge: term runs stored for the retained log.
     pub term_runs: u64,
-    /// Gauge: configurations held for the retained log.
+    /// Gauge: configurations stored for the retained log.
     pub configurations_held: u64,
-    /// Gauge: proposals made here and not committed.
+    /// Gauge: uncommitted proposals made on this node.
     pub uncommitted_proposals: u64,
-    /// Gauge: bytes proposed here and not committed.
+    /// Gauge: size of the uncommitted proposals made on this node, in bytes.
     pub uncommitted_bytes: u64,
-    /// Gauge: reads waiting.
+    /// Gauge: pending reads.
     pub reads_pending: u64,
-    /// Gauge: rounds of heartbeats that no quorum has answered.
+    /// Gauge: heartbeat rounds not yet acknowledged by a quorum.
     pub rounds_outstanding: u64,
-    /// Gauge: messages with entries on their way to peers.
+    /// Gauge: in-flight appends that carry entries.
     pub inflight_messages: u64,
-    /// Gauge: bytes of entries on their way to peers.
+    /// Gauge: size of the in-flight entries, in bytes.
     pub inflight_bytes: u64,
-    /// Gauge: chunks of snapshots on their way to peers.
+    /// Gauge: in-flight snapshot chunks.
     pub snapshot_chunks_inflight: u64,
-    /// Gauge: chunks of snapshots that were handed out to be written, and are not.
+    /// Gauge: pending snapshot chunk writes.
     pub snapshot_chunks_outstanding: u64,
 }

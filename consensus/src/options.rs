@@ -1,75 +1,76 @@
-//! What the owner of a node decides once: timing, limits, identity.
+//! Node options: identity, timeouts and limits.
 
 use crate::entry::{Incarnation, NodeId};
 use crate::error::Error;
 
-/// How far clocks may be trusted, for reads under a lease.
+/// Bounds on clock error, for lease-based reads.
 ///
-/// A leader that was answered by a quorum at a moment knows that no other leader can be elected until the least
-/// election timeout has passed on those nodes' clocks, because they refuse votes for that long. The lease is that
-/// timeout, shortened by what the clocks may differ. If real clocks differ by more, a lease read can be stale;
-/// everything else in this crate stays correct whatever the clocks do.
+/// After a quorum acknowledges a heartbeat, its members reject vote requests for the minimum election timeout, as
+/// measured by their own clocks. No other leader can be elected during that time. The lease is that timeout reduced by
+/// the possible clock error. If the real error exceeds these bounds, a lease read can be stale. No other safety
+/// property of this crate depends on clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// The most by which the rates of two nodes' monotonic clocks may differ, in parts per million.
+    /// Maximum difference between the rates of two nodes' monotonic clocks, in parts per million.
     pub drift_ppm: u64,
-    /// The most by which a clock may jump (a suspended virtual machine, a stepped counter), in milliseconds.
+    /// Maximum clock jump, in milliseconds. Suspending a virtual machine or stepping a counter causes such jumps.
     pub jump_ms: u64,
 }
 
-/// A node's settings. Start from [`Options::new`] and change what is to be different.
+/// A node's options. [`Options::new`] provides the defaults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// This node's number; not zero.
+    /// This node's ID. Must not be zero.
     pub id: NodeId,
-    /// The incarnation of this node's data directory; not zero.
+    /// The incarnation of this node's data directory. Must not be zero.
     pub incarnation: Incarnation,
-    /// The least time without word from a leader before a node stands for election, in milliseconds. For as long a
-    /// node refuses to elect another leader (CheckQuorum, dissertation §4.2.3).
+    /// Minimum time without leader contact before the node starts an election, in milliseconds. The node also rejects
+    /// vote requests for this long after leader contact (dissertation §4.2.3).
     pub election_timeout_min_ms: u64,
-    /// The most such time. Each wait is drawn between the two.
+    /// Maximum election timeout, in milliseconds. Each timeout is chosen randomly between the minimum and the maximum.
     pub election_timeout_max_ms: u64,
-    /// Time between two heartbeats of a leader, in milliseconds; less than half of the least election timeout.
+    /// Heartbeat interval, in milliseconds. At most half of the minimum election timeout.
     pub heartbeat_ms: u64,
-    /// The most bytes of entries in one message or one read of the log. One larger entry still goes, alone.
+    /// Maximum size of the entries in one message or log read, in bytes. A larger entry is sent on its own.
     pub max_message_bytes: u64,
-    /// The most messages with entries on their way to one peer.
+    /// Maximum number of in-flight appends with entries per peer.
     pub max_inflight_messages: usize,
-    /// The most bytes of entries on their way to one peer.
+    /// Maximum size of the in-flight entries per peer, in bytes.
     pub max_inflight_bytes: u64,
-    /// The most bytes that a leader accepts beyond what is committed; past it proposals are answered `Full`.
+    /// Maximum size of a leader's uncommitted proposals, in bytes. Further proposals fail with [`Error::Full`].
     pub max_uncommitted_bytes: u64,
-    /// The largest payload of one entry, in bytes.
+    /// Maximum payload size of an entry, in bytes.
     pub max_entry_bytes: u64,
-    /// Bytes of recent entries held in memory. What is not durable yet is held beyond the limit.
+    /// Size of the cache of recent entries, in bytes. Entries that are not yet durable are kept even beyond this limit.
     pub tail_cache_bytes: u64,
-    /// The most reads that wait for a leader's confirmation at one time.
+    /// Maximum number of reads awaiting confirmation.
     pub max_pending_reads: usize,
-    /// The largest chunk of a snapshot, in bytes.
+    /// Maximum size of a snapshot chunk, in bytes.
     pub snapshot_chunk_bytes: u64,
-    /// The most chunks of a snapshot on their way to one peer; and of a follower, the most that it has handed out and that
-    /// are not written.
+    /// Maximum number of in-flight snapshot chunks per peer. On a follower, the maximum number of pending chunk writes.
     pub snapshot_window_chunks: usize,
-    /// The most bytes of such chunks; at least as many as a chunk has. A chunk goes beyond it only when it is alone.
+    /// Maximum total size of those chunks, in bytes. Must be at least the chunk size. Only a single chunk on its own
+    /// may exceed it.
     pub snapshot_window_bytes: u64,
-    /// How many applied entries [`Raft::purge_limit`](crate::Raft::purge_limit) leaves in the log for followers.
+    /// Number of applied entries that [`Raft::purge_limit`](crate::Raft::purge_limit) keeps for lagging followers.
     pub trailing_entries: u64,
-    /// A standby may become a voter when it lacks at most this many committed entries.
+    /// Maximum number of committed entries that a standby may lack when it is promoted to voter.
     pub promotion_lag_entries: u64,
-    /// How long a transfer of leadership may take, in milliseconds.
+    /// Timeout for a leadership transfer, in milliseconds.
     pub transfer_timeout_ms: u64,
-    /// The wish *not* to lead: each unit lengthens the election timeout by a quarter of the drawn range, up to eight
-    /// units, and a leader that hands over picks the peer of the lowest weight.
+    /// Election weight; nodes with a lower weight are preferred as leader. Each unit, up to eight, lengthens the
+    /// election timeout by a quarter of the difference between its minimum and maximum. A leadership transfer without
+    /// an explicit target chooses the peer with the lowest weight.
     pub weight: u32,
-    /// Serve reads under a lease; `None` asks a quorum for every round of reads.
+    /// Enables lease-based reads. With `None`, every batch of reads is confirmed by a quorum.
     pub lease: Option<Lease>,
-    /// Tell followers of every advance of the commit index at once, by a message without entries if need be. Without
-    /// it they learn with the next entries or the next heartbeat.
+    /// Whether to send every advance of the commit index to followers immediately, in an empty append if necessary.
+    /// Otherwise followers receive it with the next append or heartbeat.
     pub eager_commit: bool,
 }
 
 impl Options {
-    /// The usual settings for nodes on one local network.
+    /// Returns default options, suitable for nodes on one local network.
     #[must_use]
     pub const fn new(id: NodeId, incarnation: Incarnation) -> Self {
         Self {
@@ -97,10 +98,10 @@ impl Options {
         }
     }
 
-    /// Checks that the settings make sense together.
+    /// Checks that the options are valid and consistent.
     ///
     /// # Errors
-    /// [`Error::InvalidOptions`], whose text says which.
+    /// Returns [`Error::InvalidOptions`] with a description of the first problem.
     pub fn validate(&self) -> Result<(), Error> {
         let rules = [
             (self.id != 0, "the node's number is zero"),
@@ -143,14 +144,13 @@ impl Options {
         }
     }
 
-    /// How long a leader may rely on having been confirmed by a quorum, in milliseconds; `None` without a lease or
-    /// when the clocks are trusted so little that nothing is left of it.
+    /// Returns the lease duration in milliseconds, or `None` if leases are disabled or the clock error leaves no time.
     pub(crate) fn lease_ms(&self) -> Option<u64> {
         let lease = self.lease?;
         let million = 1_000_000_u128;
         let scaled = u128::from(self.election_timeout_min_ms) * million
             / (million + u128::from(lease.drift_ppm));
-        // Two milliseconds more: `now` is rounded down at both ends.
+        // Subtract two more milliseconds, because `now` is rounded down at both ends of the lease.
         let left = u64::try_from(scaled)
             .unwrap_or(0)
             .saturating_sub(lease.jump_ms)

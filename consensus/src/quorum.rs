@@ -1,35 +1,35 @@
-//! Quorum arithmetic, and nothing else.
+//! Quorum calculations.
 //!
-//! A majority decides in a plain configuration; in a joint one (paper §6) both majorities must agree. Everything Raft
-//! asks of a quorum is one of two questions: *has it voted?* ([`vote`]) and *what is the greatest value that it has
-//! reached?* ([`reached`]), where the value is a log index, a read round or a moment of last contact.
+//! A quorum is a majority of the voters or, in a joint configuration (paper §6), a majority of each voter set. Raft
+//! needs two calculations: the result of an election ([`vote`]), and the greatest value that a quorum has reached
+//! ([`reached`]). That value can be a log index, a heartbeat round or a time of last contact.
 //!
-//! The functions borrow the voters and ask a closure for each voter's value; they allocate nothing. With n voters they
-//! take n² steps, which for the handful that a cluster has is less than a sort.
+//! The functions obtain each voter's value from a closure and do not allocate. They take O(n²) steps for n voters,
+//! which is cheaper than sorting at realistic cluster sizes.
 
 use crate::entry::NodeId;
 
-/// What the votes counted so far amount to.
+/// The state of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoteResult {
-    /// A quorum has said yes.
+    /// A quorum has granted its vote.
     Won,
-    /// A quorum of yes can no longer come about.
+    /// A quorum is no longer possible.
     Lost,
-    /// Undecided.
+    /// The result depends on outstanding votes.
     Pending,
 }
 
-/// The number of voters that make a majority of `voters`.
+/// Returns the size of a majority of `voters` voters.
 #[must_use]
 pub const fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// Counts one majority: `answer` gives a voter's vote, or `None` if it has not answered.
+/// Tallies one voter set. `answer` returns a voter's vote, or `None` if the voter has not responded.
 ///
-/// No voters at all is [`VoteResult::Won`], the neutral element of [`joint_vote`]. Callers never ask about a
-/// configuration without any voter: [`Configuration`](crate::Configuration) refuses to be one.
+/// An empty set yields [`VoteResult::Won`], the identity for [`joint_vote`]. Both sets cannot be empty, because a
+/// [`Configuration`](crate::Configuration) always has a voter.
 pub fn vote(voters: &[NodeId], answer: impl Fn(NodeId) -> Option<bool>) -> VoteResult {
     if voters.is_empty() {
         return VoteResult::Won;
@@ -53,7 +53,7 @@ pub fn vote(voters: &[NodeId], answer: impl Fn(NodeId) -> Option<bool>) -> VoteR
     }
 }
 
-/// Counts both majorities of a joint configuration; `outgoing` is empty when it is not joint.
+/// Tallies both voter sets of a configuration. `outgoing` is empty unless the configuration is joint.
 pub fn joint_vote(
     incoming: &[NodeId],
     outgoing: &[NodeId],
@@ -66,9 +66,9 @@ pub fn joint_vote(
     }
 }
 
-/// The greatest value that a majority has reached, where `value` gives what each voter has reached.
+/// Returns the greatest value that a majority has reached, given each voter's `value`.
 ///
-/// No voters at all have reached everything (`u64::MAX`), the neutral element of [`joint_reached`].
+/// An empty set yields `u64::MAX`, the identity for [`joint_reached`].
 pub fn reached(voters: &[NodeId], value: impl Fn(NodeId) -> u64) -> u64 {
     if voters.is_empty() {
         return u64::MAX;
@@ -90,7 +90,7 @@ pub fn reached(voters: &[NodeId], value: impl Fn(NodeId) -> u64) -> u64 {
     best
 }
 
-/// The greatest value that both majorities of a joint configuration have reached.
+/// Returns the greatest value that a majority of each voter set has reached.
 pub fn joint_reached(
     incoming: &[NodeId],
     outgoing: &[NodeId],

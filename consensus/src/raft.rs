@@ -1,7 +1,6 @@
-//! The node: its state, the way in ([`Raft::step`]) and the way out ([`Raft::take_actions`]).
+//! The Raft node: its state, event dispatch ([`Raft::step`]) and output ([`Raft::take_actions`]).
 //!
-//! The parts of the protocol are written as further `impl Raft` blocks, one concern a file; this file holds what they
-//! share and nothing that decides.
+//! Each part of the protocol is an `impl Raft` block in its own module. This module holds the shared state.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -23,100 +22,103 @@ use crate::snapshot::{ChunkWrite, IncomingSnapshot};
 use crate::storage::HardStateWrites;
 use crate::transfer::Transfer;
 
-/// How many distinct refused peers are reported by an action; later ones are only counted.
+/// Maximum number of distinct rejected peers reported with an action. Further peers are only counted.
 const MAX_REPORTED_PEERS: usize = 256;
 
-/// The most by which a message may lead the term. Terms grow by one an election, so that a correct node is never ahead
-/// by so much; a damaged or forged message that is must not use up the terms, after which nobody could be elected.
+/// Maximum amount by which a message's term may exceed the local term. Terms increase by one per election, so a correct
+/// node is never this far ahead. The limit keeps a corrupt or forged message from exhausting the term space, which
+/// would prevent all further elections.
 const MAX_TERM_JUMP: u64 = 1 << 32;
 
-/// One node of a Raft cluster.
+/// A Raft node.
 ///
-/// The node does nothing by itself. Its driver gives it events and the time, takes its actions, and does them. All
-/// methods that change it gather their actions until [`take_actions`](Self::take_actions), and what was proposed between
-/// two calls of that becomes one write and one message to each peer.
+/// The node is passive: the driver supplies events and the time, and executes the resulting actions. Actions accumulate
+/// until [`take_actions`](Self::take_actions). All proposals between two such calls are batched into one log write and
+/// one message per peer.
 ///
-/// `now` is milliseconds on a clock of the driver's choice that only goes forward; a value below an earlier one
-/// counts as the earlier one.
+/// `now` parameters are milliseconds on a monotonic clock of the driver's choice. A value lower than an earlier one is
+/// treated as the earlier one.
 #[derive(Debug)]
 pub struct Raft {
     pub(crate) options: Options,
     pub(crate) random: Random,
     pub(crate) now: u64,
-    /// Nothing is said or done any more: storage failed.
+    /// The node has stopped permanently, after a storage failure or a divergence.
     pub(crate) halted: bool,
 
-    // What must survive a crash, and where writing it stands.
+    // Persistent state and its pending writes.
     pub(crate) hard: HardState,
     pub(crate) saves: HardStateWrites,
     pub(crate) log: Log,
     pub(crate) configurations: Configurations,
 
-    // The state machine of elections.
+    // Election state.
     pub(crate) state: State,
     /// The leader of the current term, once it is known.
     pub(crate) leader: Option<NodeId>,
-    /// When this node stops waiting for a leader.
+    /// When the election timeout expires.
     pub(crate) election_at: u64,
-    /// When a leader was last heard of; votes are refused for the least election timeout from then on.
+    /// Time of the last leader contact. Vote requests are rejected for the minimum election timeout after it.
     pub(crate) leader_seen_at: Option<u64>,
     pub(crate) votes: BTreeMap<NodeId, bool>,
-    /// What was last told to the driver by `StateChanged`.
+    /// The values last reported in `StateChanged`.
     announced: (State, Term, Option<NodeId>),
 
-    // What is decided.
-    /// Everything up to here is committed.
+    // Commit and apply progress.
+    /// The commit index.
     pub(crate) commit: Index,
     pub(crate) commit_announced: Index,
-    /// Everything up to here was handed out to be applied.
+    /// Entries up to this index have been emitted in `Apply` actions.
     pub(crate) apply_sent: Index,
-    /// Everything up to here is applied.
+    /// The applied index, as reported by the driver.
     pub(crate) applied: Index,
 
-    // Follower.
-    /// This log and the current leader's are the same up to here; zero while that is not known in this term.
+    // Follower state.
+    /// This log matches the current leader's log up to this index. Zero until that is established in this term.
     pub(crate) leader_match: Index,
-    /// The latest append of this term that was dealt with.
+    /// Sequence number of the latest append processed in this term.
     pub(crate) seen_seq: u64,
-    /// The last acknowledgement given in this term.
+    /// The last index acknowledged in this term.
     pub(crate) acked: Index,
-    /// The latest round of this term that was answered.
+    /// The latest heartbeat round acknowledged in this term.
     pub(crate) answered: u64,
     pub(crate) incoming: Option<IncomingSnapshot>,
-    /// Chunks of snapshots that were handed out and not answered, in order.
+    /// Pending snapshot chunk writes, in order.
     pub(crate) chunk_writes: VecDeque<ChunkWrite>,
 
-    // Leader.
-    /// The peers that are sent the log, sorted by number.
+    // Leader state.
+    /// Progress of each peer that receives the log, sorted by ID.
     pub(crate) progress: Vec<Progress>,
-    /// Index of this leadership's no-op.
+    /// Index of the no-op entry of this leader's term.
     pub(crate) noop: Index,
-    /// Number of the next append that is sent; not used twice, for whatever peer or term.
+    /// Sequence number of the next append. Never reused, across all peers and terms.
     pub(crate) next_seq: u64,
     pub(crate) serving: bool,
     pub(crate) heartbeat_at: u64,
-    /// Nobody wants anything; see [`Raft::set_idle`].
+    /// Whether the node is idle; see [`Raft::set_idle`].
     pub(crate) idle: bool,
-    /// Bytes of each proposal that is not committed, by index.
+    /// Index and size of each uncommitted proposal.
     pub(crate) uncommitted: VecDeque<(Index, u64)>,
     pub(crate) uncommitted_bytes: u64,
     pub(crate) reads: ReadIndexQueue,
     pub(crate) transfer: Option<Transfer>,
     pub(crate) next_token: u64,
 
-    // The way out.
+    // Output.
     pub(crate) actions: Vec<Action>,
-    /// Messages that wait until term and vote are on disk.
+    /// Messages held until term and vote are durable.
     pub(crate) outbox: VecDeque<Message>,
     refused: BTreeSet<NodeId>,
     pub(crate) metrics: Metrics,
 }
 
 impl Raft {
-    /// Starts a node from what its storage holds. `seed` makes its random choices; give every node another one.
+    /// Creates a node from its recovered state. `seed` initializes the random number generator and should differ
+    /// between nodes.
     ///
     /// # Errors
-    /// [`Error::InvalidOptions`] or [`Error::InvalidRecovery`]; nothing must be built on such a store.
+    /// Returns [`Error::InvalidOptions`] if the options are invalid, and [`Error::InvalidRecovery`] if the recovered
+    /// state is inconsistent and must not be used.
     pub fn new(now: u64, options: Options, recovered: Recovered, seed: u64) -> Result<Self, Error> {
         options.validate()?;
         recovered.validate()?;
@@ -124,8 +126,8 @@ impl Raft {
         let mut hard = recovered.hard_state;
         let mut saves = HardStateWrites::new();
         if recovered.term() > hard.term {
-            // Entries of a later term were on disk before the term itself. No vote was given in that term: votes
-            // leave only after the term is saved.
+            // Entries of a later term reached the disk before the term itself. No vote was sent in that term, because
+            // votes are sent only after the term is saved.
             hard.term = recovered.term();
             hard.vote = None;
             saves.mark_dirty();
@@ -143,12 +145,12 @@ impl Raft {
         if has_lost_tail {
             saves.mark_dirty();
         }
-        // The hint speaks of entries that may have been in the lost end, in place of those that are left.
+        // The commit hint may refer to entries in the lost tail that had overwritten the surviving ones.
         let hint = if has_lost_tail { 0 } else { hard.commit };
         let commit = recovered.applied.max(hint.min(log.last().index));
         let configurations = Configurations::new(&recovered, log.last().index);
-        // A node that elects itself without asking anyone need not wait. But it must be alone in every configuration that
-        // may still decide: a leader that is about to leave may hold a lease that rests on this node's loyalty.
+        // A sole voter need not wait for the election timeout. It must be the sole voter in every configuration that
+        // may still be active, because an outgoing leader may hold a lease that depends on this node rejecting votes.
         let is_alone = hard.cluster != 0
             && configurations
                 .possibly_active(commit)
@@ -204,7 +206,7 @@ impl Raft {
         Ok(raft)
     }
 
-    /// Takes in one event. What follows from it is found in [`take_actions`](Self::take_actions).
+    /// Processes one event. The resulting actions are returned by [`take_actions`](Self::take_actions).
     pub fn step(&mut self, now: u64, event: Event) {
         let before = self.before();
         self.dispatch(now, event);
@@ -247,7 +249,7 @@ impl Raft {
         }
     }
 
-    /// Everything that the node wants done, in order. Empty (and not allocated) when there is nothing.
+    /// Returns the pending actions, in order. Does not allocate if there are none.
     pub fn take_actions(&mut self) -> Vec<Action> {
         let before = self.before();
         if !self.halted {
@@ -257,7 +259,7 @@ impl Raft {
         core::mem::take(&mut self.actions)
     }
 
-    /// When [`Event::Tick`] is needed next, on the clock of [`step`](Self::step).
+    /// Returns when the next [`Event::Tick`] is due, on the clock of [`step`](Self::step).
     #[must_use]
     pub fn deadline(&self) -> u64 {
         if self.halted {
@@ -282,7 +284,7 @@ impl Raft {
         }
     }
 
-    /// Refuses what comes from elsewhere, settles the terms, and hands the rest to its concern.
+    /// Validates the sender, applies the term rules, and dispatches the message to its handler.
     fn on_message(&mut self, message: Message) {
         self.metrics.messages_received = self.metrics.messages_received.saturating_add(1);
         if message.to != self.options.id || message.from == self.options.id || message.from == 0 {
@@ -305,7 +307,7 @@ impl Raft {
             transfer,
         } = body
         {
-            // Requests for votes have rules of their own about terms.
+            // Vote requests have their own term rules.
             self.on_vote_request(from, term, last, pre, transfer);
             return;
         }
@@ -321,7 +323,7 @@ impl Raft {
         }
         if term < self.hard.term {
             if body.is_from_leader() {
-                // A leader that does not know that its term is over (paper §5.1).
+                // Notify a stale leader of the current term (paper §5.1).
                 let outcome = crate::message::AppendOutcome::StaleTerm;
                 self.send(from, Body::AppendResponse { seq: 0, outcome });
             }
@@ -373,17 +375,19 @@ impl Raft {
         }
     }
 
-    /// Whether a message comes from this cluster and, if it is an answer, from the member it claims to be.
+    /// Returns whether a message comes from this cluster and, if it is a response, from a known incarnation of a
+    /// member.
     ///
-    /// | this node | the message | |
+    /// | this node | message | result |
     /// |---|---|---|
-    /// | of no cluster | a leader's, of some cluster | adopts that cluster |
-    /// | of no cluster | any other | dropped: it has neither log nor vote to offer |
-    /// | of a cluster | of another cluster | refused |
-    /// | of a cluster | an answer of no member | dropped |
-    /// | of a cluster | an answer of another incarnation | refused |
+    /// | has no cluster | from the leader of any cluster | accepted; the node joins that cluster |
+    /// | has no cluster | any other | dropped; the node has no log or vote to offer |
+    /// | has a cluster | from another cluster | rejected |
+    /// | has a cluster | response from a non-member | dropped |
+    /// | has a cluster | response from another incarnation | rejected |
     ///
-    /// Requests are taken from any node of the cluster: the configuration here may be older than the sender's.
+    /// Requests are accepted from any node of the cluster, because the local configuration may be older than the
+    /// sender's.
     fn accepts_sender(&mut self, message: &Message) -> bool {
         if self.hard.cluster == 0 {
             if message.cluster != 0 && message.body.is_from_leader() {
@@ -413,8 +417,8 @@ impl Raft {
         }
     }
 
-    /// Ties a peer whose configuration does not name an incarnation to the one that answers. If another one answers
-    /// later, the peer was wiped, and what it held is gone.
+    /// Records the incarnation of a peer for which the configuration has none. If another incarnation responds later,
+    /// the peer was wiped and its progress is reset.
     fn note_incarnation(&mut self, peer: NodeId, incarnation: u64) {
         let (last, now, next_seq) = (self.log.last().index, self.now, self.next_seq);
         let Some(progress) = self.progress_mut(peer) else {
@@ -436,12 +440,12 @@ impl Raft {
         }
     }
 
-    /// Counts something that no correct peer does.
+    /// Counts a protocol violation.
     pub(crate) fn violation(&mut self) {
         self.metrics.violations = self.metrics.violations.saturating_add(1);
     }
 
-    /// Storage failed, or the history has diverged: nothing this node sends could be relied on.
+    /// Stops the node after a storage failure or a divergence, since its messages could no longer be trusted.
     pub(crate) fn halt(&mut self) {
         self.leave_leadership();
         self.state = State::Follower;
@@ -452,7 +456,7 @@ impl Raft {
         self.announce();
     }
 
-    /// Tells the driver of a change of state, term or leader, if there is one.
+    /// Emits `StateChanged` if the state, term or leader has changed.
     pub(crate) fn announce(&mut self) {
         let now = (self.state, self.hard.term, self.leader);
         if now != self.announced {

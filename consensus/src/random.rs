@@ -1,7 +1,8 @@
-//! A small deterministic generator, seeded by the caller.
+//! A deterministic pseudorandom number generator, seeded by the caller.
 //!
-//! Raft needs randomness in one place: the election timeout (paper §5.2). SplitMix64 (Steele, Lea, Flood, "Fast
-//! splittable pseudorandom number generators", 2014) is enough for that, and a cluster replays from its seeds.
+//! Raft needs randomness only for the election timeout (paper §5.2). SplitMix64 (Steele, Lea and Flood, "Fast
+//! splittable pseudorandom number generators", 2014) is sufficient for that, and makes a run reproducible from its
+//! seeds.
 
 /// SplitMix64.
 #[derive(Clone, Debug)]
@@ -22,7 +23,7 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// A value in `0..=limit`. The slight bias of the remainder does not matter for a timeout.
+    /// Returns a value in `0..=limit`. The slight modulo bias is irrelevant for a timeout.
     pub(crate) const fn up_to(&mut self, limit: u64) -> u64 {
         match limit.checked_add(1) {
             Some(bound) => self.next() % bound,

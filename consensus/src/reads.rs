@@ -1,21 +1,22 @@
-//! Linearizable reads without writing to the log (paper §8, dissertation §6.4).
+//! Linearizable reads by ReadIndex or lease (paper §8, dissertation §6.4), and heartbeat rounds.
 //!
-//! A read may be served from the state at the commit index of the moment when it began, once it is certain that no other
-//! leader had committed anything by then. Two conditions make it certain:
+//! A read needs no log entry. It may be served at the commit index from the time it began, provided that no other
+//! leader had committed anything by then. Two conditions ensure this:
 //!
-//! 1. this leader has committed an entry of its own term, so that its commit index covers all that earlier leaders committed;
-//! 2. it still led at some moment *after* the read began.
+//! 1. The leader has committed an entry of its own term, so its commit index covers everything that earlier leaders
+//!    committed.
+//! 2. The node was still the leader at some time *after* the read began.
 //!
-//! The second is shown by a **round**: a heartbeat with a number of its own, answered by a quorum. All reads that gather
-//! while one round is under way share the next. A round started before a read began says nothing about it.
-//! Under a **lease** no round is needed: from the start of a round that a quorum answered, no other leader can be
-//! elected until the least election timeout has passed on the voters' clocks, for they owe it their loyalty
-//! ([`election`](crate::Raft)). A leader that has asked another node to take over by `TimeoutNow` has released them from
-//! that, and uses no lease for the rest of its term.
+//! **ReadIndex** establishes the second condition with a *round*: a numbered heartbeat that a quorum acknowledges. A
+//! round cannot confirm a read that began after it, so reads that arrive during a round are batched into the next.
 //!
-//! A cluster [at rest](Raft::set_idle) needs neither reads nor a lease, only followers that know of their leader. Its heartbeats
-//! come somewhat later, and most repeat the number of the last round: who has answered that says nothing. So each node
-//! wakes as seldom as it can without standing for election.
+//! A **lease** avoids the round. After the start of an acknowledged round, leader stickiness (see `election.rs`)
+//! prevents another election for the minimum election timeout. `TimeoutNow` overrides stickiness, so a leader that has
+//! sent it uses no lease for the rest of its term.
+//!
+//! An [idle](Raft::set_idle) cluster needs neither reads nor a lease; its heartbeats only have to prevent elections.
+//! They are sent less often, and most repeat the last round number, to which followers do not respond again. This
+//! minimizes wakeups on all nodes.
 
 use alloc::collections::VecDeque;
 
@@ -25,38 +26,38 @@ use crate::message::Body;
 use crate::raft::Raft;
 use crate::replication::progress::Mode;
 
-/// The most rounds whose start is remembered. A leader that no quorum answers steps down long before it reaches this;
-/// an older one that is forgotten can still confirm its reads, it only extends no lease.
+/// Maximum number of unconfirmed rounds whose start time is recorded. A leader without a quorum steps down long before
+/// reaching it. An evicted round can still confirm its reads, but does not extend the lease.
 const MAX_STARTED_ROUNDS: usize = 1024;
 
-/// Heartbeats within the least election timeout, at rest.
+/// Number of heartbeats per minimum election timeout while idle.
 const IDLE_HEARTBEATS_PER_TIMEOUT: u64 = 3;
-/// At rest so many heartbeats repeat the number of a round before the next one begins.
+/// Number of idle heartbeats that repeat a round number before a new round starts.
 const MAX_ROUND_REPEATS: u32 = 6;
 
-/// Reads that wait, and the rounds that they wait for.
+/// Pending reads and heartbeat rounds.
 #[derive(Debug, Default)]
 pub(crate) struct ReadIndexQueue {
-    /// They wait until the leader has committed in its term.
+    /// Tokens of reads that wait for the leader's first commit in its term.
     awaiting_commit: VecDeque<u64>,
-    /// They wait for the next round: token, and the index that they must see.
+    /// Reads that wait for the next round: token and read index.
     queued: VecDeque<(u64, Index)>,
-    /// They wait for a round that was started: its number, token, index.
+    /// Reads that wait for a started round: round, token and read index.
     inflight: VecDeque<(u64, u64, Index)>,
     /// The latest round.
     round: u64,
-    /// How many heartbeats have repeated its number.
+    /// Number of heartbeats that have repeated `round`.
     repeats: u32,
-    /// Rounds that were not confirmed, with the time of their start.
+    /// Unconfirmed rounds and their start times.
     started: VecDeque<(u64, u64)>,
-    /// Start of the latest confirmed round.
+    /// Start time of the latest confirmed round.
     confirmed_at: Option<u64>,
-    /// The voters were released from their loyalty in this term.
+    /// Whether `TimeoutNow` was sent in this term, which disables the lease.
     lease_forfeited: bool,
 }
 
 impl ReadIndexQueue {
-    /// How many reads wait.
+    /// Returns the number of pending reads.
     pub(crate) fn len(&self) -> usize {
         self.awaiting_commit
             .len()
@@ -64,7 +65,7 @@ impl ReadIndexQueue {
             .saturating_add(self.inflight.len())
     }
 
-    /// How many rounds were started and not confirmed.
+    /// Returns the number of unconfirmed rounds.
     pub(crate) fn rounds(&self) -> usize {
         self.started.len()
     }
@@ -74,7 +75,7 @@ impl ReadIndexQueue {
         self.round
     }
 
-    /// A new leadership: rounds and lease of an earlier one mean nothing.
+    /// Resets the state for a new leadership term. Earlier rounds and leases are invalid.
     pub(crate) fn restart(&mut self) {
         *self = Self::default();
     }
@@ -109,11 +110,11 @@ impl Raft {
         }
     }
 
-    /// The time before which no other node can have been elected, in milliseconds on this node's clock; 0 if nothing is
-    /// certain. Reads of what is committed may be answered until then without asking anybody.
+    /// Returns when the leader's lease expires, in milliseconds on this node's clock, or 0 if there is no lease. Until
+    /// then no other node can be elected, so committed state may be read without contacting a quorum.
     ///
-    /// A caller that relies on it must look again for each read, and learn of every change before messages leave that were
-    /// produced by the same event: a leader that steps down, or asks another to take over, takes it back.
+    /// The lease is revoked when the leader steps down or starts a transfer. A caller that relies on it must check it
+    /// for every read, and must observe any change before sending the messages produced by the same event.
     #[must_use]
     pub fn lease_until(&self) -> u64 {
         let released = self.reads.lease_forfeited || self.transfer.is_some();
@@ -126,9 +127,11 @@ impl Raft {
         }
     }
 
-    /// A moment, in milliseconds on this node's clock, at which this node certainly led: the start of the latest round that a
-    /// quorum has answered. What was committed by then is at or before [`commit`](Raft::commit). `None` on a node that does not
-    /// lead, and on one that has not committed in its term yet.
+    /// Returns the start time of the latest round that a quorum has acknowledged, in milliseconds on this node's clock.
+    /// The node was certainly the leader then, so everything committed by that time is at or before
+    /// [`commit`](Raft::commit).
+    ///
+    /// Returns `None` if the node is not the leader or has not yet committed an entry of its term.
     #[must_use]
     pub fn confirmed_at(&self) -> Option<u64> {
         let is_up_to_date = self.state == State::Leader && self.has_committed_in_term();
@@ -145,7 +148,7 @@ impl Raft {
         self.actions.push(Action::ReadFailed { token, error });
     }
 
-    /// The leader has ceased to lead.
+    /// Fails all pending reads after the leader steps down.
     pub(crate) fn fail_reads(&mut self) {
         let reads = core::mem::take(&mut self.reads);
         let queued = reads.queued.into_iter().map(|(token, _)| token);
@@ -155,7 +158,7 @@ impl Raft {
         }
     }
 
-    /// The commit index has moved: if it is the first time in this term, the reads that waited for it begin.
+    /// Starts the reads that were waiting for the leader's first commit in its term.
     pub(crate) fn release_reads_of_term(&mut self) {
         if self.state == State::Leader && self.has_committed_in_term() {
             for token in core::mem::take(&mut self.reads.awaiting_commit) {
@@ -164,17 +167,20 @@ impl Raft {
         }
     }
 
-    /// Says whether nobody wants anything of this node, so that as a leader it need not speak as often; nor be heard, as long as its
-    /// peers have all that it has. There is no lease most of the time then: the first read afterwards asks a quorum.
+    /// Sets whether the node is idle, that is, has no client activity.
+    ///
+    /// An idle leader whose peers are fully caught up sends fewer heartbeats and requires fewer responses. It then
+    /// usually has no lease, so the first read after an idle period needs a quorum round.
     pub fn set_idle(&mut self, now: u64, idle: bool) {
         self.now = self.now.max(now);
         if core::mem::replace(&mut self.idle, idle) && !idle {
-            // The lease is wanted again.
+            // Renew the lease immediately.
             self.heartbeat_at = self.heartbeat_at.min(self.now);
         }
     }
 
-    /// Whether the peers need to know nothing but that this leader lives, and have answered all that it has asked.
+    /// Returns whether all entries are committed and replicated, nothing is pending, and all peers have acknowledged
+    /// the latest round.
     fn is_quiescent(&self) -> bool {
         let last = self.log.last().index;
         self.commit == last
@@ -187,7 +193,7 @@ impl Raft {
             })
     }
 
-    /// The next heartbeat is due.
+    /// Sends the heartbeat that is due.
     pub(crate) fn tick_heartbeat(&mut self) {
         if !self.idle || !self.is_quiescent() {
             self.begin_round();
@@ -211,7 +217,7 @@ impl Raft {
         self.heartbeat_at = self.now.saturating_add(pause);
     }
 
-    /// Starts a round for the reads that have gathered, unless one is under way.
+    /// Starts a round for the queued reads, unless other reads are already in flight.
     pub(crate) fn flush_reads(&mut self) {
         if self.state == State::Leader
             && !self.reads.queued.is_empty()
@@ -221,7 +227,7 @@ impl Raft {
         }
     }
 
-    /// Sends a heartbeat to every peer. All gathered reads go with it.
+    /// Starts a new heartbeat round that covers all queued reads.
     pub(crate) fn begin_round(&mut self) {
         self.heartbeat_at = self.now.saturating_add(self.options.heartbeat_ms);
         self.metrics.heartbeat_rounds = self.metrics.heartbeat_rounds.saturating_add(1);
@@ -239,7 +245,7 @@ impl Raft {
         self.confirm_reads();
     }
 
-    /// Sends every peer the number of the latest round.
+    /// Sends every peer a heartbeat with the latest round number.
     fn send_heartbeats(&mut self) {
         let round = self.reads.round;
         for at in 0..self.progress.len() {
@@ -255,21 +261,22 @@ impl Raft {
         }
     }
 
-    /// Tells a peer at once how far is committed, which it would otherwise learn with the next message that it is sent. Says
-    /// nothing on a node that does not lead, and nothing of what the peer is not known to hold.
+    /// Sends the commit index to `peer` now instead of with the next message. The index is capped at the peer's match
+    /// index. Does nothing unless this node is the leader.
     pub fn send_commit(&mut self, peer: NodeId) {
         if self.state != State::Leader {
             return;
         }
         if let Some(progress) = self.progress_of(peer) {
             let commit = self.commit.min(progress.matched);
-            // If it is answered, that says of the latest round no more than is true: the peer has heard this leader after it began.
+            // Reusing the latest round is safe: a response proves that the peer heard from this leader after the round
+            // began.
             let round = self.reads.round;
             self.send(peer, Body::Heartbeat { round, commit });
         }
     }
 
-    /// Confirms the reads of every round that a quorum has answered.
+    /// Confirms the reads of every round that a quorum has acknowledged.
     pub(crate) fn confirm_reads(&mut self) {
         if self.state != State::Leader {
             return;

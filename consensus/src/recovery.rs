@@ -1,14 +1,15 @@
-//! How a node starts: for the first time, after a crash, or after its cluster was lost.
+//! Bootstrap, crash recovery and disaster recovery.
 //!
-//! There is one way in, [`Raft::new`](crate::Raft::new) with a [`Recovered`], and three ways to come by it:
+//! A node always starts with [`Raft::new`](crate::Raft::new) and a [`Recovered`] state. Apart from a normal restart,
+//! that state comes from one of these:
 //!
-//! - [`Recovered::empty`]: the node knows nothing and waits until a leader adopts it.
-//! - [`bootstrap`]: the first node (or nodes) of a new cluster write one entry, the configuration, at index 1 and
-//!   term 1, save a hard state, and then start like everyone else, from what is on their disks.
-//! - [`force_configuration`]: the disaster procedure. One survivor of a cluster whose majority is gone for good gets a
-//!   configuration of which it is the only voter, *and a new cluster id*. Nodes of the old cluster and of the new one
-//!   refuse each other's messages from then on; survivors join again with empty data directories.
-//! - [`force_members`]: the same, with members beside the survivor that have neither data nor a vote yet.
+//! - [`Recovered::empty`]: the node has no state and waits for a leader to contact it.
+//! - [`bootstrap`]: the initial nodes of a new cluster each save a hard state and write the configuration at index 1,
+//!   term 1. They then start normally from storage.
+//! - [`force_configuration`]: after the permanent loss of a majority, one survivor becomes the only voter of a cluster
+//!   with a *new cluster ID*. The old and new clusters reject each other's messages. Other survivors rejoin with empty
+//!   data directories.
+//! - [`force_members`]: the same, with additional non-voting members that have no data yet.
 
 use alloc::vec::Vec;
 
@@ -16,34 +17,35 @@ use crate::configuration::{Configuration, Member, Role};
 use crate::entry::{ClusterId, Entry, EntryKind, HardState, Index, Position, Term, TermRun};
 use crate::error::Error;
 
-/// What is known about a node's past when it starts. The driver reads it from its storage.
+/// The persistent state of a node, which the driver reads from storage at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Recovered {
     /// The saved hard state.
     pub hard_state: HardState,
-    /// The position just before the first retained entry: where the log was purged, or the last snapshot's position.
+    /// The position just before the first retained entry, from the last compaction or snapshot installation.
     pub boundary: Position,
-    /// Index of the last entry in the log; `boundary.index` if there is none.
+    /// Index of the last entry, or `boundary.index` if the log is empty.
     pub last_index: Index,
-    /// The terms of the retained entries, as runs in ascending order that cover all of them. For a damaged entry
-    /// whose term cannot be read give the highest it can have (the next readable term, or the hard state's).
+    /// Ascending term runs that cover all retained entries. For a corrupt entry whose term is unreadable, use the
+    /// highest possible term: the next readable one, or that of the hard state.
     pub terms: Vec<TermRun>,
-    /// The configuration in effect at `boundary`, and the index of its entry.
+    /// The configuration that is active at `boundary`, and its index.
     pub configuration: Option<(Index, Configuration)>,
-    /// The configurations in the retained entries, by index, ascending.
+    /// The configurations in the retained entries, in ascending index order.
     pub configurations: Vec<(Index, Configuration)>,
-    /// The first retained entry that was durable once and cannot be read any more. The log from there on is fetched
-    /// again; until that is done the node does not campaign and votes as though it held it. A damaged stretch that
-    /// is wholly applied can instead be purged by the driver before it starts the node. If the log's end is gone, see
-    /// [`mark_tail_lost`](Self::mark_tail_lost).
+    /// The first retained entry that was durable but is now unreadable.
+    ///
+    /// The log from this index onwards is fetched again. Until then the node does not campaign, and votes as if it
+    /// still held those entries. If the corrupt range is fully applied, the driver can instead compact it away before
+    /// starting the node. If the tail of the log is missing, see [`mark_tail_lost`](Self::mark_tail_lost).
     pub damaged_from: Option<Index>,
-    /// Index of the last entry that the application's durable state holds.
+    /// Index of the last entry included in the state machine's durable state.
     pub applied: Index,
 }
 
 impl Recovered {
-    /// A node that has never run: it waits for a leader to adopt it.
+    /// Returns the state of a new node, which waits for a leader to contact it.
     #[must_use]
     pub fn empty() -> Self {
         Self {
@@ -58,10 +60,10 @@ impl Recovered {
         }
     }
 
-    /// What a node knows whose whole log, from its first entry, is `entries`.
+    /// Builds the state from a complete, uncompacted log.
     ///
     /// # Errors
-    /// [`Error::InvalidRecovery`] if a configuration among them cannot be read.
+    /// Returns [`Error::InvalidRecovery`] if a configuration entry cannot be decoded.
     pub fn from_entries(
         hard_state: HardState,
         entries: &[Entry],
@@ -76,11 +78,11 @@ impl Recovered {
         Ok(recovered)
     }
 
-    /// Notes one more entry at the end of the log: its term, and its configuration if it holds one. A driver that
-    /// scans its log on start calls this for each entry (payloads of other kinds are not looked at).
+    /// Records the next log entry. The driver calls this for each entry while scanning its log at startup. Only the
+    /// payloads of configuration entries are read.
     ///
     /// # Errors
-    /// [`Error::InvalidRecovery`] if the entry is a configuration that cannot be read.
+    /// Returns [`Error::InvalidRecovery`] if the entry is a configuration that cannot be decoded.
     pub fn push(&mut self, entry: &Entry) -> Result<(), Error> {
         if entry.kind == EntryKind::Config {
             let configuration = Configuration::decode(&entry.payload)
@@ -97,12 +99,12 @@ impl Recovered {
         Ok(())
     }
 
-    /// Notes that the log's newest part is gone, and that nobody knows how much it was: call it once everything that is
-    /// left is [noted](Self::push).
+    /// Records that an unknown number of entries is missing from the end of the log. Call this after
+    /// [pushing](Self::push) all surviving entries.
     ///
-    /// Until it holds an entry of a later term than any it can have lost, the node votes for nobody and does not
-    /// campaign: it may have acknowledged anything. It asks for such a term itself, once, by starting in one. And what is
-    /// left counts as possibly superseded by what is gone, and is compared with a leader's log from its beginning.
+    /// The node may have acknowledged any entry, so it neither votes nor campaigns until it holds an entry of a later
+    /// term than any that it can have lost. To bring about such a term, it increments its own term once. The lost
+    /// entries may have overwritten the surviving ones, so the whole log is compared with the leader's again.
     pub fn mark_tail_lost(&mut self) {
         if !self.has_lost_tail() {
             let term = self.term();
@@ -114,12 +116,12 @@ impl Recovered {
             .get_or_insert(self.last_index.saturating_add(1));
     }
 
-    /// Whether more may be lost than is known.
+    /// Returns whether an unknown number of entries is lost.
     fn has_lost_tail(&self) -> bool {
         self.hard_state.claim.is_some_and(is_unbounded)
     }
 
-    /// The position of the last entry, damaged or not.
+    /// Returns the position of the last entry, whether or not it is corrupt.
     #[must_use]
     pub fn last_position(&self) -> Position {
         match self.terms.last() {
@@ -128,13 +130,13 @@ impl Recovered {
         }
     }
 
-    /// The term that the node starts in: the saved one, or the last entry's if that is later.
+    /// Returns the node's initial term: the saved term or the last entry's term, whichever is greater.
     #[must_use]
     pub fn term(&self) -> Term {
         self.hard_state.term.max(self.last_position().term)
     }
 
-    /// Checks that the parts fit together, so that a damaged store is reported and not built upon.
+    /// Checks that the fields are consistent, so that a node never starts from corrupt state.
     pub(crate) fn validate(&self) -> Result<(), Error> {
         let runs_ascend = self.terms.windows(2).all(|pair| match pair {
             [a, b] => a.first < b.first && a.term < b.term,
@@ -212,16 +214,17 @@ impl Recovered {
     }
 }
 
-/// Whether this is the claim to an end of a log of which nobody knows where it was.
+/// Returns whether `claim` represents a lost tail of unknown length.
 pub(crate) const fn is_unbounded(claim: Position) -> bool {
     claim.index == Index::MAX
 }
 
-/// Founds a cluster: the hard state to save and the entry to append, durably, before [`Raft::new`](crate::Raft::new).
+/// Returns the initial hard state and log entry of a new cluster. Persist both before calling
+/// [`Raft::new`](crate::Raft::new).
 ///
-/// `cluster` must be random and not zero. Where several nodes found the cluster together, each must be given the same
-/// cluster id and the same configuration. Name every founder's incarnation in it: one whose incarnation is not known
-/// cannot be told from its wiped self.
+/// `cluster` must be random and non-zero. If several nodes bootstrap together, all must use the same cluster ID and
+/// configuration. The configuration should include each node's incarnation; without it, a wiped node cannot be
+/// detected.
 #[must_use]
 pub fn bootstrap(cluster: ClusterId, configuration: &Configuration) -> (HardState, Entry) {
     let hard_state = HardState {
@@ -238,14 +241,16 @@ pub fn bootstrap(cluster: ClusterId, configuration: &Configuration) -> (HardStat
     (hard_state, entry)
 }
 
-/// Forces a configuration of one voter upon the survivor of a lost cluster: the hard state to save and the entry to
-/// append, durably and in this order, before the node is started again.
+/// Makes one survivor the only voter of a cluster that has lost its quorum. Returns a hard state and an entry, which
+/// must be persisted in that order before the node restarts.
 ///
-/// Everything in the survivor's log becomes committed, also what the old cluster never acknowledged; what only the lost
-/// nodes held is gone. `survivor` is this node, as voter, with its own incarnation; `cluster` is a new random id.
+/// Every entry in the survivor's log becomes committed, including entries that the old cluster never acknowledged.
+/// Entries that only the lost nodes held are lost. `survivor` is this node, as a voter with its own incarnation, and
+/// `cluster` is a new random ID.
 ///
 /// # Errors
-/// [`Error::InvalidRecovery`] if the log is damaged, if `cluster` is the old id or zero, or if the survivor is no voter.
+/// Returns [`Error::InvalidRecovery`] if the log is corrupt, `cluster` is zero or the old ID, or `survivor` is not a
+/// voter.
 pub fn force_configuration(
     recovered: &Recovered,
     cluster: ClusterId,
@@ -258,11 +263,12 @@ pub fn force_configuration(
     force_members(recovered, cluster, &members)
 }
 
-/// Does what [`force_configuration`] does, with further members beside the survivor, who is the only voter. They begin with
-/// [nothing](Recovered::empty) and get their votes as any member does, so that nobody has one that it does not know of.
+/// Like [`force_configuration`], but with additional members. The survivor must be the only voter. The other members
+/// start [empty](Recovered::empty) and are promoted normally, so no node is a voter without knowing it.
 ///
 /// # Errors
-/// [`Error::InvalidRecovery`] if the log is damaged, if `cluster` is the old id or zero, or if there is another voter.
+/// Returns [`Error::InvalidRecovery`] if the log is corrupt, `cluster` is zero or the old ID, or there is more than one
+/// voter.
 pub fn force_members(
     recovered: &Recovered,
     cluster: ClusterId,

@@ -1,17 +1,17 @@
-//! Log replication (paper §5.3, §5.4.2), both sides of it.
+//! Log replication (paper §5.3, §5.4.2).
 //!
-//! **Leader.** Each peer is sent what it lacks, as its [`Progress`] allows. Entries that have left
-//! memory are asked for from the log and sent when they come. An index is committed once a quorum holds it on disk
-//! *and* its entry is of the leader's own term; what is below it is committed with it.
+//! **Leader.** The leader sends each peer its missing entries, subject to the flow control in [`Progress`]. Entries
+//! that are no longer cached are first read from storage. An index is committed, together with all earlier ones, once a
+//! quorum has persisted it *and* its entry is of the leader's term.
 //!
-//! **Follower.** An append fits if the log holds the position before its entries. Then entries that are there already
-//! are passed over, and the first that differs replaces everything from it on; nothing is cut because a message is
-//! merely short or late. The follower notes up to where its log is now *shared* with this leader; commit never passes
-//! that, nor does an acknowledgement, and an acknowledgement waits for the disk besides.
+//! **Follower.** A follower accepts an append if its log contains the preceding position. It skips entries that it
+//! already has, and truncates its log at the first conflicting entry. A short or late message never truncates the log.
+//! The follower tracks the index up to which its log matches the leader's (`leader_match`). Neither its commit index
+//! nor its acknowledgements advance past that index, and it acknowledges only durable entries.
 //!
-//! **Conflicts.** A rejection carries the last position of the follower's log whose index and term are at most those
-//! that were asked for; the leader goes to the last position of its own log that is at most that. Each exchange skips a
-//! whole term on one side, so the search takes as many round trips as there are terms that differ.
+//! **Conflicts.** A rejection carries a hint: the follower's last position whose index and term do not exceed those of
+//! the rejected position. The leader continues from its own last position that does not exceed the hint. Each exchange
+//! skips a whole term on one side, so the number of round trips is the number of conflicting terms.
 
 mod divergence;
 pub(crate) mod progress;
@@ -27,10 +27,10 @@ use crate::raft::Raft;
 use crate::recovery::is_unbounded;
 use crate::replication::progress::{Mode, Progress};
 
-/// The entries that one call of [`Raft::propose`] made.
+/// The entries created by a call to [`Raft::propose`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proposed {
-    /// The term of all of them.
+    /// The term of the entries.
     pub term: Term,
     /// Index of the first payload's entry.
     pub first: Index,
@@ -38,7 +38,7 @@ pub struct Proposed {
     pub last: Index,
 }
 
-/// The contents of a heartbeat's answer.
+/// The fields of a heartbeat response.
 pub(crate) struct HeartbeatAck {
     pub(crate) round: u64,
     pub(crate) seq: u64,
@@ -49,11 +49,14 @@ pub(crate) struct HeartbeatAck {
 }
 
 impl Raft {
-    /// Appends payloads to the log of this leader, one entry each, all or none. They are committed when the commit index
-    /// reaches theirs while the entry there still has the returned term.
+    /// Appends one entry per payload to the leader's log; either all are appended or none. An entry is committed when
+    /// the commit index reaches it and the entry at that index still has the returned term.
     ///
     /// # Errors
-    /// [`Error::NotLeader`], [`Error::Full`], [`Error::TooLarge`], [`Error::Transferring`], [`Error::Halted`].
+    /// - [`Error::NotLeader`] if this node is not the leader, or [`Error::Halted`] if it has halted.
+    /// - [`Error::Transferring`] during a leadership transfer.
+    /// - [`Error::TooLarge`] if a payload exceeds the maximum entry size.
+    /// - [`Error::Full`] if the limit on uncommitted bytes is reached.
     pub fn propose(
         &mut self,
         now: u64,
@@ -111,7 +114,7 @@ impl Raft {
 
     // ---- Leader ----
 
-    /// Whether the peer has answered lately.
+    /// Returns whether the peer has responded within the maximum election timeout.
     pub(crate) const fn is_recently_active(&self, progress: &Progress) -> bool {
         self.now
             <= progress
@@ -119,7 +122,7 @@ impl Raft {
                 .saturating_add(self.options.election_timeout_max_ms)
     }
 
-    /// Sends every peer what it lacks and may be sent.
+    /// Sends every peer its missing entries, as far as flow control allows.
     pub(crate) fn flush_replication(&mut self) {
         if self.state != State::Leader {
             return;
@@ -129,7 +132,7 @@ impl Raft {
         }
     }
 
-    /// Sends one append to the peer at `at` in the list, if there is something to send. Returns whether another may
+    /// Sends one append, if needed, to the peer at position `at` in the progress list. Returns whether another may
     /// follow.
     fn send_next_append(&mut self, at: usize) -> bool {
         let last = self.log.last().index;
@@ -168,7 +171,7 @@ impl Raft {
                     });
                     return false;
                 }
-                // A probe asks only whether the logs agree; it need not carry what must be read first.
+                // A probe only tests whether the logs match, so it need not wait for entries to be read from storage.
                 None => Vec::new(),
             }
         };
@@ -212,7 +215,7 @@ impl Raft {
         progress.reading = None;
         let next = progress.next;
         if entries.is_empty() || !self.log.confirms(next, &entries) {
-            // The log no longer holds them, or cannot read them: wait for the next heartbeat's answer, and see then
+            // The entries were compacted or are unreadable. Wait for the next heartbeat response, then determine
             // whether the peer needs a snapshot.
             progress.probe(next, next_seq);
             progress.mode = Mode::Probe {
@@ -243,7 +246,7 @@ impl Raft {
         }
     }
 
-    /// The peer holds the log up to `matched` on disk.
+    /// Handles the acknowledgement that the peer has persisted the log up to `matched`.
     fn on_accepted(&mut self, from: NodeId, matched: Index) {
         let boundary = self.log.boundary().index;
         let Some(progress) = self.progress_mut(from) else {
@@ -253,7 +256,7 @@ impl Raft {
         match &progress.mode {
             Mode::Probe { .. } => progress.replicate(),
             Mode::Snapshot(_) if progress.matched >= boundary => {
-                // It found the entries elsewhere, or acknowledged them late.
+                // The peer obtained the entries another way, or its acknowledgement was delayed.
                 let stream = progress.open_stream();
                 progress.replicate();
                 self.close_stream(stream);
@@ -289,7 +292,7 @@ impl Raft {
             self.begin_snapshot(at);
             return;
         }
-        // Each rejection must lead further back, whatever the peer says.
+        // Every rejection must lower `next`, regardless of the peer's hint.
         let next = possible_match
             .index
             .saturating_add(1)
@@ -305,7 +308,7 @@ impl Raft {
     pub(crate) fn on_heartbeat_response(&mut self, from: NodeId, answer: HeartbeatAck) {
         let (last, now, next_seq) = (self.log.last().index, self.now, self.next_seq);
         if self.state == State::Leader && answer.round > self.reads.round() {
-            // An answer to what was not asked would confirm every read to come.
+            // Acknowledging a future round would confirm reads that have not started yet.
             self.violation();
             return;
         }
@@ -324,7 +327,7 @@ impl Raft {
         let sent = answered.map_or(0, |(_, sent)| sent);
         let received = if counts { answer.received.min(last) } else { 0 };
         match &mut progress.mode {
-            // What was sent before this heartbeat has not arrived: it was lost.
+            // Entries sent before this heartbeat have not arrived, so they were lost.
             Mode::Replicate if received < sent => {
                 progress.probe(received.saturating_add(1), next_seq);
                 self.metrics.probes_restarted = self.metrics.probes_restarted.saturating_add(1);
@@ -338,7 +341,7 @@ impl Raft {
         self.confirm_reads();
     }
 
-    /// Commits what a quorum holds (paper §5.4.2: by counting only for an entry of the leader's own term).
+    /// Commits the highest index that a quorum has persisted, provided that it is of the leader's term (paper §5.4.2).
     pub(crate) fn advance_commit(&mut self) {
         if self.state != State::Leader {
             return;
@@ -356,7 +359,7 @@ impl Raft {
         }
     }
 
-    /// Moves the commit index, and does what follows from it.
+    /// Advances the commit index and runs everything that waits for it.
     pub(crate) fn commit_to(&mut self, index: Index) {
         if index <= self.commit {
             return;
@@ -391,7 +394,7 @@ impl Raft {
         }
     }
 
-    /// What a leader does as time passes.
+    /// Performs the leader's periodic work.
     pub(crate) fn tick_leader(&mut self) {
         if self.now < self.heartbeat_at {
             return;
@@ -406,7 +409,7 @@ impl Raft {
 
     // ---- Follower ----
 
-    /// A message of the current term came from its leader. Returns `false` if that cannot be.
+    /// Records a message from the leader of the current term. Returns `false` if `from` cannot be that leader.
     pub(crate) fn record_leader_contact(&mut self, from: NodeId) -> bool {
         if self.state == State::Leader || self.leader.is_some_and(|leader| leader != from) {
             self.violation();
@@ -418,8 +421,8 @@ impl Raft {
         true
     }
 
-    /// Whether the log may be written now. Not while a snapshot is about to replace it; and after damage not before the
-    /// claim to what was lost is on disk.
+    /// Returns whether the log may be written. It may not while a snapshot is being installed or, after corruption,
+    /// until the claim is durable.
     pub(crate) fn may_write_log(&self) -> bool {
         !self.is_installing() && (self.hard.claim.is_none() || self.saves.is_clean())
     }
@@ -443,7 +446,7 @@ impl Raft {
             return;
         }
         self.seen_seq = self.seen_seq.max(seq);
-        // What is settled needs no writing, and may be purged.
+        // Skip the confirmed prefix. It needs no write and may already be compacted.
         let confirmed_index = self.confirmed_index();
         let mut prev = prev;
         if prev.index < confirmed_index {
@@ -479,7 +482,7 @@ impl Raft {
             .first()
             .is_some_and(|entry| entry.index <= self.leader_match)
         {
-            // A leader only appends, so it cannot hold another entry where the logs were the same.
+            // A leader never overwrites its log, so it cannot conflict with entries that already matched.
             self.violation();
             return;
         }
@@ -494,13 +497,13 @@ impl Raft {
         self.leader_match = self.leader_match.max(end);
         self.commit_to(commit.min(self.leader_match));
         if end <= self.log.durable() {
-            // Said even if it was said before: the leader may be asking again because the answer was lost.
+            // Acknowledge again if necessary: the leader may be retrying because the earlier response was lost.
             self.accept();
         }
     }
 
-    /// Up to where this log is the same as every leader's: what is committed here is in all of them. Where an end is lost
-    /// that may have superseded what is left, only what was compared is.
+    /// Returns the index up to which this log matches that of every leader, normally the commit index. After a lost
+    /// tail, which may have overwritten the surviving entries, only entries that were compared with the leader's count.
     pub(crate) fn confirmed_index(&self) -> Index {
         let known = match self.hard.claim {
             Some(claim) if is_unbounded(claim) => self.leader_match.max(self.log.boundary().index),
@@ -509,7 +512,7 @@ impl Raft {
         known.min(self.log.last().index)
     }
 
-    /// Whether an append is one that a correct leader of this term can have sent.
+    /// Returns whether a correct leader of this term could have sent the append.
     fn is_valid_append(&self, prev: Position, entries: &[Entry]) -> bool {
         let mut before = prev;
         entries.iter().all(|entry| {
@@ -522,7 +525,7 @@ impl Raft {
         })
     }
 
-    /// The disk has caught up: acknowledges what is shared with the leader, unless that was said before.
+    /// Acknowledges matching entries that have become durable since the last acknowledgement.
     pub(crate) fn acknowledge(&mut self) {
         if self.seen_seq > 0 && self.leader_match.min(self.log.durable()) > self.acked {
             self.accept();

@@ -1,9 +1,8 @@
-//! Snapshots for peers that need what the log no longer holds (paper §7).
+//! Snapshot transfer to peers that need compacted entries (paper §7).
 //!
-//! To the core a snapshot is an opaque stream of bytes with a [`SnapshotMeta`](crate::SnapshotMeta). The leader's driver
-//! cuts it into chunks, the follower's driver puts them together, and the core moves them: several at a time, so that
-//! reading, sending and writing go on at once, and no more than a window of them, so that a slow disk slows the stream
-//! and nothing piles up.
+//! The core treats a snapshot as an opaque byte stream with a [`SnapshotMeta`](crate::SnapshotMeta). The leader's
+//! driver reads it in chunks, and the follower's driver reassembles them. Several chunks are in flight at once, so
+//! reading, sending and writing overlap. A window limits their number, so a slow disk applies backpressure.
 //!
 //! ```text
 //!    leader                                               follower
@@ -14,32 +13,39 @@
 //!         └────────────────────── SnapshotResponse{next} ◄── SnapshotWritten
 //! ```
 //!
-//! **What a follower says is where it stands.** It takes the chunk that begins where the one before it ended, and no
-//! other, and answers each with the offset up to which everything is written; so answers may be lost, and late ones do no
-//! harm. One number more would be needed to say that a chunk was lost, if it were not for this rule: a follower that is offered
-//! another chunk than the next one *says the same offset again*, once it has nothing left to write. A leader that hears an
-//! offset for the second time, and has sent what lies there, sends it again, and whatever came after it; once for each
-//! offset, so that an answer that the network doubles does not double the stream. If nothing at all is heard of what was
-//! sent, it does so after an election timeout. A follower goes back to the beginning only (it was restarted, or a chunk
-//! could not be used), and is then given a new stream.
+//! # Acknowledgements and retransmission
 //!
-//! **The window** opens with one chunk, grows by one with each chunk that arrives, and falls back to one when the
-//! leader has to go back: to a peer that does not answer one chunk is sent now and then, not a window full. Its limits in
-//! chunks and bytes are the leader's; a follower has the same limits for what it has handed out, and passes over what is
-//! beyond them. A follower of before there was a window, which takes one chunk at a time, is served by the same rules, and
-//! so is one by such a leader.
+//! The follower accepts only the chunk that starts where the previous one ended. It acknowledges each chunk with the
+//! offset up to which everything is written. Acknowledgements are cumulative, so lost and late ones are harmless.
 //!
-//! **A peer that does not answer** is sent nothing, and what a stream is of cannot be kept for it for ever. So none is begun
-//! for a peer that is out of touch, and one that is open is closed after some election timeouts; the peer's next answer
-//! begins another. A driver may also give up by itself what a stream is of, and the log after it, when that has become too
-//! much: the next chunk is then of no use, and a new stream begins.
+//! Loss is signalled by a duplicate acknowledgement. A follower that receives an out-of-order chunk repeats its last
+//! offset once its pending writes have completed. The leader then retransmits from that offset, but only once per
+//! offset, so that a response duplicated by the network does not duplicate the stream. Without any response, the leader
+//! retransmits after an election timeout. A follower only ever rewinds to offset 0, after a restart or an unusable
+//! chunk, and then receives a new stream.
 //!
-//! **The end comes last.** What the driver says with the last chunk may be about the stream as a whole, and a chunk that
-//! is sent again is read again. So the leader reads the last chunk when all others have arrived, and if it was read
-//! before, reads it once more. With the last chunk the follower's driver replaces state and log in one step. The core hands
-//! that chunk out only when no other write of the log or of the stream is under way, and touches the log no more until the
-//! driver has answered. A snapshot of a position that the log holds already is not installed at all: the position
-//! being committed is all it says.
+//! # Flow control
+//!
+//! The window starts at one chunk, grows by one per acknowledged chunk, and returns to one on retransmission. An
+//! unresponsive peer therefore receives an occasional chunk, not a full window. The leader's options limit the window
+//! in chunks and bytes. The follower applies its own limits to its pending writes and drops chunks beyond them. The
+//! same rules interoperate with older leaders and followers that transfer one chunk at a time.
+//!
+//! # Unresponsive peers
+//!
+//! An open stream pins the snapshot's data, so it cannot stay open indefinitely. No stream is opened for an inactive
+//! peer, and an open stream is closed after several election timeouts without a response. The peer's next response
+//! starts a new one. The driver may also release the snapshot, and the log after it, if they grow too large. The next
+//! chunk is then unusable, and a new stream starts.
+//!
+//! # The final chunk
+//!
+//! The final chunk may describe the stream as a whole, and a retransmitted chunk is read again and may differ. The
+//! leader therefore reads the final chunk after all others are acknowledged, even if it has read it before.
+//!
+//! On the final chunk, the follower's driver atomically replaces the state machine and the log. The core emits that
+//! chunk only when no log or chunk write is pending, and does not modify the log until the driver responds. If the log
+//! already contains the snapshot's position, the snapshot is not installed and only advances the commit index.
 
 mod receiving;
 mod sending;

@@ -1,4 +1,4 @@
-//! What can be asked of a node: nothing here changes anything but [`set_weight`](Raft::set_weight).
+//! Accessors for a node's state. Only [`set_weight`](Raft::set_weight) modifies the node.
 
 use alloc::vec::Vec;
 
@@ -12,80 +12,81 @@ use crate::raft::Raft;
 use crate::replication::progress::{Mode, PeerStatus, Progress};
 
 impl Raft {
-    /// Bytes of entries that were proposed here and are not committed.
+    /// Returns the size of the uncommitted entries proposed on this node, in bytes.
     #[must_use]
     pub const fn uncommitted_bytes(&self) -> u64 {
         self.uncommitted_bytes
     }
 
-    /// This node's number.
+    /// Returns this node's ID.
     #[must_use]
     pub const fn id(&self) -> NodeId {
         self.options.id
     }
 
-    /// The cluster that the node belongs to; zero if none yet.
+    /// Returns the cluster ID, or zero if the node has not joined a cluster.
     #[must_use]
     pub const fn cluster(&self) -> ClusterId {
         self.hard.cluster
     }
 
-    /// The settings in force.
+    /// Returns the current options.
     #[must_use]
     pub const fn options(&self) -> &Options {
         &self.options
     }
 
-    /// What the node is in its term.
+    /// Returns the Raft state.
     #[must_use]
     pub const fn state(&self) -> State {
         self.state
     }
 
-    /// Whether the node leads.
+    /// Returns whether this node is the leader.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.state == State::Leader
     }
 
-    /// Whether the node leads and has committed and applied the no-op of its term, so that it may serve clients.
+    /// Returns whether this node is a leader that has committed and applied the no-op of its term, and may serve
+    /// clients.
     #[must_use]
     pub const fn is_serving(&self) -> bool {
         self.serving
     }
 
-    /// Whether storage has failed and the node must be stopped.
+    /// Returns whether the node has halted, after a storage failure or a divergence, and must be shut down.
     #[must_use]
     pub const fn is_halted(&self) -> bool {
         self.halted
     }
 
-    /// Whether part of the log is lost to damage and not fetched again yet.
+    /// Returns whether entries lost to corruption have yet to be fetched again.
     #[must_use]
     pub const fn is_damaged(&self) -> bool {
         self.hard.claim.is_some()
     }
 
-    /// The current term.
+    /// Returns the current term.
     #[must_use]
     pub const fn term(&self) -> Term {
         self.hard.term
     }
 
-    /// The hard state as it stands, saved or not.
+    /// Returns the in-memory hard state, which may not be saved yet.
     #[must_use]
     pub const fn hard_state(&self) -> HardState {
         self.hard
     }
 
-    /// The leader of the current term, if it is known.
+    /// Returns the leader of the current term, if known.
     #[must_use]
     pub const fn leader(&self) -> Option<NodeId> {
         self.leader
     }
 
-    /// When the leader was last heard of, or for a leader when a quorum was last in touch: the start of the interval in
-    /// which this node's state may be stale.
+    /// Returns the time of the last leader contact or, on the leader, of the last quorum contact. This node's state may
+    /// be stale from that time onwards.
     #[must_use]
     pub fn leader_contact(&self) -> Option<u64> {
         if self.state == State::Leader {
@@ -95,49 +96,49 @@ impl Raft {
         }
     }
 
-    /// Everything up to this index is committed.
+    /// Returns the commit index.
     #[must_use]
     pub const fn commit(&self) -> Index {
         self.commit
     }
 
-    /// Everything up to this index is applied, as the driver has said.
+    /// Returns the applied index, as reported by the driver.
     #[must_use]
     pub const fn applied(&self) -> Index {
         self.applied
     }
 
-    /// Everything up to this index is on this node's disk.
+    /// Returns the index up to which the log is durable on this node.
     #[must_use]
     pub const fn durable(&self) -> Index {
         self.log.durable()
     }
 
-    /// Index of the first entry that is retained, or will be.
+    /// Returns the index of the first retained entry, or of the next entry if the log is empty.
     #[must_use]
     pub const fn first_index(&self) -> Index {
         self.log.boundary().index.saturating_add(1)
     }
 
-    /// Index of the last entry.
+    /// Returns the index of the last entry.
     #[must_use]
     pub fn last_index(&self) -> Index {
         self.log.last().index
     }
 
-    /// Term of the entry at `index`, if it is retained.
+    /// Returns the term of the entry at `index`, if it is retained.
     #[must_use]
     pub fn term_at(&self, index: Index) -> Option<Term> {
         self.log.term(index)
     }
 
-    /// The entries from `lo` to `hi`, as many as fit into `max_bytes` but at least one, if `lo` is still in memory.
+    /// Returns the entries `lo..=hi`, limited to `max_bytes` but at least one, or `None` if `lo` is not cached.
     #[must_use]
     pub fn cached_entries(&self, lo: Index, hi: Index, max_bytes: u64) -> Option<Vec<Entry>> {
         self.log.cached(lo, hi, max_bytes)
     }
 
-    /// The configuration in effect: the last in the log, committed or not.
+    /// Returns the active configuration: the latest one in the log, committed or not.
     #[must_use]
     pub fn configuration(&self) -> Option<&Configuration> {
         self.configurations
@@ -145,13 +146,14 @@ impl Raft {
             .map(|(_, configuration)| configuration)
     }
 
-    /// Index of the entry that the configuration in effect came from.
+    /// Returns the log index of the active configuration.
     #[must_use]
     pub fn configuration_index(&self) -> Index {
         self.configurations.index()
     }
 
-    /// What a snapshot of the state at `index` is of. `None` if the index is not applied, or lies before the log.
+    /// Returns the metadata for a snapshot at `index`, or `None` if that index is not yet applied or precedes the log's
+    /// boundary.
     #[must_use]
     pub fn snapshot_meta(&self, id: u64, index: Index) -> Option<SnapshotMeta> {
         let position = self.log.position(index).filter(|_| index <= self.applied)?;
@@ -164,9 +166,9 @@ impl Raft {
         })
     }
 
-    /// The highest index up to which the log can be dropped without sending anyone in touch to a snapshot, and
-    /// with [`trailing_entries`](Options::trailing_entries) left. The driver may drop more, up to its newest
-    /// snapshot, when it needs the room.
+    /// Returns the highest index up to which the log can be compacted while keeping
+    /// [`trailing_entries`](Options::trailing_entries) and without forcing an active peer to need a snapshot. If it
+    /// needs the disk space, the driver may compact further, up to its latest snapshot.
     #[must_use]
     pub fn purge_limit(&self) -> Index {
         let mut limit = self
@@ -186,17 +188,17 @@ impl Raft {
         limit.max(self.log.boundary().index)
     }
 
-    /// What a leader knows about its peers; empty on other nodes.
+    /// Returns the replication status of each peer. Empty unless this node is the leader.
     pub fn peers(&self) -> impl Iterator<Item = PeerStatus> {
         self.progress.iter().map(Progress::status)
     }
 
-    /// Changes this node's wish not to lead; see [`Options::weight`].
+    /// Sets this node's election weight; see [`Options::weight`].
     pub const fn set_weight(&mut self, weight: u32) {
         self.options.weight = weight;
     }
 
-    /// Counters and gauges.
+    /// Returns the node's counters and gauges.
     #[must_use]
     pub fn metrics(&self) -> Metrics {
         let sum = |value: fn(&Progress) -> u64| self.progress.iter().map(value).sum();

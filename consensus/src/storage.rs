@@ -1,14 +1,15 @@
-//! Asynchronous storage: what is handed out to be written, and what waits for it.
+//! Asynchronous storage: emitting writes and ordering their dependants.
 //!
-//! Writes complete later. Until then
+//! Writes complete some time after they are emitted. The core enforces these rules:
 //!
-//! - no message of a term leaves before that term and its vote are on disk (paper §5.2: "persistent state is updated
-//!   before responding"): everything but pre-votes goes through an outbox that opens only when no save is under way;
-//! - an append is acknowledged up to the durable prefix of the log only ([`crate::log`]), and a leader counts itself by
-//!   the same rule, while its messages to the peers leave at once;
-//! - nothing is handed out to be applied that this node does not have on disk.
+//! - No message is sent before its term and the vote in that term are durable (paper §5.2). All messages except
+//!   pre-votes pass through an outbox that is flushed only when no hard state write is pending.
+//! - A follower acknowledges only the durable prefix of its log ([`crate::log`]), and a leader counts itself towards a
+//!   quorum by the same rule. The leader's appends are sent without waiting for its own write.
+//! - Entries are applied only after they are durable on this node.
 //!
-//! What a node does between two calls of [`take_actions`](crate::Raft::take_actions) becomes one save and one append.
+//! All changes between two calls to [`take_actions`](crate::Raft::take_actions) are batched into at most one hard state
+//! write and one log write.
 
 use alloc::collections::VecDeque;
 
@@ -17,17 +18,17 @@ use crate::entry::{Index, NodeId, Position};
 use crate::message::{Body, Message};
 use crate::raft::Raft;
 
-/// The most messages that wait for a save. More are dropped, as a network might: every one is repeated in time.
+/// Maximum number of messages in the outbox. Further messages are dropped, which is safe because the protocol retries.
 const MAX_HELD_MESSAGES: usize = 4096;
 
-/// The most saves of the hard state under way. A change that comes at this limit goes with the next save.
+/// Maximum number of pending hard state writes. At the limit, changes wait for the next write.
 const MAX_SAVES: usize = 4;
 
-/// Where the writing of the hard state stands.
+/// Tracks unsaved changes to the hard state and its pending writes.
 #[derive(Debug)]
 pub(crate) struct HardStateWrites {
     dirty: bool,
-    /// Numbers of the saves under way, ascending; at most [`MAX_SAVES`].
+    /// Sequence numbers of the pending writes, ascending. At most [`MAX_SAVES`].
     outstanding: VecDeque<u64>,
     next_seq: u64,
 }
@@ -41,12 +42,12 @@ impl HardStateWrites {
         }
     }
 
-    /// The hard state has changed.
+    /// Records that the hard state has changed.
     pub(crate) const fn mark_dirty(&mut self) {
         self.dirty = true;
     }
 
-    /// Whether the hard state on disk is the one in memory.
+    /// Returns whether the in-memory hard state is durable.
     pub(crate) fn is_clean(&self) -> bool {
         !self.dirty && self.outstanding.is_empty()
     }
@@ -55,7 +56,7 @@ impl HardStateWrites {
         self.outstanding.len()
     }
 
-    /// The number of the save to hand out now, if one is due.
+    /// Starts a write and returns its sequence number, if one is needed and allowed.
     fn begin(&mut self) -> Option<u64> {
         if !self.dirty || self.outstanding.len() >= MAX_SAVES {
             return None;
@@ -67,15 +68,15 @@ impl HardStateWrites {
         Some(seq)
     }
 
-    /// A save has completed. It counts only by its own number: saves replace one another, and which of two that
-    /// overlap ends up on disk is for the driver to order.
+    /// Completes the write `seq` only, not earlier ones. The driver is responsible for ordering overlapping writes on
+    /// disk.
     fn complete(&mut self, seq: u64) {
         self.outstanding.retain(|&under_way| under_way != seq);
     }
 }
 
 impl Raft {
-    /// Sends a message once term and vote are on disk.
+    /// Queues a message to be sent once term and vote are durable.
     pub(crate) fn send(&mut self, to: NodeId, body: Body) {
         let message = self.message(to, self.hard.term, body);
         if self.outbox.len() < MAX_HELD_MESSAGES {
@@ -85,7 +86,7 @@ impl Raft {
         }
     }
 
-    /// Sends a message that promises nothing, at once.
+    /// Sends a message that does not depend on persistent state, bypassing the outbox.
     pub(crate) fn send_immediately(&mut self, to: NodeId, term: u64, body: Body) {
         let message = self.message(to, term, body);
         self.metrics.messages_sent = self.metrics.messages_sent.saturating_add(1);
@@ -103,14 +104,14 @@ impl Raft {
         }
     }
 
-    /// Turns what has gathered into actions.
+    /// Converts all pending work into actions.
     pub(crate) fn flush(&mut self) {
         self.flush_reads();
         self.flush_replication();
         self.flush_snapshot();
         if let Some(seq) = self.saves.begin() {
-            // Only what is durable here may be hinted as committed: after a crash the hint is believed for whatever
-            // entry the log then holds at that index.
+            // The commit hint must not exceed the durable index: after a crash it is trusted for whichever entry the
+            // log then holds at that index.
             self.hard.commit = self.hard.commit.max(self.commit.min(self.log.durable()));
             self.actions.push(Action::SaveHardState {
                 seq,
@@ -128,7 +129,7 @@ impl Raft {
         }
     }
 
-    /// Tells how far the cluster has committed, and hands out what can be applied here.
+    /// Emits `Commit` for a new commit index, and `Apply` for entries that are both committed and durable.
     fn flush_commit(&mut self) {
         if self.commit > self.commit_announced {
             self.commit_announced = self.commit;
@@ -162,13 +163,13 @@ impl Raft {
     pub(crate) fn on_hard_state_saved(&mut self, seq: u64) {
         self.saves.complete(seq);
         if self.saves.is_clean() && self.state == State::Candidate {
-            // The candidate's own vote counts from here on.
+            // The candidate's own vote is now durable, so it counts.
             self.votes.insert(self.options.id, true);
             self.count_votes();
         }
     }
 
-    /// Drops the claim to a damaged log once the log is as good as the claim again.
+    /// Clears the claim once the durable log is at least as up to date as the claim.
     pub(crate) fn check_claim(&mut self) {
         let Some(claim) = self.hard.claim else { return };
         if self
@@ -186,8 +187,8 @@ impl Raft {
         self.check_serving();
     }
 
-    /// A leader serves once the no-op of its own term is committed and applied: only then does its state hold
-    /// everything that was ever acknowledged (paper §8).
+    /// Starts serving once the no-op of the leader's term is committed and applied. Only then does the state machine
+    /// contain every acknowledged write (paper §8).
     pub(crate) fn check_serving(&mut self) {
         if self.state == State::Leader
             && !self.serving
@@ -201,7 +202,7 @@ impl Raft {
         }
     }
 
-    /// Whether this leader has committed an entry of its own term.
+    /// Returns whether this leader has committed an entry of its own term.
     pub(crate) const fn has_committed_in_term(&self) -> bool {
         self.commit >= self.noop
     }

@@ -1,9 +1,9 @@
-//! Transfer of leadership (dissertation §3.10).
+//! Leadership transfer (dissertation §3.10).
 //!
-//! The leader stops taking proposals, waits until the target holds its whole log, and tells it to stand for election at
-//! once. The target's request says so, and voters then do not insist on their loyalty to the leader. If the target has
-//! not been elected in time the leader goes on as before, except that it has released its voters and therefore
-//! forgoes leases for the rest of its term: a `TimeoutNow` that is delivered late may still depose it.
+//! The leader stops accepting proposals, waits until the target has its whole log, and sends it `TimeoutNow`. The
+//! target starts an election immediately and marks its vote requests so that voters ignore leader stickiness. If the
+//! transfer times out, the leader resumes normal operation. It uses no lease for the rest of its term, however, because
+//! a delayed `TimeoutNow` could still depose it.
 
 use crate::action::{Action, State, TransferOutcome};
 use crate::entry::{Index, NodeId};
@@ -12,21 +12,22 @@ use crate::message::Body;
 use crate::raft::Raft;
 use crate::replication::progress::Progress;
 
-/// A transfer under way. It outlives the leadership, until it is known who leads next.
+/// A transfer in progress. It persists after the leader steps down, until the next leader is known.
 #[derive(Debug)]
 pub(crate) struct Transfer {
     target: NodeId,
-    /// When it is given up.
+    /// When the transfer times out.
     pub(crate) deadline: u64,
 }
 
 impl Raft {
-    /// Begins to hand leadership to `target`, or to the voter that wishes it most (the lowest weight, then the one
-    /// furthest ahead). [`Action::TransferEnded`] tells how it ended.
+    /// Starts a leadership transfer and returns the target. Without an explicit `target`, chooses the voter with the
+    /// lowest weight and, among those, the highest match index. The result is reported by [`Action::TransferEnded`].
     ///
     /// # Errors
-    /// [`Error::NotLeader`]; [`Error::Transferring`] while another transfer is under way; [`Error::InvalidTarget`] if the
-    /// target is no other voter that answers.
+    /// - [`Error::NotLeader`] if this node is not the leader.
+    /// - [`Error::Transferring`] if another transfer is in progress.
+    /// - [`Error::InvalidTarget`] if the target is not another voter that has responded recently.
     pub fn transfer(&mut self, now: u64, target: Option<NodeId>) -> Result<NodeId, Error> {
         self.now = self.now.max(now);
         self.require_leader()?;
@@ -48,7 +49,7 @@ impl Raft {
         Ok(target)
     }
 
-    /// Whether the peer could lead in this leader's place: a voter to come, and in touch.
+    /// Returns whether the peer can succeed this leader: it is an incoming voter and has responded recently.
     fn is_eligible_successor(&self, progress: &Progress) -> bool {
         self.configurations
             .current()
@@ -57,7 +58,7 @@ impl Raft {
             && self.is_recently_active(progress)
     }
 
-    /// The best voter to lead next among those that hold the log up to `minimum`.
+    /// Returns the best successor among the eligible voters whose match index is at least `minimum`.
     pub(crate) fn best_successor(&self, minimum: Index) -> Option<NodeId> {
         let eligible = self
             .progress
@@ -68,7 +69,8 @@ impl Raft {
             .map(|progress| progress.id)
     }
 
-    /// Tells the target to go once it holds everything. Repeated with every heartbeat, since the message may be lost.
+    /// Sends `TimeoutNow` once the target has caught up. Repeated with every heartbeat, because the message may be
+    /// lost.
     pub(crate) fn push_transfer(&mut self) {
         let Some(transfer) = self
             .transfer
@@ -97,7 +99,7 @@ impl Raft {
         }
     }
 
-    /// A leader has become known: was it the target?
+    /// Ends the transfer if a new leader is known.
     pub(crate) fn check_transfer_outcome(&mut self) {
         let (Some(transfer), Some(leader)) = (self.transfer.as_ref(), self.leader) else {
             return;
@@ -123,7 +125,7 @@ impl Raft {
         }
     }
 
-    /// The leader wants this node to take over.
+    /// Handles the leader's request to start an election immediately.
     pub(crate) fn on_timeout_now(&mut self, from: NodeId) {
         if self.state == State::Leader || self.leader.is_some_and(|leader| leader != from) {
             self.violation();

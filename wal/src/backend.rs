@@ -1,21 +1,22 @@
-//! Where bytes are kept: a flat directory of files, and nothing more.
+//! The storage abstraction: a flat directory of files.
 //!
-//! Everything durable in a node goes through two small traits: a [`Backend`] is a directory (names), a
-//! [`BackendFile`] is an open file (bytes). The split is the one that the operating system makes: a file's
-//! bytes and a directory's names become durable by different syncs, and a program that forgets one of them
-//! loses data only on the day of the power cut. Five methods each; all take `&self`, so that one thread
-//! writes while others read.
+//! A node's durable state is accessed through two traits: [`Backend`], a directory, and [`BackendFile`], an open file.
+//! The split mirrors the operating system, where file contents and directory entries are made durable by separate
+//! syncs; omitting either loses data on power failure. All methods take `&self`, so one thread can write while others
+//! read.
 //!
-//! What an implementation promises:
+//! # Contract
 //!
-//! - [`write_at`](BackendFile::write_at) is visible to every later read at once, and is durable after the next
-//!   successful [`sync`](BackendFile::sync) of that file. Before that, after a crash, any part of it may be there.
-//! - Names created, renamed and removed are visible at once, and durable after the next successful
+//! - Data written with [`write_at`](BackendFile::write_at) is visible to later reads immediately, and is durable after
+//!   the next successful [`sync`](BackendFile::sync) of that file. A crash before that may keep any part of it.
+//! - Creations, renames and removals are visible immediately, and are durable after the next successful
 //!   [`sync`](Backend::sync) of the directory. A rename is atomic.
-//! - Two handles of one file see the same bytes; a handle stays good when its name is removed.
+//! - All handles of a file see the same bytes. A handle remains valid after the file's name is removed.
 //!
-//! [`DirBackend`] keeps real files, [`ReadOnlyDir`] only looks at them, and [`MemBackend`] keeps them in memory. With the feature
-//! `testing` there is `FaultBackend`, a simulated disk that loses, tears and garbles what it is given, as a test wants it.
+//! # Implementations
+//!
+//! [`DirBackend`] uses a real directory, [`ReadOnlyDir`] opens one read-only, and [`MemBackend`] keeps files in memory.
+//! The `testing` feature adds `FaultBackend`, a simulated disk that loses, tears and corrupts writes on request.
 
 use std::io;
 use std::sync::Arc;
@@ -39,85 +40,85 @@ pub use wait_for_descriptor as once_there_is_a_descriptor;
 
 /// A flat directory of files.
 pub trait Backend: Send + Sync + std::fmt::Debug {
-    /// Names of all files, in no particular order.
+    /// Returns the names of all files, in no particular order.
     ///
     /// # Errors
-    /// When the directory cannot be read.
+    /// Returns an error if the directory cannot be read.
     fn list(&self) -> io::Result<Vec<String>>;
 
-    /// Opens the file `name` for reading and writing; with `create`, an empty one is made if there is none.
+    /// Opens the file `name` for reading and writing. With `create`, a missing file is created empty.
     ///
     /// # Errors
-    /// [`io::ErrorKind::NotFound`] when it does not exist and `create` is false; otherwise the system's error.
+    /// Returns [`io::ErrorKind::NotFound`] if the file does not exist and `create` is false, or any other I/O error.
     fn open(&self, name: &str, create: bool) -> io::Result<Arc<dyn BackendFile>>;
 
-    /// Gives the file `from` the name `to`, replacing what had it.
+    /// Renames `from` to `to`, replacing any existing file with that name.
     ///
     /// # Errors
-    /// [`io::ErrorKind::NotFound`] when there is no `from`; otherwise the system's error.
+    /// Returns [`io::ErrorKind::NotFound`] if `from` does not exist, or any other I/O error.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Removes the name. Handles that are open stay usable.
+    /// Removes the file `name`. Open handles remain valid.
     ///
     /// # Errors
-    /// [`io::ErrorKind::NotFound`] when there is no such name; otherwise the system's error.
+    /// Returns [`io::ErrorKind::NotFound`] if the file does not exist, or any other I/O error.
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Makes every change of names so far durable. If the system needs a file descriptor for that, one is waited for: what was
-    /// changed already cannot be put off.
+    /// Makes all earlier creations, renames and removals durable. If this needs a file descriptor and none is
+    /// available, it waits for one, because the changes have already been made.
     ///
     /// # Errors
-    /// When the system cannot promise it. Never call it again for the same changes: a second success proves
-    /// nothing.
+    /// Returns an error if durability cannot be guaranteed. Do not retry: a later success does not prove that the same
+    /// changes are durable.
     fn sync(&self) -> io::Result<()>;
 }
 
 /// An open file of a [`Backend`].
 pub trait BackendFile: Send + Sync + std::fmt::Debug {
-    /// Length in bytes.
+    /// Returns the file's length, in bytes.
     ///
     /// # Errors
-    /// The system's error.
+    /// Returns any I/O error.
     fn len(&self) -> io::Result<u64>;
 
-    /// Whether the file holds no byte.
+    /// Returns whether the file is empty.
     ///
     /// # Errors
-    /// The system's error.
+    /// Returns any I/O error.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
 
-    /// Reads at `offset` until `buf` is full or the file ends, and returns how many bytes were read.
+    /// Reads at `offset` until `buf` is full or the file ends. Returns the number of bytes read.
     ///
     /// # Errors
-    /// The system's error.
+    /// Returns any I/O error.
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize>;
 
-    /// Writes all of `buf` at `offset`; the file grows as needed, a hole reads as zeros.
+    /// Writes all of `buf` at `offset`, extending the file if necessary. Holes read as zeros.
     ///
     /// # Errors
-    /// The system's error; then any part of `buf` may have been written.
+    /// Returns any I/O error. Any part of `buf` may have been written in that case.
     fn write_at(&self, offset: u64, buf: &[u8]) -> io::Result<()>;
 
-    /// Cuts the file, or extends it with zeros, to `len` bytes.
+    /// Truncates the file to `len` bytes, or extends it with zeros.
     ///
     /// # Errors
-    /// The system's error.
+    /// Returns any I/O error.
     fn set_len(&self, len: u64) -> io::Result<()>;
 
-    /// Makes the bytes written so far durable (`fdatasync`: with the length, without the times).
+    /// Makes all earlier writes and the file's length durable, like `fdatasync`.
     ///
     /// # Errors
-    /// When the system cannot promise it. Never call it again for the same bytes: the system may have dropped
-    /// them, and a second success proves nothing.
+    /// Returns an error if durability cannot be guaranteed. Do not retry: the operating system may have discarded the
+    /// data, so a later success proves nothing.
     fn sync(&self) -> io::Result<()>;
 }
 
 /// Reads exactly `buf.len()` bytes at `offset`.
 ///
 /// # Errors
-/// [`io::ErrorKind::UnexpectedEof`] when the file ends before that; otherwise the file's error.
+/// Returns [`io::ErrorKind::UnexpectedEof`] if the file ends first, or any error from the file.
 pub fn read_exact_at(file: &dyn BackendFile, offset: u64, buf: &mut [u8]) -> io::Result<()> {
     if file.read_at(offset, buf)? == buf.len() {
         Ok(())

@@ -1,46 +1,45 @@
-//! What can go wrong, said so that the caller knows what it may do next.
+//! The crate's error type.
 
 use std::io;
 use std::sync::Arc;
 
 use crate::backend::is_out_of_descriptors;
 
-/// Why the log refused something.
+/// An error from the log or a slot file.
 ///
-/// The predicates sort the variants by what the caller does about them; match on a variant only to show its
-/// details.
+/// The predicates classify errors by how the caller should react. Match on a variant only to read its details.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The system failed an operation.
+    /// An I/O operation failed.
     #[error("cannot {operation} {file}: {source}")]
     Io {
-        /// What was tried, as a verb.
+        /// The operation, as a verb.
         operation: &'static str,
         /// The file or directory.
         file: String,
-        /// The system's answer.
+        /// The underlying error.
         source: Arc<io::Error>,
     },
-    /// There is no room for another segment. Nothing was written; the same call works once there is room.
+    /// The disk is full. Nothing was written, and the call can be retried once space is available.
     #[error(
         "the disk is full: no room for {needed_bytes} more bytes in the log ({file}); free some space"
     )]
     Full {
-        /// The file that could not be made.
+        /// The file that could not be written.
         file: String,
-        /// Its size in bytes.
+        /// The space required, in bytes.
         needed_bytes: u64,
     },
-    /// Another live process has the directory.
+    /// Another running process has locked the directory.
     #[error("{directory} is in use by a live process{}", process.map(|p| format!(" (process id {p})")).unwrap_or_default())]
     InUse {
         /// The directory.
         directory: String,
-        /// The process id that it left, if it can be read.
+        /// The process ID in the lock file, if it is readable.
         process: Option<u32>,
     },
-    /// The directory or file may not be written by this process.
+    /// The process lacks permission to write the file or directory.
     #[error("no write permission for {file}")]
     NoPermission {
         /// The file or directory.
@@ -49,9 +48,9 @@ pub enum Error {
     /// The directory belongs to another node.
     #[error("data directory of another node: it belongs to node {found}, you said {expected}")]
     WrongNode {
-        /// The id in the directory.
+        /// The node ID stored in the directory.
         found: u64,
-        /// The id that the caller gave.
+        /// The node ID that the caller expected.
         expected: u64,
     },
     /// The directory belongs to another cluster.
@@ -59,12 +58,12 @@ pub enum Error {
         "data directory of another cluster: it belongs to cluster {found:032x}, you said {expected:032x}"
     )]
     WrongCluster {
-        /// The id in the directory.
+        /// The cluster ID stored in the directory.
         found: u128,
-        /// The id that the caller gave.
+        /// The cluster ID that the caller expected.
         expected: u128,
     },
-    /// The file was written by a newer program.
+    /// The file has a newer format version than this program supports.
     #[error(
         "{file}: format version {found} is newer than this program's {supported}; use the program that wrote it"
     )]
@@ -76,7 +75,7 @@ pub enum Error {
         /// The newest version that this program reads.
         supported: u32,
     },
-    /// The file is of a kind that this program does not know.
+    /// The file's header has flags that this program does not support.
     #[error(
         "{file} has flags that this program does not know ({flags:#x}); use the program that wrote it"
     )]
@@ -86,71 +85,71 @@ pub enum Error {
         /// All flags in its header.
         flags: u32,
     },
-    /// Bytes that were once durable are not what was written.
+    /// Data that was durable is corrupt.
     #[error("{file} is damaged at offset {offset}{}{}",
         index.map(|i| format!(", entry {i}")).unwrap_or_default(),
         term.map(|t| format!(" of term {t}")).unwrap_or_default())]
     Damaged {
         /// The file.
         file: String,
-        /// Where in it, in bytes.
+        /// The offset of the corruption, in bytes.
         offset: u64,
-        /// The log entry that was there, if known.
+        /// The index of the affected entry, if known.
         index: Option<u64>,
-        /// Its term, if known.
+        /// The term of the affected entry, if known.
         term: Option<u64>,
     },
-    /// The entry was dropped from the log's front: it is part of the checkpointed state.
+    /// The entry was removed by compaction and is part of the checkpointed state.
     #[error("entry {index} is no longer in the log, which begins at {first}")]
     Compacted {
-        /// The entry that was asked for.
+        /// The requested index.
         index: u64,
-        /// The first entry that the log has.
+        /// The log's first index.
         first: u64,
     },
-    /// The log does not reach that far yet.
+    /// The entry is past the end of the log.
     #[error("entry {index} is not in the log, which ends at {last}")]
     PastEnd {
-        /// The entry that was asked for.
+        /// The requested index.
         index: u64,
-        /// The last entry that the log has.
+        /// The log's last index.
         last: u64,
     },
-    /// The records do not continue the log.
+    /// The records are not a valid continuation of the log.
     #[error("record {index} of term {term} does not continue the log: {reason}")]
     OutOfOrder {
         /// Index of the record.
         index: u64,
         /// Term of the record.
         term: u64,
-        /// What is wrong with it.
+        /// The rule that the record violates.
         reason: &'static str,
     },
-    /// Something is larger than its limit.
+    /// A size limit is exceeded.
     #[error("{what} of {len} bytes is larger than the limit of {max}")]
     TooLarge {
-        /// What it is.
+        /// The item that is too large.
         what: &'static str,
         /// Its size in bytes.
         len: u64,
         /// The limit in bytes.
         max: u64,
     },
-    /// Bytes that do not follow the format.
+    /// Data does not conform to its format.
     #[error("malformed {what}: {reason}")]
     Malformed {
-        /// What was being read.
+        /// The item that was being decoded.
         what: &'static str,
-        /// What is wrong with it.
+        /// The problem.
         reason: &'static str,
     },
-    /// Something that this program rules out has happened. Nothing more is written, so that it does no harm.
+    /// An internal invariant was violated. The log stops writing to avoid further harm.
     #[error("a fault of the program, please report it: {0}")]
     Bug(&'static str),
 }
 
 impl Error {
-    /// Names the operation and file of an I/O error.
+    /// Wraps an I/O error with its operation and file. Permission errors become [`Error::NoPermission`].
     pub fn at(operation: &'static str, file: &str, source: io::Error) -> Error {
         match source.kind() {
             io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
@@ -170,8 +169,8 @@ impl Error {
         Error::Malformed { what, reason }
     }
 
-    /// No room on the disk, or no file descriptor left. Nothing was written, reads go on, and the same call may be tried again
-    /// later.
+    /// Returns whether disk space or file descriptors ran out. Nothing was written, reads still work, and the call can
+    /// be retried later.
     #[must_use]
     pub fn is_full(&self) -> bool {
         match self {
@@ -181,25 +180,25 @@ impl Error {
         }
     }
 
-    /// A live process holds the directory.
+    /// Returns whether a running process has locked the directory.
     #[must_use]
     pub fn is_in_use(&self) -> bool {
         matches!(self, Error::InUse { .. })
     }
 
-    /// Something that was durable is damaged; it has to come from a peer or a backup.
+    /// Returns whether durable data is corrupt. It must be restored from a peer or a backup.
     #[must_use]
     pub fn is_damaged(&self) -> bool {
         matches!(self, Error::Damaged { .. })
     }
 
-    /// The entry asked for lies before the log's first: a snapshot has it.
+    /// Returns whether the requested entry precedes the log's first entry, and is therefore only in a snapshot.
     #[must_use]
     pub fn is_compacted(&self) -> bool {
         matches!(self, Error::Compacted { .. })
     }
 
-    /// The caller gave something that can never work.
+    /// Returns whether the caller's input was invalid.
     #[must_use]
     pub fn is_refused(&self) -> bool {
         matches!(

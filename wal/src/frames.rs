@@ -1,79 +1,77 @@
-//! What a transaction looks like inside log entries.
+//! The encoding of transactions in log entries.
 //!
-//! A transaction is a list of page images. It goes into the log as one entry, or, when it is large, as
-//! several *parts*, each an entry of its own; entries of other transactions, of other databases, may lie
-//! between them. Only the last part commits. A transaction whose last part never comes did not happen: it
-//! ends with a part that says *abandoned*, with the next transaction of the same database, which has another
-//! id, or with the next term, whose leader knows nothing of it.
+//! A transaction is a list of page images, called *frames*. It is stored in one or more *parts*, each a log entry of
+//! its own. Entries of other databases may be interleaved with the parts. Only the last part commits the transaction. A
+//! transaction is aborted by a part with the *abandoned* flag, by a part of the same database with another transaction
+//! ID, or by the start of a new term.
+//!
+//! # Format
 //!
 //! ```text
-//! part    u8 version = 1 · u8 kind = 1 · u8 flags (bit 0: last part, bit 1: abandoned, bit 2: leans, bit 3: names a user)
-//!         u8 length of the name · u32 page size · u32 pages of the database afterwards (0 unless last)
-//!         u32 number of the part, from 0 · u64 u64 transaction id · u32 frames · the database's name, UTF-8
-//!         the frames · with bit 3, which only a last part has: u16 length · the user's name, UTF-8
-//! frame   u32 page number, from 1 · u32 CRC-32 of the whole page · u32 length of the bytes · u32 encoding
-//!         the bytes
+//! part    u8 version = 1 · u8 kind = 1 · u8 flags (bit 0: last part, bit 1: abandoned, bit 2: leans, bit 3: has a user)
+//!         u8 name length · u32 page size · u32 database size in pages after the commit (0 unless last)
+//!         u32 part number, from 0 · u64 u64 transaction ID · u32 frame count · database name, UTF-8
+//!         the frames · if bit 3 is set (last part only): u16 length · user name, UTF-8
+//! frame   u32 page number, from 1 · u32 CRC-32 of the decoded page · u32 data length · u32 encoding
+//!         the data
 //! ```
 //!
-//! The user is who has committed the transaction, told to those who follow the database. Programs from before that refuse the
-//! flag, so it is written only where all members know it.
+//! All integers are little-endian. The user is the one that committed the transaction, and is reported to change
+//! subscribers. Older versions reject bit 3, so it is set only when all members support it.
 //!
-//! Everything is little-endian. Encodings:
-//!
-//! | | the bytes are |
+//! | encoding | data |
 //! |---|---|
-//! | 0 | the page |
-//! | 1 | the page as an LZ4 block, where that saves a quarter or more |
-//! | 2 | the [difference](Delta) against an earlier image of the page, where that saves a quarter or more of the rest |
+//! | 0 | the uncompressed page |
+//! | 1 | an LZ4 block, if that saves at least a quarter |
+//! | 2 | a [`Delta`] against an earlier image of the page, if that saves at least a quarter over the other encodings |
 //!
-//! A reader refuses a version, kind or encoding that it does not know. It checks every length before it
-//! believes it, and the checksum of every page that it hands out, however that was encoded.
+//! The reader rejects unknown versions, kinds and encodings. It validates every length, and verifies the checksum of
+//! every page that it returns, whatever the encoding.
 //!
-//! # Differences
+//! # Deltas
 //!
-//! A row more changes some dozen bytes of a page of 4096. What changed is a few *runs* of new bytes, and a base to put
-//! them into:
+//! Inserting a row changes a few dozen bytes of a 4096-byte page. A delta stores only the changed *runs* of bytes and a
+//! reference to the *base* image that they apply to:
 //!
 //! ```text
 //! u8      encoding of the base
-//! u8      depth: how many differences there are from here to the root, this one counted; 1 to 64
-//! varint  how many entries before this one the base is
-//! varint  how many entries before this one the root of the chain is: the whole image that all its differences stand on
-//! varint  offset of the base's bytes in the payload of its entry
-//! varint  length of the base's bytes
-//! runs, in order, up to the end: varint bytes that stay as they are, since the run before · varint length, not 0
+//! u8      depth: number of deltas in the chain, including this one; 1 to 64
+//! varint  distance in entries back to the base
+//! varint  distance in entries back to the root, the full image at the start of the chain
+//! varint  offset of the base's data in its entry's payload
+//! varint  length of the base's data
+//! runs, in order, until the end: varint unchanged bytes since the previous run · varint length, not 0
 //!         the new bytes
 //! ```
 //!
-//! A varint has seven bits a byte, the lowest first; the highest bit of a byte says that another follows.
+//! A varint stores seven bits per byte, least significant first. The high bit is set in all bytes but the last.
 //!
-//! The base is a frame *in the log*, named by its place, and never what a database file happens to hold. That is what
-//! keeps redo idempotent. After a crash in the middle of a checkpoint a file has old pages, new ones, and some that are
-//! newer than the entry that is redone; a difference put onto such a page would make a page that never was. From the log
-//! alone every frame gives the same image, whenever and however often it is asked for. All nodes resolve it alike, too:
-//! where two logs have the same entry they have the same entries before it.
+//! The base is always a frame *in the log*, never a page of the database file. This keeps redo idempotent. After a
+//! crash during a checkpoint, the file contains a mix of old and new pages, some of them newer than the entry being
+//! replayed, and applying a delta to such a page would corrupt it. Resolved from the log alone, a frame always yields
+//! the same image. It does so on every node, because two logs that share an entry also share all earlier entries.
 //!
-//! The base is in an earlier entry, and the chain is at most [`MAX_DEPTH`] long. After that, or whenever the writer
-//! likes, comes a [full image](Previous::FullImage). A reader follows the chain to its root, checks that each step goes to
-//! an earlier entry, to the same page, and one less deep, and checks the image after each step against the checksum in its
-//! frame.
+//! The base must be in an earlier entry, and a chain has at most [`MAX_DEPTH`] deltas. The writer then stores a
+//! [full image](Previous::FullImage), and may do so sooner. The reader follows a chain to its root and checks that each
+//! step leads to an earlier entry, the same page and a depth one lower. It verifies the checksum after applying each
+//! delta.
 //!
 //! # Anchors
 //!
-//! A difference is worth nothing without the entries that it stands on, so a log may begin only at an entry from which on no
-//! difference has a base before it. Such entries must be known in advance: when the front of a log is dropped, or another
-//! node gets a snapshot and a log that begins after it, the entries to come are not known. So there are *anchors*.
+//! A delta is useless without its base, so a log may start only at an entry that no later delta reaches back past. Such
+//! entries must be fixed in advance, because future entries are unknown when the log is compacted or a snapshot is
+//! sent. They are called *anchors*:
 //!
-//! > No difference in an anchor, or in an entry after it, has a base before it.
+//! > No delta in an anchor, or in any later entry, has a base before the anchor.
 //!
-//! Every entry is an anchor except parts of transactions with the flag *leans*. A writer that makes an anchor forgets all
-//! bases. It makes anchors at regular intervals, which bounds how much of the log has to be kept. A log that begins with an
-//! anchor is complete in itself.
+//! Every entry is an anchor except for transaction parts with the *leans* flag. A writer forgets all bases when it
+//! writes an anchor. It writes anchors at regular intervals, which bounds the amount of log that must be retained. A
+//! log that starts with an anchor is self-contained.
 //!
 //! ```text
-//!   A  ◄─ l ◄─ l ◄───── l     A ◄── l    l ◄─ l         A anchor   l leaning entry   ◄─ difference and base
+//!   A  ◄─ l ◄─ l ◄───── l     A ◄── l    l ◄─ l         A anchor   l non-anchor   ◄─ delta to base
 //!   └─────────────────────────┴─────────────────► …
-//!   may be dropped once all of these are done
+//!   can be dropped once none of these is needed
 //! ```
 
 mod assembly;
@@ -102,21 +100,21 @@ const FLAG_ABANDONED: u8 = 2;
 const FLAG_DELTAS: u8 = 4;
 const FLAG_USER: u8 = 8;
 const PART_HEADER_BYTES: usize = 36;
-/// Bytes of a frame before the page's.
+/// Size of a frame's prefix, in bytes.
 pub const FRAME_PREFIX_BYTES: usize = 16;
-/// The page as it is.
+/// Encoding: the uncompressed page.
 pub const ENCODING_WHOLE: u8 = 0;
-/// The page as an LZ4 block.
+/// Encoding: an LZ4 block.
 pub const ENCODING_LZ4: u8 = 1;
-/// The page as a difference against an earlier image of it.
+/// Encoding: a delta against an earlier image of the page.
 pub const ENCODING_DELTA: u8 = 2;
-/// A database's name has at most this many bytes.
+/// Maximum length of a database name, in bytes.
 pub const MAX_NAME_BYTES: usize = 255;
-/// The name of a user has at most this many bytes.
+/// Maximum length of a user name, in bytes.
 pub const MAX_USER_BYTES: usize = u16::MAX as usize;
-/// A new part is begun once the present one has this many bytes.
+/// Size at which a part is ended and a new one started, in bytes.
 pub const PART_BYTES: usize = 1 << 20;
 
-/// Tells transactions apart: unique among all that a database ever has.
+/// A transaction ID, unique over the lifetime of a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct TransactionId(pub u64, pub u64);

@@ -1,16 +1,15 @@
-//! Looking at what is on disk, without changing it and without going on with it.
+//! Read-only inspection and verification of the on-disk files.
 //!
-//! [`log`] reads a log's directory to the last byte: every segment, every record, both marks. It judges by the same
-//! code that opens a log, so what it calls torn or damaged is what [`Log::open`](crate::Log::open) would, but it cuts
-//! nothing off, wipes nothing and writes nothing. [`slot`] does the same for a [slot file](crate::slot), copy by copy.
+//! [`log`] reads every segment, record and metadata file of a log. It shares its recovery code with
+//! [`Log::open`](crate::Log::open), so both agree on what is torn and what is corrupt, but it writes nothing. [`slot`]
+//! does the same for each copy in a [slot file](crate::slot).
 //!
-//! Two lists tell of damage. [`LogReport::damaged`] has the *entries* that the log has lost, as `Log::open` reports
-//! them. [`LogReport::damage`] has every *place on disk* that is not as it was written, even where nothing is lost:
-//! one copy of a header that has another, a record that was superseded. An empty list of places means that
-//! everything which was once durable is there, byte for byte.
+//! Corruption is reported in two lists. [`LogReport::damaged`] lists the lost *entries*, as `Log::open` would report
+//! them. [`LogReport::damage`] lists every corrupt *location on disk*, even if no entry is lost, as with one of two
+//! header copies or a superseded record. If the second list is empty, everything that was durable is intact.
 //!
-//! With [`ReadOnlyDir`](crate::backend::ReadOnlyDir) the directory is kept from being taken by a process meanwhile, and
-//! one that a live process has is refused.
+//! Use [`ReadOnlyDir`](crate::backend::ReadOnlyDir) to lock out writers during the inspection. It fails to open a
+//! directory that a running process has locked.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -41,21 +40,24 @@ pub use crate::report::{
 };
 use crate::slot::SlotKind;
 
-/// Reads all of a log, and says what is there and what is wrong with it. Nothing is changed.
+/// Reads and verifies a whole log without modifying it.
 ///
-/// An empty directory is an empty log. Memory: eight bytes an entry, and one segment at a time.
+/// An empty directory is an empty log. Memory use is eight bytes per entry plus one segment. Unreadable data is
+/// reported as corruption, not as an error.
 ///
 /// # Errors
-/// [`Error::NewerFormat`]; [`Error::Damaged`] when so much is missing that the log could not be opened; what the backend
-/// answered, if it cannot list or open the files. What cannot be *read* is damage, and no error.
+/// - [`Error::NewerFormat`] if the format version is not supported.
+/// - [`Error::Damaged`] if so much is missing that the log could not be opened.
+/// - The backend's error if the files cannot be listed or opened.
 pub fn log(backend: &dyn Backend) -> Result<LogReport, Error> {
     crate::log::inspect(backend)
 }
 
-/// Reads all copies in a slot file; `None` when there is no such file. Nothing is changed.
+/// Reads all copies in a slot file without modifying it. Returns `None` if the file does not exist.
 ///
 /// # Errors
-/// [`Error::NewerFormat`] when a newer program wrote it, or what the backend answered when it cannot open it.
+/// Returns [`Error::NewerFormat`] if the format version is not supported, or the backend's error if the file cannot be
+/// opened.
 pub fn slot(backend: &dyn Backend, kind: SlotKind) -> Result<Option<SlotReport>, Error> {
     crate::slot::inspect(backend, kind)
 }

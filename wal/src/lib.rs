@@ -1,23 +1,38 @@
-//! One durable log: Raft's log and the databases' write-ahead log at once.
+//! A segmented, checksummed log that serves as both the Raft log and the databases' write-ahead log.
 //!
-//! A replicated database usually writes every change three times: to the consensus log, to the database's
-//! write-ahead log, and to the database file. Here the first two are one. A transaction's changed pages become
-//! an entry of the consensus log; the log keeps the entry, and the page is read back out of it until a checkpoint
-//! has carried it into the database file.
+//! A replicated database usually writes every change three times: to the consensus log, to the database's write-ahead
+//! log (WAL), and to the database file. This crate merges the first two. The pages that a transaction changed are
+//! stored in entries of the Raft log, and are read from there until a checkpoint copies them to the database file.
 //!
-//! | module | what it is |
+//! The crate knows nothing about Raft roles or SQL. It starts no threads and needs no async runtime. Its logs, views
+//! and backends are `Send + Sync`.
+//!
+//! # Guarantees
+//!
+//! - **Durability.** An entry survives any crash once [`Log::sync`] has returned, provided that the storage honours the
+//!   [`backend`] contract.
+//! - **Torn writes are discarded.** Recovery removes a write that a crash interrupted. Such a write was never
+//!   acknowledged.
+//! - **Corruption is reported.** Recovery distinguishes a torn write from an entry that was durable and is now
+//!   unreadable. It reports such entries by index ([`Recovery::damaged`]) so that they can be fetched from a peer.
+//!   Reading a corrupt entry returns an error, not wrong data.
+//! - **A failed sync is never retried.** After a failed write or sync the log stops and keeps returning that error. A
+//!   full disk is the exception: the append is rejected and can be retried.
+//!
+//! # Modules
+//!
+//! | module | purpose |
 //! |---|---|
-//! | [`backend`] | files and directories, real, in memory, or failing on purpose |
-//! | [`log`] | the log: append, sync, read, drop, recover |
-//! | [`inspect`] | what is on disk, read to the last byte, without changing it |
-//! | [`slot`] | a small value that survives crashes, on which votes and marks stand |
-//! | [`frames`] | a transaction as the payload of entries: its pages, in one part or several |
-//! | [`view`] | the log as the `-wal` file that an SQL engine believes in |
+//! | [`log`] | the log: append, sync, read, compact and recover |
+//! | [`frames`] | the payload format: a transaction's pages as full images or deltas, in one or more entries |
+//! | [`view`] | a virtual `-wal` file for the SQL engine, backed by the log |
+//! | [`slot`] | small values that are replaced atomically, such as Raft's term and vote |
+//! | [`inspect`] | read-only verification of the files |
+//! | [`backend`] | the file system abstraction: real, in-memory or with fault injection |
 //!
-//! The crate knows neither Raft's roles nor SQL; it needs no threads and no runtime of its own, and everything is
-//! `Send + Sync`. What it promises: what was synced is there after any crash; what was damaged is reported, with the
-//! entry that it was, and never handed out; what was torn in a crash, and so promised to nobody, is gone. The byte
-//! layouts stand in `docs/formats.md`.
+//! `docs/formats.md` specifies the on-disk formats.
+//!
+//! # Example
 //!
 //! ```
 //! use std::sync::Arc;

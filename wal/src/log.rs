@@ -1,34 +1,36 @@
-//! The log: entries by index, on disk, readable while they are written.
+//! The durable log: indexed entries in segment files, with concurrent reads and writes.
 //!
 //! # Writing
 //!
-//! [`Log::append`] adds any number of entries with one write; [`Log::sync`] makes all that was
-//! appended durable with one `fdatasync`. The two are apart so that the caller decides how many entries share a
-//! sync, and so that the next batch can be appended while a sync runs. An entry whose index the log already has
-//! *supersedes* that entry and all after it, at the moment when the new entry is on disk: a crash shows either
-//! the old suffix or the new one.
+//! [`Log::append`] writes a batch of entries with one write, and [`Log::sync`] makes all appended entries durable with
+//! one `fdatasync`. They are separate so that the caller controls group commit and can append the next batch during a
+//! sync.
+//!
+//! Appending at an existing index *supersedes* that entry and all later ones. This is atomic: after a crash the log has
+//! either the old suffix or the new one.
 //!
 //! # Reading
 //!
-//! An appended entry is readable at once, synced or not. Readers take a short lock to find the place and read
-//! without it. A whole entry is checked against its checksums; [`Log::read_payload_at`] reads a piece out of one
-//! and leaves the check of the piece to the caller.
+//! An entry is readable as soon as it is appended, before it is synced. Readers hold a lock only to look up its
+//! location, not during I/O. Reading a whole entry verifies its checksums. [`Log::read_payload_at`] reads part of a
+//! payload and leaves verification to the caller.
 //!
-//! # Keeping
+//! # Compaction
 //!
-//! [`Log::drop_prefix`] gives up whole segments at the front once what they hold is elsewhere;
-//! [`Log::erase_prefix`] does so to the entry, and leaves nothing of it on the disk;
-//! [`Log::reset`] gives up everything, because a snapshot took its place.
+//! - [`Log::drop_prefix`] removes whole segments from the front.
+//! - [`Log::erase_prefix`] removes an exact prefix and leaves none of its bytes in any file.
+//! - [`Log::reset`] removes all entries, after a snapshot is installed.
 //!
-//! # Failing
+//! # Failures
 //!
-//! After a failed write or sync nobody knows what the disk holds, so the log stops: that call and every later one
-//! answers the same error. Two failures are no reason to stop. One is a full disk ([`Error::Full`]): it is nearly always
-//! found before anything is written, because segments are filled before they are used; where a file system finds no
-//! room even for bytes that are there, what it may have written lies after the log's end and is wiped. The append is
-//! refused, everything else goes on, and the same append works once there is room. A process that has no file descriptor left is
-//! in the same case. The other is a record that cannot
-//! be read.
+//! After a failed write or sync the state of the disk is unknown, so the log *stops*: that call and all later ones
+//! return the same error. Two kinds of failure do not stop the log:
+//!
+//! - **A full disk** ([`Error::Full`]) or a lack of file descriptors. The append is rejected and can be retried, and
+//!   other operations continue. Segments are preallocated, so a full disk is almost always detected before anything is
+//!   written. If the file system runs out of space while overwriting a segment, the partial write lies past the end of
+//!   the log and is zeroed.
+//! - **An unreadable record.** Only that read fails.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -61,18 +63,18 @@ use file_cache::FileCache;
 pub(crate) use inspect::inspect;
 use map::Map;
 
-/// How a log is kept.
+/// Options for [`Log::open`].
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct LogOptions {
-    /// Length of a segment file in bytes: 64 KiB to 1 GiB, a multiple of 4 KiB. 4 MiB by default. A log that
-    /// exists may be opened with another length; it holds for new segments.
+    /// Size of a segment file in bytes: a multiple of 4 KiB from 64 KiB to 1 GiB. The default is 4 MiB. An existing log
+    /// may be opened with a different size, which applies to new segments.
     pub segment_bytes: u32,
-    /// Largest payload of one entry in bytes, at most 1 GiB. 64 MiB by default.
+    /// Maximum payload size of an entry in bytes, at most 1 GiB. The default is 64 MiB.
     pub max_payload_bytes: u32,
-    /// How many files that are done with are kept for reuse, while the log is open. Four by default.
+    /// Maximum number of dropped segment files kept for reuse while the log is open. The default is 4.
     pub spares: usize,
-    /// Where a new log's salt comes from; `None` draws one at random. Simulations give a number.
+    /// The checksum salt for a new log, or `None` for a random one. Simulations set it to be deterministic.
     pub salt: Option<u64>,
 }
 
@@ -106,7 +108,7 @@ impl LogOptions {
     }
 }
 
-/// What [`Log::open`] found.
+/// The result of recovery in [`Log::open`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Recovery {
@@ -114,15 +116,15 @@ pub struct Recovery {
     pub first_index: u64,
     /// Index of the last entry.
     pub last_index: u64,
-    /// Term of the last entry, or of the entry before the log's first when it is empty; 0 if that is not known.
+    /// Term of the last entry, or of the entry before the first if the log is empty. Zero if unknown.
     pub last_term: u64,
-    /// Bytes of a write that did not finish before the crash and that nobody was promised; they were cut off.
+    /// Size of the torn, unacknowledged write that was discarded, in bytes.
     pub torn_bytes: u64,
-    /// Entries that were once durable and are not readable, in ascending order.
+    /// Entries that were durable but are now unreadable, in ascending order.
     pub damaged: Vec<DamagedRange>,
 }
 
-/// One durable log. See the [module](self); all methods may be called from any thread.
+/// A durable log. All methods may be called from any thread. See the [module documentation](self).
 ///
 /// ```
 /// use std::sync::Arc;
@@ -148,189 +150,196 @@ pub struct Recovery {
 #[derive(Debug)]
 pub struct Log {
     backend: Arc<dyn Backend>,
-    /// Opens the segments when they are read.
+    /// The cache of open segment files.
     files: Arc<FileCache>,
     options: LogOptions,
     salt: u64,
-    /// Where every entry is. Held for moments only, never over I/O.
+    /// The location of every entry. Held only briefly, never during I/O.
     map: RwLock<Map>,
-    /// The end of the log. Held by an append from start to end, by a sync only to look.
+    /// The append position. Held for the whole of an append, but only briefly by a sync.
     writer: Mutex<Writer>,
-    /// Whether a sync is under way: at most one is.
+    /// Whether a sync is in progress. At most one runs at a time.
     syncing: Mutex<bool>,
-    /// Wakes those that waited for the sync that was under way; they all look whether it served them.
+    /// Signalled when a sync ends. Each waiter then checks whether that sync covered its entries.
     synced: Condvar,
     /// Held while segments are removed.
     retention_lock: Mutex<()>,
-    /// Everything before this position is durable. Only rises.
+    /// The log is durable up to this byte position. Never decreases.
     durable: AtomicU64,
     spares: Mutex<Vec<Spare>>,
-    /// Number in the name of the spare file that was made last.
+    /// The number in the name of the most recent spare file.
     spare_number: AtomicU64,
-    /// First segment that counts; durable before an older one is removed.
+    /// Stores the first live segment. Made durable before older segments are removed.
     mark: SlotFile,
-    /// How far the log was durable, as a hint for recovery.
+    /// Stores the durable position, as a hint for recovery.
     hint: SlotFile,
     /// The failure that stopped the log.
     failed: OnceLock<Error>,
 }
 
 impl Log {
-    /// Opens the log in `backend`'s directory, or makes an empty one whose first entry will be 1.
+    /// Opens and recovers the log in `backend`, or creates an empty log whose first index will be 1.
     ///
-    /// What a crash left unfinished is cut off. What is damaged is reported, and stays.
+    /// A torn write is discarded. Corrupt entries are reported in the [`Recovery`] and left on disk.
     ///
     /// # Errors
-    /// [`Error::NewerFormat`], [`Error::NoPermission`], [`Error::Full`], [`Error::Malformed`] for options out of
-    /// bounds, otherwise [`Error::Io`].
+    /// - [`Error::Malformed`] if the options are out of range.
+    /// - [`Error::NewerFormat`] if the format version is not supported.
+    /// - [`Error::Damaged`] if too much of the log is lost to open it.
+    /// - [`Error::NoPermission`], [`Error::Full`] or [`Error::Io`] if a file operation fails.
     pub fn open(backend: Arc<dyn Backend>, options: LogOptions) -> Result<(Log, Recovery), Error> {
         options.check()?;
         recovery::open(backend, options)
     }
 
-    /// Appends `records`, whose indexes follow each other; readable on return, durable after the next
+    /// Appends `records`, which must have consecutive indexes. They are readable on return and durable after the next
     /// [`sync`](Log::sync).
     ///
-    /// If the log already has the first one's index, that entry and all after it are superseded.
+    /// If the log already contains the first record's index, that entry and all later ones are superseded.
     ///
     /// # Errors
-    /// [`Error::Full`] when there is no room, [`Error::OutOfOrder`] and [`Error::TooLarge`] for records that cannot
-    /// be part of this log: then nothing was written. [`Error::Io`] stops the log.
+    /// - [`Error::Full`] if the disk is full. Nothing is written.
+    /// - [`Error::OutOfOrder`] or [`Error::TooLarge`] if the records are invalid for this log. Nothing is written.
+    /// - [`Error::Io`] if a write fails. The log stops.
     pub fn append(&self, records: &[Record]) -> Result<(), Error> {
         self.check()?;
         self.append_records(records)
     }
 
-    /// Makes everything appended before this call durable, and returns the index of the log's last entry at that
-    /// moment.
+    /// Makes all entries appended before this call durable, and returns the last index at that time.
     ///
     /// # Errors
-    /// [`Error::Io`], which stops the log: an `fdatasync` that failed is never tried again.
+    /// Returns [`Error::Io`] and stops the log if the sync fails. A failed `fdatasync` is never retried.
     pub fn sync(&self) -> Result<u64, Error> {
         self.check()?;
         self.sync_appended()
     }
 
-    /// Makes a file ready for the next segment if there is none, as there is one once the log has given up a segment.
+    /// Preallocates a spare file for the next segment unless one exists, as it does after a segment is dropped.
     ///
     /// # Errors
-    /// [`Error::Full`] when there is no room; other errors stop the log.
+    /// Returns [`Error::Full`] if the disk is full. Any other error stops the log.
     #[cfg(feature = "testing")]
     pub fn prepare(&self) -> Result<(), Error> {
         self.check()?;
         self.prepare_spare()
     }
 
-    /// The entry at `index`, checked.
+    /// Reads the entry at `index` and verifies its checksums.
     ///
     /// # Errors
-    /// [`Error::Compacted`], [`Error::PastEnd`], [`Error::Damaged`], or [`Error::Io`].
+    /// Returns [`Error::Compacted`] or [`Error::PastEnd`] if `index` is outside the log, [`Error::Damaged`] if the
+    /// entry is corrupt, and [`Error::Io`] if the read fails.
     pub fn entry(&self, index: u64) -> Result<Record, Error> {
         self.check()?;
         self.read_entry(index)
     }
 
-    /// The entries from `lo` up to, not including, `hi`, checked; fewer when their payloads would pass
-    /// `max_bytes`, or the log ends. At least one if there is one, none when the log ends before `lo`.
+    /// Reads and verifies the entries `lo..hi`. Stops early at the end of the log, before an unreadable entry, or
+    /// before the payloads exceed `max_bytes`. Returns at least one entry unless the range is empty or starts past the
+    /// end of the log.
     ///
     /// # Errors
-    /// [`Error::Compacted`], [`Error::Damaged`] or [`Error::Io`] for the first one. A later entry that cannot be read only ends the answer.
+    /// Returns [`Error::Compacted`], [`Error::Damaged`] or [`Error::Io`] if the first entry cannot be read.
     pub fn read(&self, lo: u64, hi: u64, max_bytes: usize) -> Result<Vec<Record>, Error> {
         self.check()?;
         self.read_range(lo, hi, max_bytes)
     }
 
-    /// Fills `buf` from byte `offset` of the payload of entry `index`, reading only that. The bytes are *not*
-    /// checked against the record's checksum.
+    /// Fills `buf` from `offset` within the payload of entry `index`, reading only those bytes. The record's checksum
+    /// is *not* verified.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] when the payload ends before that; otherwise as [`entry`](Log::entry).
+    /// Returns [`Error::TooLarge`] if the range extends past the payload. Otherwise the same as [`entry`](Log::entry).
     pub fn read_payload_at(&self, index: u64, offset: u32, buf: &mut [u8]) -> Result<(), Error> {
         self.check()?;
         self.read_partial(index, offset, buf)
     }
 
-    /// Length in bytes of the payload of entry `index`.
+    /// Returns the payload length of entry `index`, in bytes.
     ///
     /// # Errors
-    /// [`Error::Compacted`], [`Error::PastEnd`], or [`Error::Damaged`].
+    /// Returns [`Error::Compacted`] or [`Error::PastEnd`] if `index` is outside the log, and [`Error::Damaged`] if the
+    /// entry is known to be corrupt.
     pub fn payload_len(&self, index: u64) -> Result<u32, Error> {
         self.check()?;
         Ok(self.map.read().locate(index)?.len)
     }
 
-    /// Term of entry `index`, or of the entry just before the log's first.
+    /// Returns the term of entry `index`, which may also be the entry just before the first.
     ///
     /// # Errors
-    /// [`Error::Compacted`], [`Error::PastEnd`], or [`Error::Damaged`] when it is not known.
+    /// Returns [`Error::Compacted`] or [`Error::PastEnd`] if `index` is out of range, and [`Error::Damaged`] if the
+    /// term was lost to corruption.
     pub fn term(&self, index: u64) -> Result<u64, Error> {
         self.check()?;
         self.map.read().term(index)
     }
 
-    /// The terms of all entries, in ascending order, beginning with the log's first entry.
+    /// Returns the terms of all entries as ascending runs, starting at the first entry.
     #[must_use]
     pub fn term_runs(&self) -> Vec<TermRun> {
         self.map.read().term_runs()
     }
 
-    /// Index of the first entry; one more than [`last_index`](Log::last_index) when the log is empty.
+    /// Returns the index of the first entry, or [`last_index`](Log::last_index) + 1 if the log is empty.
     #[must_use]
     pub fn first_index(&self) -> u64 {
         self.map.read().first_index()
     }
 
-    /// Index of the last entry; one less than [`first_index`](Log::first_index) when the log is empty.
+    /// Returns the index of the last entry, or [`first_index`](Log::first_index) − 1 if the log is empty.
     #[must_use]
     pub fn last_index(&self) -> u64 {
         self.map.read().last_index()
     }
 
-    /// Index and term of the entry just before the log's first: (0, 0) for a log from its beginning.
+    /// Returns the index and term of the entry just before the first, or `(0, 0)` if the log starts at index 1.
     #[must_use]
     pub fn base(&self) -> (u64, u64) {
         self.map.read().base()
     }
 
-    /// Entries that were once durable and cannot be read, as far as no later append has superseded them.
+    /// Returns the corrupt entries that no later append has superseded.
     #[must_use]
     pub fn damaged(&self) -> Vec<DamagedRange> {
         self.map.read().damaged().to_vec()
     }
 
-    /// Bytes that the records of the entries from `index` on take, headers included: what a restart has to go through,
-    /// or what would be left if the entries before `index` were gone. Damaged entries count as nothing. Costs a look at
-    /// each segment, and at each entry only of those with damage.
+    /// Returns the size on disk of the entries from `index` onwards, including record headers and excluding corrupt
+    /// entries. This is how much a restart must replay, or how much would remain after compacting up to `index`.
+    ///
+    /// The cost is constant per segment, except that segments with corruption are scanned entry by entry in memory.
     #[must_use]
     pub fn bytes_from(&self, index: u64) -> u64 {
         self.map.read().bytes_from(index)
     }
 
-    /// Gives up entries before `first`, as far as whole segments hold nothing else, and returns the index of the
-    /// first entry that is left. Their files are kept for reuse or removed.
+    /// Drops the segments that contain only entries before `first`, and returns the new first index. Their files are
+    /// recycled or removed.
     ///
     /// # Errors
-    /// [`Error::Io`] stops the log.
+    /// Returns [`Error::Io`] and stops the log if a file operation fails.
     pub fn drop_prefix(&self, first: u64) -> Result<u64, Error> {
         self.check()?;
         self.drop_segments_below(first)
     }
 
-    /// Gives up all entries before `first`, and leaves no byte of them, nor of what was given up or superseded before, in any
-    /// file. That copies the entries from `first` on. Durable on return; a crash shows the log with the entries before
-    /// `first` or without them.
+    /// Drops all entries before `first`, and removes every byte of them, and of previously dropped or superseded
+    /// entries, from all files. This copies the entries from `first` onwards. The change is atomic, and durable on
+    /// return.
     ///
-    /// Returns `false`, with nothing changed, while one of the entries to copy is damaged, or they are more than 64 MiB.
+    /// Returns `false` and changes nothing if an entry to be copied is corrupt, or if more than 64 MiB would be copied.
     ///
     /// # Errors
-    /// [`Error::Full`] when there is no room for the copy; then nothing changed. [`Error::Io`] stops the log.
+    /// Returns [`Error::Full`] and changes nothing if there is no space for the copy. [`Error::Io`] stops the log.
     pub fn erase_prefix(&self, first: u64) -> Result<bool, Error> {
         self.check()?;
         self.erase_front(first)
     }
 
-    /// Whether the log's files may still hold entries that were given up: not if it has started with its
-    /// [first](Log::first_index) entry.
+    /// Returns whether the files may still contain dropped entries. This is `false` if the oldest segment was created
+    /// at the log's current [start](Log::first_index).
     #[must_use]
     pub fn has_unerased_entries(&self) -> bool {
         !self
@@ -340,21 +349,21 @@ impl Log {
             .is_some_and(|oldest| oldest.header.start)
     }
 
-    /// Removes all but one of the files that are kept for reuse: for a disk that is nearly full. With that one the log can go on.
+    /// Frees disk space by removing all spare files but one, which lets the log start its next segment.
     ///
     /// # Errors
-    /// [`Error::Io`] stops the log.
+    /// Returns [`Error::Io`] and stops the log if a removal fails.
     pub fn drop_spares(&self) -> Result<(), Error> {
         self.check()?;
         self.remove_spares()
     }
 
-    /// Gives up every entry: the log is empty and goes on after entry `index` of `term`, which a snapshot holds.
-    /// Durable on return; a crash shows the old log or the empty one.
+    /// Drops all entries. The log continues after the snapshot position `index`, `term`. The change is atomic, and
+    /// durable on return.
     ///
     /// # Errors
-    /// [`Error::Full`] when there is no room for the new segment, [`Error::OutOfOrder`] for numbers above 2⁶⁰; then
-    /// nothing changed. [`Error::Io`] stops the log.
+    /// Returns [`Error::Full`] if there is no space for a new segment, or [`Error::OutOfOrder`] if a number exceeds
+    /// 2⁶⁰; nothing changes in either case. [`Error::Io`] stops the log.
     pub fn reset(&self, index: u64, term: u64) -> Result<(), Error> {
         self.check()?;
         self.restart(index, term)
@@ -367,7 +376,7 @@ impl Log {
         }
     }
 
-    /// Stops the log with `error`, and returns the error that it stopped with first.
+    /// Stops the log with `error` unless it has already stopped. Returns the first error.
     fn stop(&self, error: Error) -> Error {
         self.failed.get_or_init(|| error).clone()
     }

@@ -1,50 +1,50 @@
-//! One record: one Raft entry as it lies in a segment.
+//! The record format: one log entry within a segment.
 //!
 //! ```text
 //!  0  u32  payload length in bytes
-//!  4  u8   kind, the caller's
+//!  4  u8   kind, defined by the caller
 //!  5  [3]  zero
 //!  8  u64  index, 1 to 2^60
 //! 16  u64  term, 1 to 2^60
-//! 24  u64  term of the entry before it (of index - 1)
-//! 32  u32  how many bytes before this record the log was known to be durable when it was written
-//! 36  u32  link: the header checksum of the record before it
+//! 24  u64  term of the previous entry (index - 1)
+//! 32  u32  distance in bytes back to the durable position when this record was written
+//! 36  u32  link: the header checksum of the previous record
 //! 40  u32  CRC-32 of the payload
 //! 44  u32  CRC-32 of: salt (u64), segment number (u64), offset (u32), bytes 0 to 44
-//! 48       payload, then zeros up to a multiple of 8
+//! 48       payload, padded with zeros to a multiple of 8
 //! ```
 //!
-//! The header checksum takes in where the record stands, so a record is valid in one place of one life of one
-//! segment: what a recycled file still holds, a misdirected write, and bytes of a client that look like a record
-//! are all no records. The salt is the log's own random number, which no client knows.
+//! The header checksum covers the record's address, so a record is valid at only one offset of one segment. This
+//! rejects stale records in a recycled file, misdirected writes, and client data that resembles a record. The salt is a
+//! random number per log that clients do not know.
 //!
-//! *Bytes known durable* is what makes a damaged record different from one that was never finished: if any later
-//! record says that the log was durable past this one, it was once whole.
+//! The durable position distinguishes corruption from a torn write: if a later record shows that the log was durable
+//! past an invalid record, that record was once complete.
 
 use bytes::Bytes;
 
 use crate::bytes_le::{array, get_u8, get_u32, get_u64};
 use crate::format::MAX_NUMBER;
 
-/// Bytes of a record before its payload.
+/// Size of a record header, in bytes.
 pub const HEADER_BYTES: u32 = 48;
-/// Records begin at multiples of this.
+/// Alignment of records, in bytes.
 pub(crate) const ALIGNMENT: u32 = 8;
 
-/// One entry of the log.
+/// A log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Index in the log, from 1 to 2⁶⁰, without gaps.
+    /// The entry's index, from 1 to 2⁶⁰. Indexes have no gaps.
     pub index: u64,
-    /// Term, from 1 to 2⁶⁰; never falls from one record to the next.
+    /// The entry's term, from 1 to 2⁶⁰. Terms never decrease along the log.
     pub term: u64,
-    /// What the payload is, in the caller's numbering.
+    /// The payload type, defined by the caller.
     pub kind: u8,
-    /// The caller's bytes.
+    /// The opaque payload.
     pub payload: Bytes,
 }
 
-/// Where a record stands: what its header checksum is salted with.
+/// The address of a record, which its header checksum covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RecordAddress {
     pub salt: u64,
@@ -65,7 +65,7 @@ pub(crate) struct RecordHeader {
 }
 
 impl RecordHeader {
-    /// Appends the header's bytes and returns its checksum, which the next record links to.
+    /// Appends the encoded header to `out` and returns its checksum, which the next record links to.
     pub fn encode(&self, address: RecordAddress, out: &mut Vec<u8>) -> u32 {
         let mut bytes = [0; HEADER_BYTES as usize];
         let (fields, checksum_field) = bytes.split_at_mut(44);
@@ -85,9 +85,9 @@ impl RecordHeader {
         checksum
     }
 
-    /// Reads a header at `address` from the start of `bytes`: the header and its checksum, if it is valid there.
+    /// Decodes the header at the start of `bytes`. Returns it with its checksum if it is valid at `address`.
     pub fn decode(address: RecordAddress, bytes: &[u8]) -> Option<(RecordHeader, u32)> {
-        // Index 0 is no entry, so zeros are turned away before any checksum is computed.
+        // Index 0 is invalid, so zeroed space is rejected without computing a checksum.
         let index = get_u64(bytes, 8).filter(|index| *index != 0)?;
         let fields: [u8; 44] = array(bytes, 0)?;
         let checksum = get_u32(bytes, 44)?;
@@ -104,7 +104,7 @@ impl RecordHeader {
             link: get_u32(bytes, 36)?,
             payload_crc: get_u32(bytes, 40)?,
         };
-        // The checksum is right, and still somebody may have made the numbers up.
+        // A valid checksum does not rule out forged values.
         let numbers = [header.index, header.term, header.prev_term];
         if header.term == 0 || numbers.iter().any(|number| *number > MAX_NUMBER) {
             return None;
@@ -122,7 +122,7 @@ fn header_checksum(address: RecordAddress, fields: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// Bytes that a record with `len` payload bytes takes in a segment; `None` past what a segment can hold.
+/// Returns the size on disk of a record with `len` payload bytes, or `None` on overflow.
 pub(crate) fn stored_bytes(len: u32) -> Option<u32> {
     len.checked_add(HEADER_BYTES)?
         .checked_next_multiple_of(ALIGNMENT)
@@ -139,7 +139,7 @@ mod tests {
 
     use super::*;
 
-    /// A header is valid in its own place only, and no bit of it may change.
+    /// A header is valid only at its own address, and any flipped bit invalidates it.
     #[test]
     fn header_is_valid_at_one_address() {
         let header = RecordHeader {

@@ -1,32 +1,32 @@
-//! What is said of a log's files: of damage when it is opened, and of everything when it is [inspected](crate::inspect).
+//! Report types for recovery and [inspection](crate::inspect).
 
-/// Entries that were once durable and cannot be read any more.
+/// A range of entries that were durable but are now unreadable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DamagedRange {
-    /// The file that they were in.
+    /// The file that held the entries.
     pub file: String,
-    /// Where in the file the damage begins, in bytes.
+    /// Offset at which the corruption starts, in bytes.
     pub offset: u64,
-    /// First of the entries.
+    /// Index of the first affected entry.
     pub first: u64,
-    /// Last of the entries. `None` when the log's end is damaged, so that nobody knows how many there were; then
-    /// [`Log::last_index`](crate::Log::last_index) is `first - 1`.
+    /// Index of the last affected entry. `None` if the log's tail is lost and its length is unknown;
+    /// [`Log::last_index`](crate::Log::last_index) is then `first - 1`.
     pub last: Option<u64>,
-    /// Term of the last of them, if known.
+    /// Term of the last affected entry, if known.
     pub term: Option<u64>,
 }
 
-/// From `first_index` on, up to the next run, entries are of `term`.
+/// A run of entries with the same term, from `first_index` to the start of the next run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TermRun {
-    /// First entry of the run.
+    /// Index of the run's first entry.
     pub first_index: u64,
-    /// The term; 0 for damaged entries whose term is not known.
+    /// The term, or 0 for corrupt entries whose term is unknown.
     pub term: u64,
 }
 
-/// What is in a log's directory; see [`inspect::log`](crate::inspect::log).
+/// The result of [`inspect::log`](crate::inspect::log).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogReport {
@@ -36,35 +36,35 @@ pub struct LogReport {
     pub last_index: u64,
     /// Index and term of the entry before the first.
     pub base: (u64, u64),
-    /// Terms of all entries that count, in ascending order.
+    /// Terms of all live entries, in ascending order.
     pub terms: Vec<TermRun>,
-    /// Every segment file, by number.
+    /// All segment files, sorted by number.
     pub segments: Vec<SegmentReport>,
-    /// Files that opening the log would remove: spare files, and segments before the first that counts.
+    /// Files that recovery would remove: spare files, and segments before the first live one.
     pub useless_files: Vec<String>,
-    /// Bytes that records and headers take, in segments that count.
+    /// Size of the headers and records in live segments, in bytes.
     pub used_bytes: u64,
-    /// Bytes of all files of the log, those included that would be removed.
+    /// Total size of the log's files in bytes, including those that recovery would remove.
     pub allocated_bytes: u64,
-    /// Bytes of a write that did not finish; opening the log would cut them off.
+    /// Size of the torn write that recovery would discard, in bytes.
     pub torn_bytes: u64,
-    /// Entries that were once durable and cannot be read, as opening the log would report them.
+    /// The corrupt entries that recovery would report.
     pub damaged: Vec<DamagedRange>,
-    /// Every place that is not as it was written.
+    /// All corrupt locations on disk.
     pub damage: Vec<Damage>,
-    /// The files `log.mark` and `log.durable`, as far as they are there.
+    /// Reports for `log.mark` and `log.durable`, if they exist.
     pub marks: Vec<SlotReport>,
 }
 
 impl LogReport {
-    /// Whether everything that was once durable is there as it was written.
+    /// Returns whether everything that was durable is intact.
     #[must_use]
     pub fn is_sound(&self) -> bool {
         self.damage.is_empty() && self.damaged.is_empty()
     }
 }
 
-/// One segment file of a log.
+/// The report for one segment file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SegmentReport {
@@ -72,75 +72,75 @@ pub struct SegmentReport {
     pub file: String,
     /// The segment's number.
     pub number: u64,
-    /// What it is to the log.
+    /// The segment's role in the log.
     pub state: SegmentState,
-    /// Index and term of the entry before its first, if its header is known.
+    /// Index and term of the entry before the segment's first, if the header is known.
     pub base: Option<(u64, u64)>,
-    /// Index of the first record that is whole, superseded or not.
+    /// Index of the first intact record, even if it is superseded.
     pub first_index: Option<u64>,
-    /// Index of the last record that is whole.
+    /// Index of the last intact record.
     pub last_index: Option<u64>,
-    /// Terms of the records that are whole.
+    /// Terms of the intact records.
     pub terms: Vec<TermRun>,
-    /// How many records are whole.
+    /// Number of intact records.
     pub records: u64,
-    /// Bytes up to the end of the last record that is whole.
+    /// End offset of the last intact record, in bytes.
     pub used_bytes: u64,
     /// Length of the file in bytes.
     pub allocated_bytes: u64,
 }
 
-/// What a segment file is to its log.
+/// The role of a segment file in its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SegmentState {
-    /// It holds entries.
+    /// The segment continues the log.
     Entries,
-    /// The log starts over with it: whatever is older does not count.
+    /// The segment starts the log, which makes all older segments obsolete.
     Start,
-    /// A newer one starts the log over; opening the log would remove it.
+    /// A newer segment starts the log. Recovery would remove this one.
     Obsolete,
-    /// Its header is lost, and what it holds cannot be placed.
+    /// The header is lost, so the segment's records cannot be assigned to the log.
     Unreadable,
 }
 
-/// A place that is not as it was written.
+/// A corrupt location on disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Damage {
     /// The file.
     pub file: String,
-    /// Where it begins, in bytes from the file's start.
+    /// Offset at which the corruption starts, in bytes.
     pub offset: u64,
-    /// The first entry that was there, if it is known.
+    /// Index of the first affected entry, if known.
     pub index: Option<u64>,
-    /// The last entry that was there, if it is known.
+    /// Index of the last affected entry, if known.
     pub last_index: Option<u64>,
-    /// Term of that last entry, if it is known.
+    /// Term of the last affected entry, if known.
     pub term: Option<u64>,
-    /// Whether the log misses an entry for it; otherwise something else holds what was there, or it was superseded.
+    /// Whether the log loses an entry as a result. If not, the data has another copy or was superseded.
     pub loses_entries: bool,
-    /// What is wrong.
+    /// A description of the corruption.
     pub reason: &'static str,
 }
 
-/// What a slot file holds; see [`inspect::slot`](crate::inspect::slot).
+/// The result of [`inspect::slot`](crate::inspect::slot).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SlotReport {
     /// The file's name.
     pub file: &'static str,
-    /// How many times the value was saved; `None` when no copy is valid.
+    /// Number of times the value was saved, or `None` if no copy is valid.
     pub generation: Option<u64>,
-    /// The newest value; `None` when no copy is valid.
+    /// The latest value, or `None` if no copy is valid.
     pub value: Option<Vec<u8>>,
-    /// The four copies, in the order of the file.
+    /// The four copies, in file order.
     pub copies: [CopyReport; 4],
 }
 
 impl SlotReport {
-    /// Places of the file that are damaged. A copy that a crash left half written is not: it is one of the slot that
-    /// does not hold the newest value.
+    /// Returns the corrupt locations in the file. Invalid copies in the slot that does not hold the latest value are
+    /// excluded, because an interrupted save leaves them that way.
     pub fn damage(&self) -> impl Iterator<Item = Damage> + '_ {
         let newest = self.generation.map(|generation| generation % 2);
         let copies = self.copies.iter().zip([0_u64, 1, 0, 1]);
@@ -170,22 +170,22 @@ impl SlotReport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CopyReport {
-    /// Whether it can be used.
+    /// The state of the copy.
     pub state: CopyState,
-    /// Its generation, if it is valid.
+    /// The copy's generation, if it is valid.
     pub generation: Option<u64>,
 }
 
-/// Whether a copy in a slot file can be used.
+/// The state of a copy in a slot file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CopyState {
-    /// It is whole.
+    /// The copy is intact.
     Valid,
-    /// It was never written.
+    /// The copy was never written.
     Empty,
-    /// Its checksum is wrong: it rotted, or a crash left it half written.
+    /// The checksum does not match, because of corruption or a torn write.
     Damaged,
-    /// The system failed to read it.
+    /// Reading the copy failed.
     Unreadable,
 }

@@ -1,29 +1,29 @@
-//! Segment files: their names, their headers, and how a new one is made ready.
+//! Segment files: names, headers and preallocation.
 //!
-//! A segment is a file of fixed length that was filled with zeros, or with an earlier segment's records, before
-//! it was used: writing into it changes no metadata, so `fdatasync` writes the data and nothing else. Its header
-//! is durable *before* the file gets its name, so a file with a segment's name has a valid header or is damaged.
+//! A segment is a fixed-size file that was filled with zeros, or recycled from an older segment, before use. Writing to
+//! it changes no file metadata, so `fdatasync` only has to write data. The header is synced *before* the file is
+//! renamed, so a file with a segment name either has a valid header or is corrupt.
 //!
 //! ```text
 //!   0  [8]  "FLWALSEG"
 //!   8  u32  format version, 1
 //!  12  u32  CRC-32 of bytes 0 to 12
-//!  16  u64  segment number, from 1; also in the file's name, in hexadecimal
-//!  24  u64  position: bytes of log before this file (the sum of the lengths of the files before it)
+//!  16  u64  segment number, from 1; also in the file name, in hexadecimal
+//!  24  u64  position: the total length of all earlier segment files
 //!  32  u64  length of this file in bytes
 //!  40  u64  salt of the log
-//!  48  u64  index of the entry before the first in this segment
-//!  56  u64  its term
-//!  64  u64  position at which the records of the segment before end
-//!  72  u64  first index of the segment before
-//!  80  u32  link: header checksum of the last record before
-//!  84  u32  flags: bit 0, the log starts here (all earlier entries are gone)
+//!  48  u64  index of the entry before this segment's first
+//!  56  u64  term of that entry
+//!  64  u64  position at which the previous segment's records end
+//!  72  u64  first index of the previous segment
+//!  80  u32  link: header checksum of the previous record
+//!  84  u32  flags: bit 0, start (the log starts here; all earlier entries are gone)
 //!  88  u32  CRC-32 of bytes 0 to 88
 //! ```
 //!
-//! The same 92 bytes stand again at offset 2048; records begin at offset 4096. Inside one segment indexes rise by
-//! one from record to record. A record that supersedes earlier entries therefore always begins a new segment, and
-//! the header's *index before the first* says what is left of the old ones.
+//! A second copy of these 92 bytes is at offset 2048, and records start at offset 4096. Indexes are consecutive within
+//! a segment. A record that supersedes earlier entries therefore always starts a new segment, whose header (offset 48)
+//! records how many of the old entries remain.
 
 use std::io;
 use std::sync::Arc;
@@ -35,20 +35,20 @@ use crate::format::{MAX_NUMBER, check_prefix, is_disk_full, prefix};
 
 /// Version of the segment format that this program writes, and the newest that it reads.
 pub const FORMAT_VERSION: u32 = 1;
-/// Where records begin.
+/// Offset of the first record.
 pub(crate) const RECORDS_AT: u32 = 4096;
-/// Where the header's second copy stands.
+/// Offset of the second header copy.
 const SECOND_COPY_AT: usize = 2048;
-/// Where both copies of the header stand.
+/// Offsets of both header copies.
 pub(crate) const HEADER_COPIES_AT: [u32; 2] = [0, 2048];
 const MAGIC: [u8; 8] = *b"FLWALSEG";
 const HEADER_BYTES: usize = 92;
-/// The longest file: that of one record with a payload of 1 GiB.
+/// Maximum file size: enough for one record with a 1 GiB payload.
 pub(crate) const MAX_FILE_BYTES: u32 = (1 << 30) + 2 * RECORDS_AT;
 const FLAG_START: u32 = 1;
-/// What is added to a spare file's name until it is filled and synced.
+/// Suffix of a spare file's name until it is zero-filled and synced.
 const UNFINISHED: &str = ".filling";
-/// Zeros are written in pieces of this many bytes.
+/// Size of each write when zero-filling, in bytes.
 const ZEROS_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub(crate) struct SegmentHeader {
     pub prev_end: u64,
     pub prev_first: u64,
     pub link: u32,
-    /// Nothing before this segment counts: a new log, or one that starts over after a snapshot.
+    /// Whether all earlier segments are obsolete, as in a new log or after a snapshot is installed.
     pub start: bool,
 }
 
@@ -93,7 +93,7 @@ impl SegmentHeader {
         block
     }
 
-    /// Reads the header from a segment's first 4096 bytes: from whichever copy is valid.
+    /// Decodes the header from a segment's first 4096 bytes, using the first valid copy.
     pub fn decode(name: &str, block: &[u8]) -> Result<Option<SegmentHeader>, Error> {
         for at in HEADER_COPIES_AT {
             let Some(copy) = slice(block, at as usize, HEADER_BYTES) else {
@@ -121,7 +121,7 @@ impl SegmentHeader {
         Ok(None)
     }
 
-    /// One of the copies, if it is whole and of this program's version.
+    /// Decodes one copy, if it is intact and has a supported version.
     pub fn decode_copy(copy: &[u8]) -> Option<SegmentHeader> {
         check_prefix(MAGIC, copy).filter(|version| *version <= FORMAT_VERSION)?;
         decode_copy(copy)
@@ -148,48 +148,47 @@ fn decode_copy(copy: &[u8]) -> Option<SegmentHeader> {
     })
 }
 
-/// File name of segment `number`.
+/// Returns the file name of segment `number`.
 pub(crate) fn segment_name(number: u64) -> String {
     format!("{number:016x}.log")
 }
 
-/// The number in a segment's file name.
+/// Parses the number from a segment's file name.
 pub(crate) fn segment_number(name: &str) -> Option<u64> {
     let number = u64::from_str_radix(name.strip_suffix(".log")?, 16).ok()?;
     (number <= MAX_NUMBER && segment_name(number) == name).then_some(number)
 }
 
-/// File name of a file that waits to become a segment.
+/// Returns the file name of spare file `number`.
 pub(crate) fn spare_name(number: u64) -> String {
     format!("{number:016x}.spare")
 }
 
-/// The number in a spare file's name.
+/// Parses the number from a spare file's name.
 pub(crate) fn spare_number(name: &str) -> Option<u64> {
     let number = u64::from_str_radix(name.strip_suffix(".spare")?, 16).ok()?;
     (number <= MAX_NUMBER && spare_name(number) == name).then_some(number)
 }
 
-/// Whether `name` is that of a file which was still being filled with zeros.
+/// Returns whether `name` belongs to a file whose zero-filling was not finished.
 pub(crate) fn is_unfinished_name(name: &str) -> bool {
     name.strip_suffix(UNFINISHED)
         .is_some_and(|spare| spare_number(spare).is_some())
 }
 
-/// A file with its blocks allocated, which no segment uses yet.
+/// A preallocated file that is not yet a segment.
 #[derive(Debug)]
 pub(crate) struct Spare {
     pub name: String,
     pub file: Arc<dyn BackendFile>,
     pub len: u32,
-    /// Whether it holds nothing but zeros, and no records of a segment that was given up.
+    /// Whether the file contains only zeros, and no records of a dropped segment.
     pub is_blank: bool,
 }
 
-/// Makes a file of `len` zeros, durable, under a spare name.
+/// Creates a spare file of `len` zeros and syncs it.
 ///
-/// A disk without room is found here, before anything of the log is touched: then the file is removed again and
-/// the error is [`Error::Full`].
+/// This detects a full disk before the log is modified. The file is then removed and the error is [`Error::Full`].
 pub(crate) fn preallocate(backend: &dyn Backend, name: String, len: u32) -> Result<Spare, Error> {
     let unfinished = format!("{name}{UNFINISHED}");
     match fill(backend, &unfinished, len) {
@@ -257,7 +256,7 @@ mod tests {
         }
     }
 
-    /// Any single flipped bit leaves one of the two copies.
+    /// One of the two copies survives any single flipped bit.
     #[test]
     fn header_survives_any_bit_flip() {
         let mut block = header().encode();
@@ -275,7 +274,7 @@ mod tests {
         assert_eq!(SegmentHeader::decode("s", &block).unwrap(), None);
     }
 
-    /// A newer format is named as such, with both versions.
+    /// A newer format is reported with both version numbers.
     #[test]
     fn newer_version_is_refused() {
         let mut block = header().encode();
@@ -291,7 +290,7 @@ mod tests {
         ));
     }
 
-    /// A segment of a kind that this program does not know is refused, and not taken for one that it knows.
+    /// A segment with unknown flags is rejected instead of being misinterpreted.
     #[test]
     fn unknown_flags_are_refused() {
         let mut copy = header().encode();
@@ -306,7 +305,7 @@ mod tests {
         );
     }
 
-    /// Only names that we would write ourselves are taken for segments.
+    /// Only canonical file names are recognized as segments.
     #[test]
     fn names() {
         assert_eq!(segment_number(&segment_name(0xabc)), Some(0xabc));

@@ -1,20 +1,20 @@
-//! A few hundred bytes that are replaced as a whole, and survive a crash and a rotten sector.
+//! Slot files: small values that are replaced atomically and survive crashes and a corrupt sector.
 //!
-//! Votes, the log's mark and the checkpoint mark are all the same thing: a small value, rewritten in place,
-//! durable when [`SlotFile::save`] returns. The file has two *slots* that are written in turn, so that a torn
-//! write only ever hits the one that is not the newest; each slot has two *copies* in different 4 KiB blocks, so
-//! that one rotten block does not take the newest value away:
+//! Raft's hard state, the log's mark and the checkpoint mark are all stored this way: a few hundred bytes, rewritten in
+//! place, and durable when [`SlotFile::save`] returns. The file has two *slots* that are written alternately, so a torn
+//! write never affects the latest value. Each slot has two *copies* in different 4 KiB blocks, so one corrupt block
+//! does not lose it either:
 //!
 //! ```text
 //! offset 0      slot 0, first copy        4096   slot 1, first copy
 //! offset 8192   slot 0, second copy       12288  slot 1, second copy
 //! ```
 //!
-//! A reader takes the valid copy with the highest generation. If a save was torn, that is either the old value
-//! or the new one, and nobody was told that the new one is durable.
+//! The reader uses the valid copy with the highest generation. After a torn save that is either the old or the new
+//! value, which is safe because the save was never acknowledged.
 //!
-//! Each copy begins with a prefix of its own checksum, so that *a newer program's file* (the prefix is right, the
-//! version is higher) and *a damaged file* are told apart by any version of the program.
+//! Each copy starts with a separately checksummed prefix. Any version of the program can therefore distinguish a newer
+//! format (valid prefix, higher version) from corruption.
 
 use std::sync::Arc;
 
@@ -26,20 +26,20 @@ use crate::error::Error;
 use crate::format::{MAX_NUMBER, check_prefix, is_disk_full, prefix};
 use crate::report::{CopyReport, CopyState, SlotReport};
 
-/// Distance of the copies, and so the largest sector that a torn write or a rotten spot may take at once.
+/// Distance between copies. This is the largest sector size for which a torn write or corruption affects only one copy.
 const BLOCK_BYTES: u64 = 4096;
-/// The last bytes of the file, which give it its length of 16384.
+/// Offset of the file's last sector, which is written to extend the file to 16384 bytes.
 const LAST_AT: u64 = 4 * BLOCK_BYTES - 512;
 /// Bytes read and written per copy.
 const COPY_BYTES: usize = 512;
 /// Magic (8), version (4), checksum of those two (4).
 const PREFIX_BYTES: usize = 16;
-/// After the prefix: generation (8), payload length (4).
+/// Offset of the payload, after the prefix, the generation (8) and the payload length (4).
 const PAYLOAD_AT: usize = 28;
-/// The largest payload in bytes.
+/// Maximum payload size, in bytes.
 pub const MAX_PAYLOAD_BYTES: usize = COPY_BYTES - PAYLOAD_AT - 4;
 
-/// What kind of slot file it is: the name, and what stands in its prefix.
+/// Identifies a kind of slot file by its name, magic and version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SlotKind {
     /// File name in its directory.
@@ -50,7 +50,7 @@ pub struct SlotKind {
     pub version: u32,
 }
 
-/// A small value with two checksummed slots. See the [module](self).
+/// A small durable value, stored in two checksummed slots. See the [module documentation](self).
 #[derive(Debug)]
 pub struct SlotFile {
     kind: SlotKind,
@@ -62,16 +62,16 @@ pub struct SlotFile {
 struct State {
     /// Generation of the newest value written.
     generation: u64,
-    /// The first failure; from then on the only answer.
+    /// The first write failure. All later saves return it.
     failed: Option<Error>,
 }
 
 impl SlotFile {
-    /// Makes the file with `payload` as its first value; durable on return. A file of that name is replaced.
+    /// Creates the file with `payload` as its value, replacing any existing file. Durable on return.
     ///
     /// # Errors
-    /// [`Error::TooLarge`], [`Error::Full`] when there is no room, or what the backend answered. Then a file that has the
-    /// name already is as it was.
+    /// Returns [`Error::TooLarge`] if the payload is too large, [`Error::Full`] if the disk is full, or the backend's
+    /// error. An existing file is then left unchanged.
     pub fn create(
         backend: &dyn Backend,
         kind: SlotKind,
@@ -89,9 +89,9 @@ impl SlotFile {
             }
         };
         let file = backend.open(&temporary, true).map_err(failed)?;
-        // What a crash left under the temporary name is worth nothing.
+        // Discard anything that a crash left under the temporary name.
         file.set_len(0).map_err(failed)?;
-        // Every place that is ever written is written now, so that no later save needs room on the disk.
+        // Write every sector that a save uses now, so that no save needs new disk space.
         for offset in [0, 1, 2, 3]
             .map(|block| block * BLOCK_BYTES)
             .into_iter()
@@ -113,11 +113,11 @@ impl SlotFile {
         Ok(slots)
     }
 
-    /// Opens the file and reads its newest value; `None` when there is no such file.
+    /// Opens the file and reads its latest value. Returns `None` if the file does not exist.
     ///
     /// # Errors
-    /// [`Error::NewerFormat`] when a newer program wrote it, [`Error::Damaged`] when no copy is valid, or what the
-    /// backend answered.
+    /// Returns [`Error::NewerFormat`] if the version is not supported, [`Error::Damaged`] if no copy is valid, or the
+    /// backend's error.
     pub fn open(
         backend: &dyn Backend,
         kind: SlotKind,
@@ -132,7 +132,7 @@ impl SlotFile {
             let mut copy = [0; COPY_BYTES];
             match file.read_at(block * BLOCK_BYTES, &mut copy) {
                 Ok(_) => {}
-                // An unreadable sector is as good as a damaged one: the other copies speak for it.
+                // Treat an unreadable copy as corrupt, and fail only if no other copy is valid.
                 Err(e) if newest.is_none() && block == 3 => {
                     return Err(Error::at("read", kind.name, e));
                 }
@@ -159,20 +159,20 @@ impl SlotFile {
         Ok(Some((SlotFile { kind, file, state }, payload)))
     }
 
-    /// Replaces the value; durable on return.
+    /// Replaces the value. Durable on return.
     ///
     /// # Errors
-    /// [`Error::TooLarge`], or what the backend answered; after a failed write or sync the same error for ever,
-    /// because nobody knows any more what the file holds.
+    /// Returns [`Error::TooLarge`] if the payload is too large, or the backend's error. After a failed write or sync
+    /// the file's contents are unknown, so all later saves return the same error.
     pub fn save(&self, payload: &[u8]) -> Result<(), Error> {
         self.write(payload, true)
     }
 
-    /// Replaces the value, to become durable whenever the system writes it. A hint, never a promise: on a full disk the
-    /// old value stays.
+    /// Replaces the value without syncing, so it may be lost in a crash. If the disk is full, the old value remains and
+    /// the call succeeds.
     ///
     /// # Errors
-    /// As [`save`](SlotFile::save).
+    /// Same as [`save`](SlotFile::save).
     pub fn save_hint(&self, payload: &[u8]) -> Result<(), Error> {
         self.write(payload, false)
     }
@@ -192,8 +192,7 @@ impl SlotFile {
                 .and_then(|()| self.file.write_at(slot + 2 * BLOCK_BYTES, &copy))
                 .and_then(|()| self.file.sync())
         } else {
-            // A hint comes with every sync of the log, and is not worth more bytes than it has, nor a second copy: when
-            // it is lost, the reader does without.
+            // A hint is written on every sync of the log, so write only one unpadded copy. Recovery works without it.
             self.file.write_at(slot, &copy)
         };
         match result {
@@ -201,7 +200,7 @@ impl SlotFile {
                 state.generation = generation;
                 Ok(())
             }
-            // The newest value is in the other slot, and an old hint does no harm.
+            // The latest value is intact in the other slot, and a stale hint is harmless.
             Err(e) if !durable && is_disk_full(&e) => Ok(()),
             Err(e) => {
                 let error = Error::at("write", self.kind.name, e);
@@ -246,7 +245,7 @@ pub(crate) fn inspect(backend: &dyn Backend, kind: SlotKind) -> Result<Option<Sl
     Ok(Some(report))
 }
 
-/// A copy up to its checksum.
+/// Encodes one copy, including its checksum but without padding.
 fn encode(kind: SlotKind, generation: u64, payload: &[u8]) -> Result<Vec<u8>, Error> {
     let len = u32::try_from(payload.len()).unwrap_or(u32::MAX);
     if payload.len() > MAX_PAYLOAD_BYTES {
@@ -265,7 +264,7 @@ fn encode(kind: SlotKind, generation: u64, payload: &[u8]) -> Result<Vec<u8>, Er
     Ok(copy)
 }
 
-/// Generation and payload of a valid copy; `None` for anything else but a newer format.
+/// Returns the generation and payload of a valid copy, `None` for an invalid one, and an error for a newer format.
 fn decode(kind: SlotKind, copy: &[u8]) -> Result<Option<(u64, Vec<u8>)>, Error> {
     let Some(version) = check_prefix(kind.magic, copy) else {
         return Ok(None);
@@ -313,11 +312,11 @@ mod tests {
         SlotFile::open(backend, KIND).unwrap().unwrap().1
     }
 
-    /// All of the file is written when it is made: a vote must not fail because the disk filled up in the meantime.
+    /// The file is fully allocated at creation, so saving a vote cannot fail because the disk has filled up since.
     #[test]
     fn later_saves_need_no_disk_space() {
         let backend = FaultBackend::new();
-        // A file that is only made longer has holes, which take room when they are written.
+        // Extending with `set_len` would leave holes, which need disk space when they are written.
         backend.inject(
             Operation::SetLen,
             1,
@@ -339,7 +338,7 @@ mod tests {
         );
     }
 
-    /// The newest value is read back, and a second program version is told from damage.
+    /// The latest value is read back, and a newer version is distinguished from corruption.
     #[test]
     fn saves_and_versions() {
         let backend = MemBackend::new();
@@ -352,7 +351,7 @@ mod tests {
         assert!(slots.save(&[0; MAX_PAYLOAD_BYTES + 1]).is_err());
         slots.save(&[7; MAX_PAYLOAD_BYTES]).unwrap();
         assert_eq!(reopen(&backend), [7; MAX_PAYLOAD_BYTES]);
-        // A hint is written over a longer value, in either slot, and leaves the bytes after it.
+        // A hint overwrites a longer value, in either slot, and leaves its trailing bytes in place.
         for hint in [&b"a hint"[..], b"", b"another"] {
             slots.save_hint(hint).unwrap();
             assert_eq!(reopen(&backend), hint);
@@ -379,7 +378,7 @@ mod tests {
         );
     }
 
-    /// A generation that nobody gets to, with a right checksum, is no copy: the next save would have no number.
+    /// A copy with a valid checksum but an impossible generation is ignored, since the next save would overflow it.
     #[test]
     fn impossible_generations() {
         let backend = MemBackend::new();
@@ -394,7 +393,7 @@ mod tests {
         }
     }
 
-    /// One flipped bit anywhere, or one block gone, never loses the newest value.
+    /// The latest value survives any single flipped bit or lost block.
     #[test]
     fn survives_every_bit_flip_and_a_lost_block() {
         let backend = MemBackend::new();

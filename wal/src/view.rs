@@ -1,49 +1,48 @@
-//! The write-ahead log *file* that an SQL engine believes in, as a view of the one durable log.
+//! A virtual write-ahead log file for the SQL engine, backed by the log.
 //!
-//! An engine in SQLite's WAL mode commits by writing frames (a 24-byte header and one page) to a
-//! `-wal` file. Here that file does not exist. The engine's reads and writes come to a [`WalView`],
-//! which keeps for every frame only its header and *where its page is*:
+//! An engine in SQLite's WAL mode commits by appending frames, each a 24-byte header and a page, to a `-wal` file. Here
+//! that file does not exist. The engine reads and writes a [`WalView`], which stores each frame's header and the
+//! location of its page:
 //!
-//! | state | where the page is | until |
+//! | frame state | location of the page | until |
 //! |---|---|---|
-//! | staged | in memory or spilled, as the engine wrote it | the transaction is handed to the log |
-//! | taken | in memory or spilled, too | the entry is committed |
-//! | bound | in the log, at a place inside an entry | the frame is checkpointed |
-//! | backfilled | in the database file | the view starts over |
-//! | dead | nowhere: a later frame of the same transaction replaced it | the view starts over |
+//! | staged | in memory or the spill file | the transaction is [taken](WalView::take) for replication |
+//! | taken | in memory or the spill file | its log entry is committed |
+//! | bound | in a log entry | the frame is checkpointed |
+//! | backfilled | in the database file | the engine restarts the WAL |
+//! | dead | none; a later frame of the same transaction replaced it | the engine restarts the WAL |
 //!
-//! So a committed page is on disk once, in the log, and a view of a long log costs some sixty bytes of
-//! memory a frame.
+//! A committed page is therefore written to disk once, in the log, until it is checkpointed. The view needs about 60
+//! bytes of memory per frame.
 //!
 //! # Memory
 //!
-//! Pages that the log does not have yet are in memory up to a bound; what is more is *spilled*, into a file beside the
-//! log that is never synced and means nothing to a later process ([`WalView::with_spill`]). So a transaction of any size
-//! takes at most the bound, and the sixty bytes a frame: 1 GB in pages of 4 KiB takes 15 MB of slots.
-//! [`WalView::take`] hands such a transaction out without its pages, which are then read one after the other on the way
-//! into the log.
+//! Pages that are not yet in the log are kept in memory up to a limit. The rest are *spilled* to a temporary file that
+//! is never synced or recovered ([`WalView::with_spill`]). A transaction of any size thus needs at most that limit plus
+//! the per-frame cost, which is 15 MB for 1 GB of 4 KiB pages. [`WalView::take`] returns a transaction without its
+//! pages, which are then streamed into the log.
 //!
-//! A reader that stays open pins frames, not pages: those it reads are in the log, or in the database file. It keeps the
-//! engine from starting the file over, so each frame that is written meanwhile costs its sixty bytes, and the log's
-//! entries cannot be dropped ([`WalView::oldest_needed_index`]).
+//! A long-running reader pins frames, not pages; the pages that it reads are in the log or the database file. It
+//! prevents the engine from restarting the WAL, so every frame written meanwhile keeps its 60 bytes, and the log cannot
+//! be compacted past [`WalView::oldest_needed_index`].
 //!
-//! # What the engine does, and what the view makes of it
+//! # How the view handles the engine's writes
 //!
-//! - A write of 32 bytes at position 0 is a new header: the engine starts the file over. The view
-//!   allows it only when every frame was backfilled, because nothing else holds those pages.
-//! - Frames with a database size of 0 belong to a transaction that has not committed. A spilled
-//!   transaction writes such frames early, and a rollback leaves them there: the next writer simply
-//!   writes over them. So a write at a staged position drops everything staged from there on.
-//! - It may write the same page out many times before it commits. The last image takes the place of the one before, so a
-//!   transaction is as large as the pages that it changes.
-//! - A frame with a database size ends a transaction. [`WalView::take`] then hands out what
-//!   it changed, one image a page.
-//! - Frames that were taken are never written over. Undoing them means to give the view up: a replica
-//!   that loses its leadership [closes](WalView::close) the view, and reopens its databases from the
-//!   committed state. Nothing reads from a closed view, not even a statement that still runs.
+//! - A 32-byte write at offset 0 is a new header, which restarts the WAL. This is allowed only when every frame is
+//!   backfilled, because the pages would otherwise be lost.
+//! - Frames with a database size of 0 belong to an uncommitted transaction. A transaction that overflows the engine's
+//!   cache writes them early, and after a rollback the next transaction overwrites them. A write at a staged position
+//!   therefore discards all staged frames from there onwards.
+//! - A transaction may write the same page many times. Each image replaces the previous one, so a transaction's size is
+//!   that of the distinct pages that it changes.
+//! - A frame with a non-zero database size commits the transaction. [`WalView::take`] then returns it, with one image
+//!   per page.
+//! - Taken frames are never overwritten. The only way to undo them is to discard the view: a replica that loses
+//!   leadership [closes](WalView::close) it and reopens its databases from the committed state. All reads from a closed
+//!   view fail, including those of running statements.
 //!
-//! The view knows nothing of SQL and nothing of elections; it is told by numbers: this frame range was
-//! committed by those entries, frames up to here are in the database file.
+//! The view knows nothing about SQL or elections. Its owner reports which log entries hold which frames, and which
+//! frames are in the database file.
 //!
 //! Frame layout: <https://www.sqlite.org/fileformat2.html#walformat>.
 
@@ -69,12 +68,12 @@ pub use transaction::{StagedPage, TakenTransaction};
 #[doc(hidden)]
 pub use FrameLocation as FramePlace;
 
-/// Bytes of the WAL file's header.
+/// Size of the WAL file's header, in bytes.
 pub const WAL_HEADER_BYTES: usize = 32;
-/// Bytes of a frame's header, which its page follows.
+/// Size of a WAL frame's header, in bytes.
 pub const FRAME_HEADER_BYTES: usize = 24;
 
-/// Where in the log the image of one page is: the entry, and the frame's place in the entry.
+/// The location of an encoded page in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FrameLocation {
     /// Index of the log entry.
@@ -83,16 +82,16 @@ pub struct FrameLocation {
     pub offset: u32,
     /// Length of the encoded page, in bytes.
     pub len: u32,
-    /// How the page is encoded, in the numbering of the frame codec.
+    /// The page's encoding; see [`frames`](crate::frames).
     pub encoding: u8,
 }
 
-/// What a view reads pages back from once it no longer holds them.
+/// The source of the pages that a view no longer holds itself.
 pub trait PageSource: Send + Sync {
-    /// Reads page `page_no` (from 1), whose image is at `location` of the log, into `page`.
+    /// Reads page `page_no` (from 1) from `location` in the log into `page`.
     ///
     /// # Errors
-    /// When the entry cannot be read or its page cannot be decoded.
+    /// Returns an error if the entry cannot be read or the page cannot be decoded.
     fn read_from_log(
         &self,
         page_no: u32,
@@ -103,11 +102,11 @@ pub trait PageSource: Send + Sync {
     /// Reads page `page_no` (from 1) of the checkpointed database file into `page`.
     ///
     /// # Errors
-    /// When the file cannot be read or is shorter.
+    /// Returns an error if the file cannot be read or is too short.
     fn read_from_file(&self, page_no: u32, page: &mut [u8]) -> std::io::Result<()>;
 }
 
-/// Where there is neither a log nor a file: the source of a view that never lets go of a page.
+/// A [`PageSource`] without pages, for a view that keeps all of its pages itself.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoPages;
 
@@ -121,42 +120,41 @@ impl PageSource for NoPages {
     }
 }
 
-/// Why the view refused something.
+/// An error from a [`WalView`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ViewError {
-    /// The view was given up; what stands on it must be reopened.
+    /// The view is closed. The database that uses it must be reopened.
     #[error("the database was closed under this connection")]
     Closed,
-    /// A write that no engine in WAL mode makes.
+    /// The operation is not valid for an engine in WAL mode.
     #[error("write to the log view refused: {0}")]
     Refused(&'static str),
-    /// The staged transaction would pass the limit.
+    /// The transaction would exceed the size limit.
     #[error("the transaction is larger than the limit of {limit_bytes} bytes")]
     TooLarge {
-        /// The limit that the view was made with, in bytes.
+        /// The view's transaction size limit, in bytes.
         limit_bytes: u64,
     },
-    /// A page could not be read back.
+    /// A page could not be read.
     #[error("reading a page of the log view failed: {0}")]
     Read(#[from] std::io::Error),
-    /// A page could not be put into the file for what does not fit into memory.
+    /// A page could not be written to the spill file.
     #[error("no room in memory, and spilling a page failed: {0}")]
     Spill(#[source] std::io::Error),
 }
 
-/// An engine's `-wal` file over the log; see the [module](self).
+/// A virtual `-wal` file backed by the log. See the [module documentation](self).
 pub struct WalView {
     page_size: usize,
     limit_bytes: u64,
-    /// Maximum bytes of pages in memory.
+    /// Maximum size of the pages held in memory, in bytes.
     memory_limit_bytes: u64,
     /// Every update is complete before the guard is dropped, so a panic elsewhere leaves the frames consistent.
     frames: Mutex<Frames>,
     /// Commits that the engine has written; see [`commits`](Self::commits).
     commits: AtomicU64,
-    /// Readers hold it shared while a page is copied out, so that [`close`](Self::close) returns only
-    /// when no read is under way any more.
+    /// Readers hold a shared lock while they copy a page, so [`close`](Self::close) waits for reads in progress.
     closed: RwLock<bool>,
     source: Box<dyn PageSource>,
 }
@@ -173,8 +171,8 @@ impl fmt::Debug for WalView {
 }
 
 impl WalView {
-    /// An empty view for pages of `page_size` bytes, whose uncommitted frames may take up to
-    /// `limit_bytes`, all of them in memory.
+    /// Creates an empty view for pages of `page_size` bytes. A transaction's frames may take up to `limit_bytes`, all
+    /// in memory.
     #[must_use]
     pub fn new(page_size: u32, limit_bytes: u64, source: Box<dyn PageSource>) -> Self {
         Self {
@@ -188,10 +186,10 @@ impl WalView {
         }
     }
 
-    /// The same with pages in memory up to `memory_limit_bytes`; what is more goes into `file`, which the view has for
-    /// itself. What the file holds is worth nothing, before and after.
+    /// Limits the pages in memory to `memory_limit_bytes` and spills the rest to `file`. The view needs exclusive use
+    /// of the file, whose contents are meaningless before and afterwards.
     ///
-    /// Transactions must be handed out by [`take`](Self::take) then.
+    /// Transactions must then be retrieved with [`take`](Self::take).
     #[must_use]
     pub fn with_spill(mut self, file: Arc<dyn BackendFile>, memory_limit_bytes: u64) -> Self {
         self.memory_limit_bytes = memory_limit_bytes;
@@ -203,24 +201,24 @@ impl WalView {
         FRAME_HEADER_BYTES + self.page_size
     }
 
-    /// The frame at offset `at` after the file's header, and the offset within it; none where there can be none.
-    /// A position may be beyond what a `usize` holds, on a machine of 32 bits.
+    /// Converts an offset after the WAL header to a frame index and an offset within that frame. Returns `None` if the
+    /// index does not fit in a `usize`, which is possible on 32-bit targets.
     fn frame_at(&self, at: u64) -> Option<(usize, usize)> {
         let bytes = self.frame_bytes() as u64;
         let nth = usize::try_from(at / bytes).ok()?;
         Some((nth, usize::try_from(at % bytes).ok()?))
     }
 
-    /// How many transactions the engine has committed into the view, handed out or not.
+    /// Returns the number of transactions that the engine has committed to the view, whether or not they were taken.
     ///
-    /// A commit is counted when its last frame is written, *before* the engine shows it to anyone. So what a
-    /// reader has seen was counted before it saw it, and the number read afterwards covers it.
+    /// A commit is counted when its last frame is written, *before* the engine makes it visible. A count obtained after
+    /// a read therefore covers every commit that the read has seen.
     #[must_use]
     pub fn commits(&self) -> u64 {
         self.commits.load(Ordering::SeqCst)
     }
 
-    /// Length of the file that the engine sees, in bytes.
+    /// Returns the length of the virtual file, in bytes.
     #[must_use]
     pub fn len(&self) -> u64 {
         let frames = self.frames.lock();
@@ -230,57 +228,57 @@ impl WalView {
         WAL_HEADER_BYTES as u64 + frames.len() as u64 * self.frame_bytes() as u64
     }
 
-    /// Whether the engine sees an empty file.
+    /// Returns whether the virtual file is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Size of a page, in bytes.
+    /// Returns the page size, in bytes.
     #[must_use]
     pub fn page_size(&self) -> u32 {
         u32::try_from(self.page_size).unwrap_or(u32::MAX)
     }
 
-    /// How large a transaction may be, in bytes.
+    /// Returns the maximum size of a transaction, in bytes.
     #[must_use]
     pub fn limit_bytes(&self) -> u64 {
         self.limit_bytes
     }
 
-    /// Bytes of memory that the view takes: its pages, and what it knows of each frame.
+    /// Returns the memory used for pages and frame metadata, in bytes.
     #[cfg(test)]
     fn memory_bytes(&self) -> u64 {
         self.frames.lock().memory_bytes()
     }
 
-    /// Bytes of pages in the file that takes what does not fit into memory.
+    /// Returns the size of the pages in the spill file, in bytes.
     #[cfg(test)]
     fn spilled_bytes(&self) -> u64 {
         self.frames.lock().spill.as_ref().map_or(0, Spill::bytes)
     }
 
-    /// Number of frames in the view.
+    /// Returns the number of frames in the view.
     #[must_use]
     pub fn frame_count(&self) -> u64 {
         self.frames.lock().len() as u64
     }
 
-    /// Number of frames that were not [handed out](Self::take): those of a transaction under way, or just committed.
+    /// Returns the number of frames not yet [taken](Self::take), which belong to an open or just committed transaction.
     #[must_use]
     pub fn staged_frames(&self) -> u64 {
         let frames = self.frames.lock();
         (frames.len() - frames.taken) as u64
     }
 
-    /// Number of frames that are in the database file already.
+    /// Returns the number of frames that are already in the database file.
     #[must_use]
     pub fn backfilled(&self) -> u64 {
         self.frames.lock().backfilled as u64
     }
 
-    /// The lowest log index that a frame still has its only image in, if there is one. The log may drop
-    /// what comes before it.
+    /// Returns the lowest log index that holds the only image of a frame, if any. The view does not need earlier
+    /// entries.
     #[must_use]
     pub fn oldest_needed_index(&self) -> Option<u64> {
         let frames = self.frames.lock();
@@ -292,10 +290,10 @@ impl WalView {
             })
     }
 
-    /// Reads from the file at `pos` into `buf`, and returns how many bytes there were.
+    /// Reads from the virtual file at `pos` into `buf`. Returns the number of bytes read.
     ///
     /// # Errors
-    /// [`ViewError::Closed`], or [`ViewError::Read`] when a page could not be read back.
+    /// Returns [`ViewError::Closed`] if the view is closed, and [`ViewError::Read`] if a page cannot be read.
     pub fn read_at(&self, pos: u64, buf: &mut [u8]) -> Result<usize, ViewError> {
         self.while_open(|| self.read_open(pos, buf))?
     }
@@ -316,7 +314,7 @@ impl WalView {
         Ok(done)
     }
 
-    /// Reads what lies at `pos` up to the end of the header or page that it falls into.
+    /// Reads from `pos` up to the end of the header or page that contains it.
     fn read_partial(&self, pos: u64, buf: &mut [u8]) -> Result<usize, ViewError> {
         let (nth, within, slot) = {
             let frames = self.frames.lock();
@@ -342,8 +340,7 @@ impl WalView {
         if let Body::Memory(image) = &slot.body {
             return Ok(copy_prefix(image.get(within..).unwrap_or_default(), buf));
         }
-        // The engine reads whole pages: read straight into its buffer, and take the detour only for
-        // the odd partial read.
+        // The engine normally reads whole pages, so read directly into its buffer. Only partial reads need a copy.
         if within == 0
             && let Some(page) = buf.get_mut(..self.page_size)
         {
@@ -355,7 +352,7 @@ impl WalView {
         Ok(copy_prefix(page.get(within..).unwrap_or_default(), buf))
     }
 
-    /// Reads the page of slot `nth`, which was `slot` a moment ago.
+    /// Reads the page of slot `nth`. `slot` is a copy of that slot and may be out of date.
     fn read_page(&self, mut nth: usize, mut slot: Slot, page: &mut [u8]) -> Result<(), ViewError> {
         loop {
             let location = match slot.body {
@@ -365,7 +362,7 @@ impl WalView {
                 }
                 Body::Log(location) => {
                     let read = self.source.read_from_log(slot.page_no(), location, page);
-                    // It may have come into the file meanwhile, and the log may have let go of it.
+                    // The page may have been checkpointed and its entry compacted during the read.
                     match self.frames.lock().get(nth) {
                         Some(now) if read.is_err() && matches!(now.body, Body::File) => {
                             slot = now.clone();
@@ -397,7 +394,8 @@ impl WalView {
                 return Err(ViewError::Refused("a frame was spilled to nowhere"));
             };
             let read = read_exact_at(&*file, offset, page);
-            // The place may have been given up and used again meanwhile. If the frame is still there, it was not.
+            // The spill location may have been freed and reused during the read. It was not if the frame still refers
+            // to it.
             slot = match self.frames.lock().get(nth) {
                 Some(Slot {
                     body: Body::Spilled(now),
@@ -409,11 +407,11 @@ impl WalView {
         }
     }
 
-    /// Runs `read` unless the view was given up, and keeps it from being given up meanwhile: for what a
-    /// reader of the view reads elsewhere, from the database file.
+    /// Runs `read` unless the view is closed, and blocks [`close`](Self::close) meanwhile. Use this for reads that
+    /// bypass the view and go to the database file.
     ///
     /// # Errors
-    /// [`ViewError::Closed`].
+    /// Returns [`ViewError::Closed`] if the view is closed.
     pub fn while_open<T>(&self, read: impl FnOnce() -> T) -> Result<T, ViewError> {
         let closed = self.closed.read();
         if *closed {
@@ -423,8 +421,7 @@ impl WalView {
         }
     }
 
-    /// Gives the view up: from here on every read and write fails with [`ViewError::Closed`]. Returns
-    /// once no read is under way any more.
+    /// Closes the view after waiting for reads in progress. All later reads and writes fail with [`ViewError::Closed`].
     pub fn close(&self) {
         *self.closed.write() = true;
         let mut frames = self.frames.lock();

@@ -1,15 +1,15 @@
-//! The term of every retained entry, as runs.
+//! Run-length encoding of the terms of the retained entries.
 //!
-//! Terms never descend along a log, and a term lasts as long as a leader does, so a log of millions of entries is a
-//! handful of runs `(first index, term)`. All look-ups are binary searches.
+//! Terms never decrease along a log and change only with the leader, so millions of entries usually need only a few
+//! `(first index, term)` runs. Lookups are binary searches.
 
 use alloc::collections::VecDeque;
 
 use crate::entry::{Index, Position, Term, TermRun};
 
-/// Terms by index.
+/// A map from log index to term.
 ///
-/// Invariants: runs ascend in both fields; the first run starts right after the boundary; there are runs exactly if
+/// Invariants: runs ascend in both fields; the first run starts right after the boundary; there are runs if and only if
 /// `last > boundary.index`; the last run starts at or before `last`.
 #[derive(Debug)]
 pub(crate) struct Terms {
@@ -41,7 +41,7 @@ impl Terms {
             .map_or(self.boundary, |run| Position::new(self.last, run.term))
     }
 
-    /// Term of the entry at `index`; `None` below the boundary and after the last.
+    /// Returns the term at `index`, or `None` before the boundary or after the last entry.
     pub(crate) fn get(&self, index: Index) -> Option<Term> {
         if index == self.boundary.index {
             return Some(self.boundary.term);
@@ -66,7 +66,7 @@ impl Terms {
         }
     }
 
-    /// Forgets the entries from `first` on.
+    /// Removes the entries from `first` onwards.
     pub(crate) fn truncate(&mut self, first: Index) {
         self.last = self
             .last
@@ -77,14 +77,14 @@ impl Terms {
         }
     }
 
-    /// Forgets the entries before `first`; the one before it becomes the boundary.
+    /// Removes the entries before `first`. The entry at `first - 1` becomes the boundary.
     pub(crate) fn purge(&mut self, first: Index) {
         let boundary = first.saturating_sub(1).min(self.last);
         let Some(term) = self.get(boundary) else {
             return;
         };
         self.boundary = Position::new(boundary, term);
-        // Drop the runs that end at or before the boundary: those whose successor starts no later than the new first.
+        // A run ends at or before the boundary if the next run starts at or before the new first index.
         while self
             .runs
             .get(1)
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
     use alloc::vec::Vec;
 
-    /// Protects: runs answer like the plain list of terms they stand for, through any pushes, truncations and purges.
+    /// Runs agree with a plain list of terms under any sequence of pushes, truncations and purges.
     #[test]
     fn runs_agree_with_a_plain_list() {
         let mut random = crate::random::Random::new(7);

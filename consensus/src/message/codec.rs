@@ -1,4 +1,4 @@
-//! The bytes of a [`Message`]: little-endian, led by a version.
+//! The wire format of a [`Message`]: versioned and little-endian.
 //!
 //! ```text
 //! header   u8 version = 1, u8 kind, u128 cluster, u64 from, u64 incarnation, u64 to, u64 term
@@ -18,9 +18,9 @@
 //!  9    timeout now         —
 //! ```
 //!
-//! Entries carry no index: they follow `prev`. An accepted response carries its index in the position, with term 0; a
-//! stale one carries zeros. The reader takes the header, then the body of the kind, and refuses an unknown version or
-//! kind, an impossible flag, a length beyond the input, and anything left over.
+//! Entry indexes are implicit: they follow `prev`. An accepted append response stores its index in the position, with
+//! term 0; a stale-term response stores zeros. The decoder rejects unknown versions and kinds, invalid flags, lengths
+//! that exceed the input, and trailing bytes.
 
 use alloc::vec::Vec;
 use bytes::{BufMut, Bytes};
@@ -34,7 +34,7 @@ use crate::entry::{Entry, EntryKind, Position};
 pub const VERSION: u8 = 1;
 
 const HEADER_BYTES: usize = 50;
-/// The least that an entry takes.
+/// The minimum encoded size of an entry.
 const MIN_ENTRY_BYTES: usize = 13;
 
 const VOTE_REQUEST: u8 = 1;
@@ -47,7 +47,7 @@ const SNAPSHOT: u8 = 7;
 const SNAPSHOT_RESPONSE: u8 = 8;
 const TIMEOUT_NOW: u8 = 9;
 
-/// The message as bytes.
+/// Encodes a message.
 #[must_use]
 pub fn encode(message: &Message) -> Bytes {
     let (mut out, data) = encode_split(message);
@@ -55,8 +55,8 @@ pub fn encode(message: &Message) -> Bytes {
     Bytes::from(out)
 }
 
-/// The message as bytes in two pieces, the second after the first: what makes a chunk of a snapshot large is not copied.
-/// Behind any other message nothing comes.
+/// Encodes a message as two buffers to be sent in order, without copying a snapshot chunk's data. The second buffer is
+/// empty for all other messages.
 #[must_use]
 pub fn encode_vectored(message: &Message) -> (Bytes, Bytes) {
     let (out, data) = encode_split(message);
@@ -79,19 +79,19 @@ fn encode_split(message: &Message) -> (Vec<u8>, Bytes) {
     (out, data)
 }
 
-/// Reads a message from borrowed bytes; payloads are copied.
+/// Decodes a message from borrowed bytes, copying the payloads. No input causes a panic or an allocation of more than a
+/// small multiple of its length.
 ///
 /// # Errors
-/// [`DecodeError`] if the bytes are no message. No input makes this panic or allocate more than a small multiple of
-/// the input's length.
+/// Returns a [`DecodeError`] if the bytes are not a valid message.
 pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
     decode_shared(Bytes::copy_from_slice(bytes))
 }
 
-/// Reads a message from shared bytes; payloads are slices of them.
+/// Decodes a message without copying. The payloads are slices of `bytes`.
 ///
 /// # Errors
-/// As [`decode`].
+/// Same as [`decode`].
 pub fn decode_shared(bytes: Bytes) -> Result<Message, DecodeError> {
     let mut reader = Reader::new(bytes);
     reader.version(VERSION)?;
@@ -131,7 +131,7 @@ fn encoded_len_estimate(body: &Body) -> usize {
             .iter()
             .map(|entry| MIN_ENTRY_BYTES.saturating_add(entry.payload.len()))
             .sum(),
-        // Without its data.
+        // Excludes the chunk's data.
         Body::Snapshot { .. } => 256,
         _ => 0,
     };
@@ -143,14 +143,14 @@ fn put_position(out: &mut Vec<u8>, position: Position) {
     out.put_u64_le(position.term);
 }
 
-/// Puts bytes led by their length.
+/// Writes bytes with a length prefix.
 fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     let length = put_length(out, bytes);
     out.put_slice(bytes.get(..length).unwrap_or(bytes));
 }
 
-/// Puts the length of bytes that follow, and says how many are to follow. Lengths are bounded far below 4 GiB by
-/// `Options::validate`; a payload beyond that is cut, so that the length and the bytes still agree.
+/// Writes the length prefix for `bytes` and returns the length written. `Options::validate` limits lengths to far less
+/// than 4 GiB. A longer payload would be truncated so that prefix and data still agree.
 fn put_length(out: &mut Vec<u8>, bytes: &[u8]) -> usize {
     let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
     out.put_u32_le(length);
@@ -161,7 +161,7 @@ fn flags(first: bool, second: bool) -> u8 {
     u8::from(first) | (u8::from(second) << 1)
 }
 
-/// Puts all of the body but the bytes that it ends with, if it ends with data; these are returned.
+/// Writes the body except for trailing snapshot data, which it returns.
 fn encode_body(out: &mut Vec<u8>, body: &Body) -> Bytes {
     match body {
         Body::VoteRequest {

@@ -1,8 +1,9 @@
-//! Detects a leader whose committed entries contradict this node's.
+//! Divergence detection: recognizes a leader whose committed entries conflict with this node's.
 //!
-//! Raft rules this out as long as disks keep what they have synced. If a voter's disk is restored from an older image, that voter can
-//! help to elect a leader that lacks committed entries. A node that holds them must not follow: its state would mix two histories, and
-//! it may have the only copy of acknowledged writes. It halts, with [`Action::Diverged`].
+//! Raft rules this out as long as disks keep synced data. A voter whose disk is restored from an older image, however,
+//! can help elect a leader that lacks committed entries. A node that holds those entries must not follow that leader:
+//! its state would mix two histories, and it may have the only copy of acknowledged writes. The node halts and emits
+//! [`Action::Diverged`].
 
 use alloc::vec::Vec;
 
@@ -26,8 +27,8 @@ impl Raft {
         differs.then_some(theirs.index.min(confirmed_index.index))
     }
 
-    /// Whether an append contradicts committed entries. The node halts if the leader has committed its version too. Until then the
-    /// append is only ignored, because it may come from a deposed leader.
+    /// Returns whether an append conflicts with committed entries. The node halts if the leader has committed its
+    /// version too. Otherwise the append is only ignored, because it may come from a deposed leader.
     pub(crate) fn rejects_history(
         &mut self,
         prev: Position,
@@ -46,8 +47,8 @@ impl Raft {
         conflict.is_some()
     }
 
-    /// Compares positions that the leader has committed with this node's committed entries. Returns whether they are compatible. If they
-    /// are not, the node halts.
+    /// Compares positions that the leader has committed with this node's committed entries. Returns whether they are
+    /// compatible, and halts the node if they are not.
     pub fn verify_committed(&mut self, positions: &[Position]) -> bool {
         let conflict = positions
             .iter()
@@ -58,8 +59,9 @@ impl Raft {
         conflict.is_none()
     }
 
-    /// The log's boundary, and the first and last committed entry of each term in the log, in ascending order. A driver that keeps
-    /// these positions can have peers [verify](Self::verify_committed) entries that the log has dropped.
+    /// Returns the log's boundary and the first and last committed position of each term in the log, in ascending
+    /// order. A driver that stores these positions can have peers [verify](Self::verify_committed) entries after
+    /// compaction.
     #[must_use]
     pub fn committed_terms(&self) -> Vec<Position> {
         let boundary = self.log.boundary();

@@ -1,8 +1,10 @@
-//! What a leader knows about one peer, and how fast it may send to it.
+//! Replication progress and flow control for one peer, as tracked by the leader.
 //!
-//! A peer is in one of three modes. *Probe*: the leader looks for the place where the logs agree, one message at a
-//! time. *Replicate*: the logs agree, and messages follow one another without waiting, within a window counted in
-//! messages and bytes. *Snapshot*: the peer needs what the log no longer holds.
+//! A peer is in one of three modes:
+//!
+//! - *Probe*: the leader searches for the last matching index, one append at a time.
+//! - *Replicate*: the logs match, and appends are pipelined within a window of messages and bytes.
+//! - *Snapshot*: the peer needs entries that have been compacted.
 //!
 //! ```text
 //!            accepted                      position purged
@@ -17,52 +19,54 @@ use crate::entry::{Incarnation, Index, NodeId};
 use crate::options::Options;
 use crate::snapshot::OutgoingSnapshot;
 
-/// How a peer is being served.
+/// The replication mode of a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// One append at a time until the logs are known to agree.
+    /// One append at a time, until the logs are known to match.
     Probe {
-        /// Appends from this number on asked about the present `next`: only their rejections lead further back.
+        /// Sequence number of the first append that probed the current `next`. Rejections of earlier appends are stale.
         since: u64,
-        /// An append was sent and not answered.
+        /// Whether a probe is in flight.
         waiting: bool,
     },
-    /// Appends follow one another.
+    /// Appends are pipelined.
     Replicate,
-    /// Chunks of a snapshot go, within a window of their own.
+    /// Snapshot chunks are sent, with their own window.
     Snapshot(OutgoingSnapshot),
 }
 
-/// A leader's view of one peer.
+/// The leader's replication state for one peer.
 #[derive(Debug)]
 pub(crate) struct Progress {
     pub(crate) id: NodeId,
-    /// The incarnation that answers count from; zero until the first answer of a peer whose configuration does not say.
+    /// The incarnation that responses are accepted from. If the configuration does not record one, zero until the first
+    /// response.
     pub(crate) incarnation: Incarnation,
-    /// The peer holds the leader's log up to here, on disk. Only lowered when the peer is seen to have lost entries.
+    /// The match index: the peer has persisted the leader's log up to here. Decreases only if the peer has lost
+    /// entries.
     pub(crate) matched: Index,
-    /// The next entry to send; always greater than `matched`.
+    /// The next index to send. Always greater than `matched`.
     pub(crate) next: Index,
     pub(crate) mode: Mode,
-    /// Appends with entries that were not acknowledged: last index and bytes of each, ascending.
+    /// Last index and size of each unacknowledged append that carries entries, in ascending order.
     inflight: VecDeque<(Index, u64)>,
     inflight_bytes: u64,
-    /// Answers to older appends do not count: they were given before the peer lost entries.
+    /// Responses to appends with a lower sequence number are ignored, because they predate the peer's loss of entries.
     pub(crate) min_seq: u64,
-    /// Entries for this peer are being read from the log; the token.
+    /// Token of the pending log read for this peer.
     pub(crate) reading: Option<u64>,
-    /// A heartbeat round that was not answered, and the last index that had been sent before it: if the answer to it, or
-    /// to a later one, tells of less, something was lost.
+    /// An unacknowledged heartbeat round, and the last index sent before it. If the response to that round or a later
+    /// one reports a lower index, an append was lost.
     pub(crate) mark: Option<(u64, Index)>,
-    /// The latest round that the peer has answered.
+    /// The latest heartbeat round that the peer has acknowledged.
     pub(crate) acked_round: u64,
-    /// When the peer last answered, or had answered all that it was asked, or when this leadership began.
+    /// When the peer last responded or had no request outstanding. Initially the time at which tracking began.
     pub(crate) contact_at: u64,
     /// The commit index that the last append carried.
     pub(crate) commit_sent: Index,
-    /// What the peer has applied, as it last said.
+    /// The applied index that the peer last reported.
     pub(crate) applied: Index,
-    /// The peer's wish not to lead.
+    /// The peer's election weight.
     pub(crate) weight: u32,
 }
 
@@ -96,7 +100,7 @@ impl Progress {
         }
     }
 
-    /// Whether another append must wait.
+    /// Returns whether flow control prevents another append.
     pub(crate) fn is_paused(&self, options: &Options) -> bool {
         match &self.mode {
             Mode::Probe { waiting, .. } => *waiting,
@@ -109,7 +113,7 @@ impl Progress {
         }
     }
 
-    /// Goes back to looking for the place where the logs agree, starting at `next`; the next append is `next_seq`.
+    /// Enters probe mode at index `next`. `next_seq` is the sequence number of the next append.
     pub(crate) fn probe(&mut self, next: Index, next_seq: u64) {
         self.mode = Mode::Probe {
             since: next_seq,
@@ -119,14 +123,14 @@ impl Progress {
         self.clear_inflight();
     }
 
-    /// The peer has lost entries that it held: nothing it said before counts from here on.
+    /// Lowers the match index of a peer that has lost entries, and invalidates its earlier responses.
     pub(crate) fn regress(&mut self, matched: Index, next_seq: u64) {
         self.matched = matched;
         self.min_seq = next_seq;
         self.probe(matched.saturating_add(1), next_seq);
     }
 
-    /// Begins to send a snapshot.
+    /// Enters snapshot mode.
     pub(crate) fn begin_snapshot(&mut self) {
         self.mode = Mode::Snapshot(OutgoingSnapshot::new());
         self.clear_inflight();
@@ -138,7 +142,7 @@ impl Progress {
         self.reading = None;
     }
 
-    /// Notes an append that leaves now, with entries up to `last`.
+    /// Records an outgoing append whose last entry is `last`.
     pub(crate) fn sent(&mut self, last: Option<Index>, bytes: u64) {
         match &mut self.mode {
             Mode::Probe { waiting, .. } => *waiting = true,
@@ -153,7 +157,7 @@ impl Progress {
         }
     }
 
-    /// The peer holds the log up to `matched`.
+    /// Records that the peer has persisted the log up to `matched`.
     pub(crate) fn accepted(&mut self, matched: Index) {
         self.matched = self.matched.max(matched);
         while let Some(&(_, bytes)) = self
@@ -167,14 +171,14 @@ impl Progress {
         self.next = self.next.max(self.matched.saturating_add(1));
     }
 
-    /// The logs agree: send without waiting.
+    /// Enters replicate mode.
     pub(crate) fn replicate(&mut self) {
         self.mode = Mode::Replicate;
         self.next = self.matched.saturating_add(1);
         self.clear_inflight();
     }
 
-    /// Whether the appends on their way ascend, and their bytes are the sum.
+    /// Returns whether the in-flight appends are in ascending order and their sizes add up to `inflight_bytes`.
     pub(crate) fn is_inflight_consistent(&self) -> bool {
         let lasts = self.inflight.iter().map(|(last, _)| last);
         let bytes = self.inflight.iter().map(|(_, bytes)| bytes);
@@ -196,7 +200,7 @@ impl Progress {
         }
     }
 
-    /// The snapshot stream that is open for this peer.
+    /// Returns the ID of the snapshot stream that is open for this peer.
     pub(crate) fn open_stream(&self) -> Option<u64> {
         match &self.mode {
             Mode::Snapshot(send) => send.stream_id(),
@@ -205,38 +209,38 @@ impl Progress {
     }
 }
 
-/// What a leader knows about a peer, for display.
+/// A peer's replication status, as seen by the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerStatus {
-    /// The peer.
+    /// The peer's ID.
     pub id: NodeId,
-    /// It holds the leader's log up to here, on disk.
+    /// The match index: the peer has persisted the leader's log up to here.
     pub matched: Index,
-    /// The next entry that it is sent.
+    /// The next index to send to the peer.
     pub next: Index,
-    /// What it has applied, as it last said.
+    /// The applied index that the peer last reported.
     pub applied: Index,
-    /// Its wish not to lead.
+    /// The peer's election weight.
     pub weight: u32,
-    /// When it last answered, or had answered all that it was asked, on the clock of [`Raft::step`](crate::Raft::step).
+    /// When the peer last responded or had no request outstanding, on the clock of [`Raft::step`](crate::Raft::step).
     pub contact_at: u64,
-    /// How it is being served.
+    /// The replication mode.
     pub mode: PeerMode,
-    /// Appends with entries on their way.
+    /// Number of in-flight appends that carry entries.
     pub inflight_messages: usize,
 }
 
-/// How a leader serves a peer.
+/// The replication mode of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerMode {
-    /// The leader looks for the place where the logs agree.
+    /// The leader is searching for the last matching index.
     Probe,
-    /// The peer gets entries as they come.
+    /// The peer receives new entries as they are appended.
     Replicate,
-    /// The peer gets a snapshot.
+    /// The peer is receiving a snapshot.
     Snapshot {
-        /// Bytes that the peer has.
+        /// Number of bytes that the peer has acknowledged.
         offset: u64,
     },
 }

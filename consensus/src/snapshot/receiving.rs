@@ -1,4 +1,4 @@
-//! The follower's part of a snapshot: which chunk is taken, and when the last one is.
+//! The follower side of a snapshot transfer: accepting chunks and installing the snapshot.
 
 use bytes::Bytes;
 
@@ -12,35 +12,35 @@ use crate::raft::Raft;
 pub(crate) struct IncomingSnapshot {
     from: NodeId,
     meta: SnapshotMeta,
-    /// Writes from this token on are of this stream, since it last began.
+    /// Writes with this token or a later one belong to the current attempt at this stream.
     since: u64,
-    /// Everything before this offset was handed out to be written.
+    /// All bytes before this offset have been emitted for writing.
     next: u64,
-    /// Chunks were passed over. The leader is told so when all that was handed out is written.
+    /// Whether chunks were dropped. The leader is notified once all pending writes have completed.
     has_missed: bool,
-    /// The last chunk; it waits until nothing else is being written.
+    /// The final chunk, held until no other write is pending.
     last: Option<Bytes>,
 }
 
-/// A chunk that was handed out to be written.
+/// A pending chunk write.
 #[derive(Debug)]
 pub(crate) struct ChunkWrite {
     token: u64,
-    /// The offset after it.
+    /// The offset just after the chunk.
     end: u64,
     bytes: u64,
     done: bool,
 }
 
 impl Raft {
-    /// Whether a snapshot is about to replace state and log.
+    /// Returns whether a snapshot is about to replace the state machine and the log.
     pub(crate) fn is_installing(&self) -> bool {
         let is_held = |incoming: &IncomingSnapshot| incoming.last.is_some();
         self.incoming.as_ref().is_some_and(is_held)
             || self.chunk_writes.back().is_some_and(|write| write.done)
     }
 
-    /// Whether a snapshot is one that a correct leader of this term can have sent.
+    /// Returns whether a correct leader of this term could have sent the snapshot.
     const fn is_valid_snapshot(&self, meta: &SnapshotMeta) -> bool {
         meta.position.term <= self.hard.term
             && meta.position.index < Index::MAX
@@ -71,7 +71,7 @@ impl Raft {
         let confirmed_index = self.confirmed_index();
         if position.index <= confirmed_index || self.log.term(position.index) == Some(position.term)
         {
-            // The log holds what the snapshot would bring.
+            // The log already contains everything in the snapshot.
             self.leader_match = self.leader_match.max(position.index);
             self.commit_to(position.index);
             if position.index <= self.log.durable() {
@@ -80,7 +80,7 @@ impl Raft {
             return;
         }
         if position.index <= self.leader_match {
-            // The leader has said that it holds what this log holds there.
+            // The leader has already confirmed a different entry at that index.
             self.violation();
             return;
         }
@@ -108,10 +108,10 @@ impl Raft {
         } else if offset >= incoming.next {
             incoming.has_missed = true;
         }
-        // What came before is being written, or waited for: that is answered when it is done.
+        // Otherwise the chunk is a duplicate of one that is pending, and is acknowledged when that write completes.
     }
 
-    /// Whether this many bytes more may be handed out.
+    /// Returns whether the window allows another chunk of this size.
     fn window_has_capacity(&self, bytes: u64) -> bool {
         let waiting: u64 = self.chunk_writes.iter().map(|write| write.bytes).sum();
         self.chunk_writes.is_empty()
@@ -119,7 +119,7 @@ impl Raft {
                 && waiting.saturating_add(bytes) <= self.options.snapshot_window_bytes
     }
 
-    /// Hands out the next chunk of the snapshot that is being received.
+    /// Emits a write for the next chunk of the incoming snapshot.
     fn write_chunk(&mut self, data: Bytes, done: bool) {
         let token = self.next_token;
         let Some(incoming) = self.incoming.as_mut() else {
@@ -144,7 +144,7 @@ impl Raft {
         });
     }
 
-    /// Hands out the last chunk once nothing else is being written.
+    /// Emits the final chunk once no other write is pending.
     pub(crate) fn flush_snapshot(&mut self) {
         if !self.log.is_fully_persisted() || !self.chunk_writes.is_empty() {
             return;
@@ -158,7 +158,7 @@ impl Raft {
         }
     }
 
-    /// The writes up to this one have been answered. Returns the last of them, if it was not known before.
+    /// Completes all writes up to `token`. Returns the write with that token, or `None` if it is not pending.
     fn end_write(&mut self, token: u64) -> Option<ChunkWrite> {
         let at = self
             .chunk_writes
@@ -212,7 +212,7 @@ impl Raft {
         );
     }
 
-    /// State and log have been replaced by the snapshot.
+    /// Updates the node after the driver has installed the snapshot.
     fn installed(&mut self, meta: SnapshotMeta, next: u64) {
         self.metrics.snapshots_installed = self.metrics.snapshots_installed.saturating_add(1);
         let index: Index = meta.position.index;

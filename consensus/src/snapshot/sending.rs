@@ -1,4 +1,4 @@
-//! The leader's part of a snapshot: which chunk is read and sent when.
+//! The leader side of a snapshot transfer: reading, sending and retransmitting chunks.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -11,41 +11,41 @@ use crate::options::Options;
 use crate::raft::Raft;
 use crate::replication::progress::{Mode, Progress};
 
-/// How long a peer may be silent before its stream is closed, in longest election timeouts. What a stream is of is kept for
-/// as long as it is open.
+/// Number of maximum election timeouts without a response after which a peer's stream is closed. An open stream pins
+/// the snapshot's data.
 const STREAM_IDLE_TIMEOUTS: u64 = 10;
 
-/// Where the sending of a snapshot to one peer stands.
+/// The state of a snapshot transfer to one peer.
 ///
 /// ```text
 ///   0           offset            next
-///   ├── arrived ──┼── on its way ───┼── to be read ──►
+///   ├─── acked ───┼─── in flight ───┼── to be read ──►
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OutgoingSnapshot {
-    /// The stream and the index that it reaches, once its first chunk was read.
+    /// The stream ID and the snapshot's log index, known once the first chunk has been read.
     stream: Option<(u64, Index)>,
-    /// The peer has everything before this offset.
+    /// The peer has acknowledged all bytes before this offset.
     offset: u64,
-    /// Everything before this offset was sent; not below `offset`.
+    /// All bytes before this offset have been sent. Never less than `offset`.
     next: u64,
-    /// Where the chunks end that are on their way, in order; all of them after `offset`.
+    /// End offsets of the in-flight chunks, ascending and all greater than `offset`.
     ends: VecDeque<u64>,
-    /// A chunk is being read; its token.
+    /// Token of the pending chunk read.
     reading: Option<u64>,
-    /// What is being read is not what is wanted any more.
+    /// Whether the result of the pending read must be discarded.
     stale: bool,
-    /// The last chunk was read, or sent: no other is to be read while something is on its way.
+    /// Whether the final chunk was read or sent. If so, nothing more is read while chunks are in flight.
     ending: bool,
-    /// How many chunks may be on their way now; at least one, and no more than the option says.
+    /// Current window size, between one and `Options::snapshot_window_chunks`.
     window_chunks: usize,
-    /// The offset from which chunks were last sent again.
+    /// The offset of the last retransmission.
     resumed_at: Option<u64>,
-    /// When a chunk was last sent or arrived; `None` if what is on its way may be lost.
+    /// When a chunk was last sent or acknowledged, or `None` if the in-flight chunks may be lost.
     last_progress_at: Option<u64>,
 }
 
-/// What a driver has read, without the bytes.
+/// The metadata of a chunk that the driver has read.
 #[derive(Debug)]
 struct Chunk {
     stream: (u64, Index),
@@ -54,13 +54,13 @@ struct Chunk {
     done: bool,
 }
 
-/// What becomes of a chunk that was read.
+/// What to do with a chunk that was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ChunkAction {
     Send,
-    /// It is not the one that is wanted by now.
+    /// The chunk is stale. Read the one that is needed now.
     ReadAnother,
-    /// It is of no use, and the time for another will come.
+    /// Discard the chunk. Another is read later.
     Drop,
 }
 
@@ -80,32 +80,32 @@ impl OutgoingSnapshot {
         }
     }
 
-    /// The stream that is open.
+    /// Returns the ID of the open stream.
     pub(crate) fn stream_id(&self) -> Option<u64> {
         self.stream.map(|(id, _)| id)
     }
 
-    /// The log index that the stream reaches.
+    /// Returns the snapshot's log index.
     pub(crate) fn index(&self) -> Option<Index> {
         self.stream.map(|(_, index)| index)
     }
 
-    /// How many bytes the peer has.
+    /// Returns the number of bytes that the peer has acknowledged.
     pub(crate) const fn arrived(&self) -> u64 {
         self.offset
     }
 
-    /// How many chunks are on their way.
+    /// Returns the number of in-flight chunks.
     pub(crate) fn inflight_chunks(&self) -> usize {
         self.ends.len()
     }
 
-    /// What is on its way may be lost.
+    /// Records that the in-flight chunks may be lost.
     pub(crate) const fn mark_possibly_lost(&mut self) {
         self.last_progress_at = None;
     }
 
-    /// Whether the next chunk is to be read now.
+    /// Returns whether the next chunk should be read now.
     fn should_read_chunk(&self, options: &Options) -> bool {
         if self.reading.is_some() || self.ends.is_empty() {
             return self.reading.is_none();
@@ -116,7 +116,7 @@ impl OutgoingSnapshot {
             && bytes.saturating_add(options.snapshot_chunk_bytes) <= options.snapshot_window_bytes
     }
 
-    /// What becomes of the chunk that was asked for.
+    /// Completes the pending read and decides what to do with the chunk.
     fn classify(&mut self, chunk: &Chunk, is_usable: bool) -> ChunkAction {
         self.reading = None;
         if core::mem::take(&mut self.stale) {
@@ -127,7 +127,7 @@ impl OutgoingSnapshot {
             if !is_usable || chunk.offset != 0 {
                 return ChunkAction::Drop;
             }
-            // The stream that was asked for is gone, or none was.
+            // The requested stream no longer exists, or a new one was requested.
             self.stream = Some(chunk.stream);
         }
         if chunk.done && !self.ends.is_empty() {
@@ -135,13 +135,13 @@ impl OutgoingSnapshot {
             return ChunkAction::Drop;
         }
         match chunk.len {
-            // It would not end.
+            // An empty non-final chunk would never advance the stream.
             0 if !chunk.done => ChunkAction::Drop,
             _ => ChunkAction::Send,
         }
     }
 
-    /// A chunk leaves.
+    /// Records an outgoing chunk.
     fn sent(&mut self, chunk: &Chunk, now: u64) {
         self.next = chunk.offset.saturating_add(chunk.len);
         self.ends.push_back(self.next);
@@ -149,7 +149,7 @@ impl OutgoingSnapshot {
         self.last_progress_at = Some(now);
     }
 
-    /// The peer has everything before `to`, which is more than before.
+    /// Records an acknowledgement up to `to`, which is greater than the previous one.
     fn advance(&mut self, to: u64, now: u64, options: &Options) {
         self.offset = to;
         let mut arrived = 0_usize;
@@ -158,7 +158,7 @@ impl OutgoingSnapshot {
             arrived = arrived.saturating_add(1);
         }
         if to > self.next {
-            // More than this leader remembers to have sent: it went back for nothing.
+            // The peer is past `next`, so the retransmission was unnecessary.
             self.continue_from(to);
         }
         let window = self.window_chunks.saturating_add(arrived);
@@ -166,7 +166,7 @@ impl OutgoingSnapshot {
         self.last_progress_at = Some(now);
     }
 
-    /// What was sent from here on is lost, or is known to have arrived.
+    /// Discards the in-flight state and continues sending at `offset`.
     fn continue_from(&mut self, offset: u64) {
         self.next = offset;
         self.ends.clear();
@@ -174,17 +174,17 @@ impl OutgoingSnapshot {
         self.ending = false;
     }
 
-    /// Sends again what the peer does not have.
+    /// Rewinds to the last acknowledged offset and shrinks the window.
     fn resume(&mut self) {
         self.continue_from(self.offset);
         self.window_chunks = 1;
         self.resumed_at = Some(self.offset);
     }
 
-    /// Gives the stream up for a new one. Returns it, to be closed.
+    /// Abandons the stream so that a new one is opened. Returns the ID of the stream to close.
     fn restart(&mut self) -> Option<u64> {
         let before = core::mem::replace(self, Self::new());
-        // Its answer is waited for, so that no more than one chunk is being read, whatever a peer says.
+        // Keep waiting for the pending read, so that no peer can cause more than one read at a time.
         self.reading = before.reading;
         self.stale = before.reading.is_some();
         before.stream_id()
@@ -192,7 +192,7 @@ impl OutgoingSnapshot {
 }
 
 impl Raft {
-    /// The peer at `at` in the list needs a snapshot.
+    /// Starts a snapshot transfer to the peer at position `at` in the progress list.
     pub(crate) fn begin_snapshot(&mut self, at: usize) {
         let Some(progress) = self.progress.get_mut(at) else {
             return;
@@ -203,8 +203,8 @@ impl Raft {
         self.request_chunk(peer);
     }
 
-    /// Asks the driver for the next chunk for a peer, if one more may be on its way. Nothing is read for a peer that is out of
-    /// touch: its next answer to a heartbeat asks again.
+    /// Requests the peer's next chunk from the driver, if the window allows. Nothing is read for an inactive peer; its
+    /// next heartbeat response triggers another attempt.
     fn request_chunk(&mut self, peer: NodeId) {
         let token = self.next_token;
         if !self
@@ -263,11 +263,11 @@ impl Raft {
     ) {
         let now = self.now;
         let position = meta.position;
-        // A snapshot from before the log's start leads nowhere; one must be made that the log goes on from.
+        // A snapshot older than the log's boundary is useless, because replication could not continue from it.
         let is_usable =
             self.log.term(position.index) == Some(position.term) && position.index <= self.commit;
         let Some((peer, send)) = self.reader_of(token) else {
-            // Nobody waits for it any more, nor for a stream that was begun with it.
+            // No peer is waiting for this read, or for a stream that it opened.
             self.close_unless_open(meta.id);
             return;
         };
@@ -347,7 +347,7 @@ impl Raft {
         }
     }
 
-    /// Sends again what the peer does not have.
+    /// Retransmits from the peer's last acknowledged offset.
     fn resume_snapshot(&mut self, peer: NodeId) {
         if let Some(Progress {
             mode: Mode::Snapshot(send),
@@ -360,7 +360,7 @@ impl Raft {
         }
     }
 
-    /// The peer answers, but perhaps chunks were lost, or one could not be read: try again after a while.
+    /// Retries a stalled transfer to a responsive peer, after chunks were lost or a read failed.
     pub(crate) fn retry_snapshot(&mut self, peer: NodeId) {
         let (now, timeout) = (self.now, self.options.election_timeout_max_ms);
         let Some(progress) = self.progress_mut(peer) else {
@@ -379,7 +379,7 @@ impl Raft {
         }
     }
 
-    /// Closes the streams of peers that have not answered for long. They get new ones when they are back.
+    /// Closes the streams of peers that have been unresponsive for too long. A peer that returns gets a new stream.
     pub(crate) fn close_idle_snapshots(&mut self) {
         let timeout = self
             .options
@@ -399,7 +399,7 @@ impl Raft {
         }
     }
 
-    /// Tells the driver that a stream is not read any more.
+    /// Emits `CloseSnapshot` for the stream, if there is one.
     pub(crate) fn close_stream(&mut self, stream: Option<u64>) {
         if let Some(id) = stream {
             self.actions.push(Action::CloseSnapshot { id });

@@ -1,10 +1,12 @@
-//! What to do when there is no file descriptor left.
+//! Handling of file descriptor exhaustion.
 //!
-//! The files and sockets that a process, and the machine as a whole, may have open are limited. At the limit nothing can be opened, and
-//! nothing else is wrong: what is open works, and the same call succeeds once somebody has closed something. So it is never a
-//! reason to give up a log or a database. Code that can refuse what was asked, or put it off, does that:
-//! [`is_out_of_descriptors`] tells it from a failed disk. Code that cannot, because a change is half done or another thread counts on
-//! the answer, waits: [`wait_for_descriptor`].
+//! Both the process and the system have a limit on open files and sockets. Reaching it is transient: open files keep
+//! working, and the same call succeeds once a descriptor is closed. It is therefore never a reason to stop a log or a
+//! database.
+//!
+//! Code that can reject or postpone a request uses [`is_out_of_descriptors`] to distinguish this case from a disk
+//! failure. Code that cannot, because a change is half done or another thread depends on the result, uses
+//! [`wait_for_descriptor`].
 
 use std::io;
 use std::thread::sleep;
@@ -12,11 +14,11 @@ use std::time::Duration;
 
 use crate::sys::{EMFILE, ENFILE};
 
-/// Pause before the second try; it doubles from try to try.
+/// Delay before the first retry. It doubles with each attempt.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(1);
 const MAX_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Whether something could not be opened only because the process, or the machine, has too much open.
+/// Returns whether `error` means that the process or the system has too many open files.
 #[must_use]
 pub fn is_out_of_descriptors(error: &io::Error) -> bool {
     error
@@ -24,10 +26,10 @@ pub fn is_out_of_descriptors(error: &io::Error) -> bool {
         .is_some_and(|number| [ENFILE, EMFILE].contains(&number))
 }
 
-/// Calls `open`, again and again for as long as there is no descriptor for it, and returns what it answers then.
+/// Calls `open`, retrying with backoff for as long as it fails for lack of a file descriptor.
 ///
 /// # Errors
-/// Those of `open`, except a lack of descriptors.
+/// Returns any other error from `open`.
 pub fn wait_for_descriptor<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     let mut pause = INITIAL_BACKOFF;
     loop {
@@ -46,7 +48,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// A lack of descriptors is waited for, and every other answer is passed on at once.
+    /// Only descriptor exhaustion is retried. Every other result is returned immediately.
     #[test]
     fn only_descriptors_are_waited_for() {
         let mut answers = vec![

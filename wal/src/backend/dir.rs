@@ -1,4 +1,4 @@
-//! Real files in a real directory, held by one process at a time.
+//! A backend for a real directory, locked by one process at a time.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read, Write};
@@ -9,13 +9,13 @@ use super::{Backend, BackendFile, wait_for_descriptor};
 use crate::error::Error;
 use crate::sys::{self, LockedFile};
 
-/// Name of the file whose lock says that a live process has the directory.
+/// Name of the file that a process locks while it uses the directory.
 pub(super) const LOCK_FILE: &str = "LOCK";
 
-/// Files of a directory, by positional reads and writes.
+/// A real directory whose files are accessed with positional reads and writes.
 ///
-/// [`DirBackend::open`] locks the directory for this process until the last clone and the last
-/// [subdirectory](DirBackend::subdirectory) is dropped; the lock goes with the process, however that ends.
+/// [`DirBackend::open`] locks the directory until the last clone and the last [subdirectory](DirBackend::subdirectory)
+/// are dropped. The lock is also released when the process exits for any reason.
 ///
 /// ```
 /// use ferrolite_wal::backend::{Backend, BackendFile, DirBackend};
@@ -32,16 +32,16 @@ pub(super) const LOCK_FILE: &str = "LOCK";
 #[derive(Debug, Clone)]
 pub struct DirBackend {
     path: PathBuf,
-    /// The open lock file; dropping the last reference frees the directory.
+    /// The lock file. Dropping the last reference unlocks the directory.
     lock: Arc<LockedFile>,
 }
 
 impl DirBackend {
-    /// Opens `path`, makes it if it is not there, and locks it for this process.
+    /// Opens the directory `path`, creating it if necessary, and locks it.
     ///
     /// # Errors
-    /// [`Error::InUse`] when a live process has it, [`Error::NoPermission`] when it may not be written,
-    /// otherwise [`Error::Io`].
+    /// Returns [`Error::InUse`] if the directory is already locked, [`Error::NoPermission`] if it is not writable, and
+    /// [`Error::Io`] for other failures.
     pub fn open(path: impl AsRef<Path>) -> Result<DirBackend, Error> {
         let path = path.as_ref().to_path_buf();
         let failed = |operation, source: io::Error| {
@@ -71,11 +71,11 @@ impl DirBackend {
         })
     }
 
-    /// The directory `name` inside this one, made if it is not there, under the same lock.
+    /// Opens the subdirectory `name` under the same lock, creating it if necessary.
     ///
     /// # Errors
-    /// [`Error::NoPermission`] or [`Error::Io`] when it cannot be made; [`Error::Io`] for a name that is not one
-    /// plain component.
+    /// Returns [`Error::NoPermission`] or [`Error::Io`] if it cannot be created, and [`Error::Io`] if `name` is not a
+    /// single path component.
     pub fn subdirectory(&self, name: &str) -> Result<DirBackend, Error> {
         let path = child_path(&self.path, name)
             .and_then(|path| make_directory(&path).map(|()| path))
@@ -86,21 +86,21 @@ impl DirBackend {
         })
     }
 
-    /// Where the directory is.
+    /// Returns the directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 }
 
-/// The process id that the holder of a lock wrote into its file; it is only ever shown to a person.
+/// Reads the process ID that the lock's holder wrote to the lock file. Used only in error messages.
 pub(super) fn holder_pid(lock: &mut File) -> Option<u32> {
     let mut text = String::new();
     let read = Read::by_ref(lock).take(32).read_to_string(&mut text);
     read.ok().and_then(|_| text.trim().parse().ok())
 }
 
-/// Where the file or directory `name` is, if that is one plain component.
+/// Returns the path of `name` in `directory`. Fails unless `name` is a single path component.
 pub(super) fn child_path(directory: &Path, name: &str) -> io::Result<PathBuf> {
     if name.is_empty() || name == "." || name == ".." || name.contains(['/', '\0']) {
         return Err(io::Error::new(
@@ -111,7 +111,7 @@ pub(super) fn child_path(directory: &Path, name: &str) -> io::Result<PathBuf> {
     Ok(directory.join(name))
 }
 
-/// Names of all plain files but the lock.
+/// Returns the names of all regular files except the lock file.
 pub(super) fn list(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -119,7 +119,7 @@ pub(super) fn list(directory: &Path) -> io::Result<Vec<String>> {
         if !entry.file_type()?.is_file() {
             continue;
         }
-        // A name that is no UTF-8 cannot be one of ours.
+        // This crate never creates names that are not valid UTF-8.
         if let Ok(name) = entry.file_name().into_string()
             && name != LOCK_FILE
         {
@@ -129,7 +129,7 @@ pub(super) fn list(directory: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Makes `path` and makes its name durable. Parents that are missing too are made the same way.
+/// Creates the directory `path` and any missing parents, and makes each new entry durable.
 fn make_directory(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());

@@ -1,14 +1,13 @@
-//! A disk that can be made to fail in every way that disks do, the same way each time.
+//! A simulated disk with deterministic fault injection.
 //!
-//! The disk knows two states of everything: what programs see, and what is durable. A write, a new length and a
-//! change of names only become durable with a sync; until then each of them is *unsynced*, and a crash keeps any
-//! part of it. [`FaultBackend::crash`] asks its caller for every single unsynced part (each 512-byte sector of a
-//! write, each new length, each change of a name) whether it reached the disk before the power went: so a test
-//! can go through all cases, or draw them from a seed.
+//! The disk tracks two states: what programs can see, and what is durable. Writes, length changes and directory changes
+//! are *unsynced* until the corresponding sync, and a crash may keep any subset of them. [`FaultBackend::crash`] lets
+//! its caller decide the fate of each unsynced part: each 512-byte sector of a write, each length change and each
+//! directory change. A test can enumerate all outcomes or sample them from a seed.
 //!
-//! [`FaultBackend::stop_after`] stops the machine in the middle of a workload, [`FaultBackend::inject`] lets single
-//! operations fail, [`FaultBackend::set_capacity`] fills the disk, and [`FaultBackend::flip_bit`] lets it rot.
-//! [`FaultBackend::fork`] copies the disk, so that many crashes can be tried from one moment.
+//! [`FaultBackend::stop_after`] stops the machine in the middle of a workload, [`FaultBackend::inject`] fails
+//! individual operations, [`FaultBackend::set_capacity`] limits the disk space, and [`FaultBackend::flip_bit`] corrupts
+//! data. [`FaultBackend::fork`] copies the disk, so that many crashes can be explored from the same state.
 
 mod file;
 
@@ -22,10 +21,10 @@ use self::file::FaultFile;
 use super::mem::write_into;
 use super::{Backend, BackendFile};
 
-/// A write reaches the disk, or does not, in units of this many bytes.
+/// The unit of atomic writes, in bytes.
 pub const SECTOR_BYTES: usize = 512;
 
-/// An operation on the disk, for [`FaultBackend::inject`].
+/// A disk operation, for [`FaultBackend::inject`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Operation {
@@ -49,24 +48,25 @@ pub enum Operation {
     Sync,
 }
 
-/// What goes wrong with an operation.
+/// A fault to inject into an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FaultKind {
-    /// It fails with this error and does nothing. A failed sync, as on Linux, throws away what it should have made
-    /// durable, while programs go on seeing it.
+    /// The operation fails with this error and has no effect. As on Linux, a failed sync discards the unsynced data,
+    /// although reads still return it.
     Fails(io::ErrorKind),
-    /// It fails, and does nothing, because the process has no file descriptor left. Only what opens something can.
+    /// The operation fails without effect because no file descriptor is available. Applies only to operations that open
+    /// something.
     NoDescriptor,
-    /// A write stores its first half and fails; a read returns half of the bytes and says so.
+    /// A write stores its first half and fails. A read returns half of the requested bytes.
     Half,
     /// A write stores its first half and fails with this error.
     HalfFails(io::ErrorKind),
-    /// It goes well, but late: its caller waits until [`FaultBackend::release`], and other operations overtake it.
+    /// The operation blocks until [`FaultBackend::release`] and then succeeds. Other operations can overtake it.
     Late,
-    /// A write or sync says that all is well and does nothing durable: a lying disk.
+    /// A write or sync reports success but makes nothing durable.
     Lost,
-    /// A write goes this many bytes further on in the file.
+    /// A write lands this many bytes after its intended offset.
     Misdirected(u64),
 }
 
@@ -95,7 +95,7 @@ enum NameChange {
 
 #[derive(Debug, Clone, Default)]
 struct Inode {
-    // Shared until one of them is written: forks and crashes copy no bytes.
+    // Copy-on-write, so that forks and crashes copy no data.
     visible: Arc<Vec<u8>>,
     durable: Arc<Vec<u8>>,
     unsynced: Vec<Change>,
@@ -111,7 +111,7 @@ struct Names {
 #[derive(Debug, Clone)]
 struct Fault {
     operation: Operation,
-    /// How many such operations still go well.
+    /// Number of matching operations that succeed before the fault fires.
     after: u64,
     kind: FaultKind,
 }
@@ -122,25 +122,28 @@ struct Disk {
     directories: BTreeMap<String, Names>,
     faults: Vec<Fault>,
     capacity: Option<u64>,
-    /// Changing operations so far.
+    /// Number of mutating operations so far.
     changes: u64,
     stop_after: Option<u64>,
-    /// Counts crashes; handles from before the last one are dead.
+    /// Number of crashes so far. Handles from an earlier epoch are invalid.
     epoch: u64,
-    /// Operations that wait for their release.
+    /// Number of operations that are blocked until the next release.
     late: usize,
-    /// Counts releases.
+    /// Number of releases so far.
     releases: u64,
 }
 
-/// The disk, and a bell that rings when an operation becomes late, or late ones may go on.
+/// The disk, and a condition variable that is signalled when an operation blocks or is released.
 #[derive(Debug, Default)]
 struct Shared {
     disk: Mutex<Disk>,
     wakeup: Condvar,
 }
 
-/// A simulated disk, or one directory of it. Clones share it. See the module's text.
+/// A simulated disk with fault injection, or one directory on it. Clones share the disk.
+///
+/// Writes and directory changes become durable only when synced. [`crash`](Self::crash) decides which unsynced changes
+/// survive.
 ///
 /// ```
 /// use ferrolite_wal::backend::{Backend, FaultBackend};
@@ -148,7 +151,7 @@ struct Shared {
 /// let disk = FaultBackend::new();
 /// let file = disk.open("a", true)?;
 /// file.write_at(0, b"hello")?;
-/// disk.sync()?; // the name, but not the bytes
+/// disk.sync()?; // syncs the directory entry, but not the data
 /// disk.crash(|_| false);
 /// let file = disk.open("a", false)?;
 /// assert_eq!(file.len()?, 0);
@@ -168,7 +171,7 @@ impl Default for FaultBackend {
 }
 
 impl FaultBackend {
-    /// An empty disk without faults.
+    /// Creates an empty disk without faults.
     #[must_use]
     pub fn new() -> FaultBackend {
         FaultBackend {
@@ -177,7 +180,7 @@ impl FaultBackend {
         }
     }
 
-    /// Another directory of the same disk: it counts, crashes and fills with it.
+    /// Returns another directory on the same disk. It shares operation counts, crashes and capacity with this one.
     #[must_use]
     pub fn directory(&self, name: &str) -> FaultBackend {
         FaultBackend {
@@ -186,7 +189,7 @@ impl FaultBackend {
         }
     }
 
-    /// A copy of the disk as it is now, with its unsynced changes, and without its faults.
+    /// Returns an independent copy of the disk, including unsynced changes but not pending faults.
     #[must_use]
     pub fn fork(&self) -> FaultBackend {
         let disk = Disk {
@@ -204,20 +207,20 @@ impl FaultBackend {
         }
     }
 
-    /// Number of operations so far that changed or synced anything.
+    /// Returns the number of mutating operations, including syncs, so far.
     #[must_use]
     pub fn changes(&self) -> u64 {
         self.disk().changes
     }
 
-    /// Stops the machine once it has made `changes` changes in all: the next one is not begun, and fails as all
-    /// operations do from then on, until [`crash`](FaultBackend::crash). With a write it is different: that one is
-    /// begun, so that a crash may keep any part of it.
+    /// Stops the machine after `changes` mutating operations in total. From then on all operations fail until
+    /// [`crash`](FaultBackend::crash). The first failing operation has no effect unless it is a write. A write is
+    /// started, so a crash may keep any part of it.
     pub fn stop_after(&self, changes: u64) {
         self.disk().stop_after = Some(changes);
     }
 
-    /// Lets the `after`-th next `operation` (0 is the very next) go wrong, once.
+    /// Injects a one-time fault into `operation`, after `after` further such operations have succeeded.
     pub fn inject(&self, operation: Operation, after: u64, kind: FaultKind) {
         self.disk().faults.push(Fault {
             operation,
@@ -226,30 +229,30 @@ impl FaultBackend {
         });
     }
 
-    /// Takes back what was [injected](FaultBackend::inject) and has not happened yet.
+    /// Removes all [injected](FaultBackend::inject) faults that have not fired yet.
     pub fn clear_faults(&self) {
         self.disk().faults.clear();
     }
 
-    /// Sets how many bytes the disk can hold; `None` for any number.
+    /// Sets the disk's capacity in bytes, or `None` for no limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.disk().capacity = bytes;
     }
 
-    /// Whether the machine has stopped, as [`stop_after`](FaultBackend::stop_after) wanted it.
+    /// Returns whether the machine has stopped because of [`stop_after`](FaultBackend::stop_after).
     #[must_use]
     pub fn has_stopped(&self) -> bool {
         let disk = self.disk();
         disk.stop_after.is_some_and(|limit| disk.changes > limit)
     }
 
-    /// Bytes in all files that have a name.
+    /// Returns the total size of all files that have a name, in bytes.
     #[must_use]
     pub fn used(&self) -> u64 {
         self.disk().used()
     }
 
-    /// Number of parts that a crash decides about: those that [`crash`](FaultBackend::crash) would ask for.
+    /// Returns the number of unsynced parts that [`crash`](FaultBackend::crash) would pass to its callback.
     #[must_use]
     pub fn unsynced(&self) -> usize {
         let mut count = 0;
@@ -260,9 +263,9 @@ impl FaultBackend {
         count
     }
 
-    /// Cuts the power and starts the machine again. `keep` is asked, for every unsynced part in the order of its
-    /// making (numbered from 0), whether it reached the disk. All handles are dead from then on; faults and the stop
-    /// are forgotten.
+    /// Simulates a power failure and a restart. `keep` is called for each unsynced part, numbered from 0 in order of
+    /// creation, and returns whether that part reached the disk. All handles become invalid. Pending faults and the
+    /// stop point are cleared.
     pub fn crash(&self, mut keep: impl FnMut(usize) -> bool) {
         let mut disk = self.disk();
         let mut part = 0;
@@ -281,14 +284,14 @@ impl FaultBackend {
                         }
                     }
                     Change::Write { offset, bytes } => {
-                        // Sectors of the disk, not of the write: it may begin in the middle of one.
+                        // Split at the disk's sector boundaries; the write may start in the middle of a sector.
                         let (mut at, mut rest) = (offset, bytes.as_slice());
                         while !rest.is_empty() {
                             let sector = SECTOR_BYTES as u64;
                             let free_bytes =
                                 usize::try_from(sector - at % sector).unwrap_or(SECTOR_BYTES);
                             let (piece, after) = rest.split_at(free_bytes.min(rest.len()));
-                            // The write was possible once, so it is again.
+                            // The same write succeeded before, so it cannot fail here.
                             if decide()
                                 && write_into(Arc::make_mut(&mut file.durable), at, piece).is_err()
                             {
@@ -313,12 +316,12 @@ impl FaultBackend {
         disk.epoch += 1;
         disk.faults.clear();
         disk.stop_after = None;
-        // Operations that still wait learn that the machine has stopped.
+        // Wake blocked operations, which then fail.
         disk.releases += 1;
         self.disk.wakeup.notify_all();
     }
 
-    /// Waits until this many operations are [late](FaultKind::Late) at the same time.
+    /// Blocks until this many operations are [delayed](FaultKind::Late) at the same time.
     pub fn wait_until_late(&self, operations: usize) {
         let mut disk = self.disk();
         while disk.late < operations {
@@ -326,13 +329,13 @@ impl FaultBackend {
         }
     }
 
-    /// Lets all operations that are late complete.
+    /// Lets all delayed operations complete.
     pub fn release(&self) {
         self.disk().releases += 1;
         self.disk.wakeup.notify_all();
     }
 
-    /// Turns over one bit of a file, in what is seen and what is durable. Does nothing outside of the file.
+    /// Flips one bit of a file, in both the visible and the durable state. Does nothing if the bit is outside the file.
     pub fn flip_bit(&self, name: &str, bit: u64) {
         let mut disk = self.disk();
         let file = disk
@@ -360,7 +363,7 @@ impl Shared {
         self.disk.lock()
     }
 
-    /// Begins an operation, finds out what goes wrong with it, and waits if it is to be late.
+    /// Starts an operation and returns its fault, if any. Blocks if the operation is to be delayed.
     fn begin(
         &self,
         operation: Operation,
@@ -388,7 +391,7 @@ impl Shared {
 }
 
 impl NameChange {
-    /// Does the change where it is possible: one that builds on a lost one is lost too.
+    /// Applies the change if possible. A change that depends on a lost change is lost too.
     fn apply(self, names: &mut BTreeMap<String, usize>) {
         match self {
             NameChange::Create { name, file } => {
@@ -425,7 +428,7 @@ impl Disk {
             .sum()
     }
 
-    /// Counts an operation and finds out what goes wrong with it.
+    /// Counts an operation and returns its fault, if any.
     fn begin(&mut self, operation: Operation, epoch: u64) -> io::Result<Option<FaultKind>> {
         if epoch != self.epoch {
             return Err(stopped());
@@ -457,7 +460,7 @@ impl Disk {
         }
     }
 
-    /// Counts a change. The one at which the machine stops is not done, but that a write may be.
+    /// Counts a mutating operation. The operation at the stop point fails, unless it is a write.
     fn count(&mut self, write: bool) -> io::Result<()> {
         match self.stop_after {
             Some(limit) if self.changes > limit || (self.changes == limit && !write) => {

@@ -1,4 +1,4 @@
-//! Files in memory: what tests and simulations without faults stand on.
+//! An in-memory backend, for tests and simulations that need no faults.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,14 +8,14 @@ use parking_lot::Mutex;
 
 use super::{Backend, BackendFile};
 
-/// A directory in memory. Clones share it, so that a test can drop what it opened and open it again.
+/// An in-memory directory. Clones share the files, so a test can close and reopen a log.
 #[derive(Debug, Clone, Default)]
 pub struct MemBackend {
     files: Arc<Mutex<BTreeMap<String, Arc<MemFile>>>>,
 }
 
 impl MemBackend {
-    /// An empty directory.
+    /// Creates an empty directory.
     #[must_use]
     pub fn new() -> MemBackend {
         MemBackend::default()
@@ -94,13 +94,13 @@ impl BackendFile for MemFile {
     }
 }
 
-/// A file length as a length in memory.
+/// Converts a file length to a `usize`.
 pub(super) fn memory_len(len: u64) -> io::Result<usize> {
     usize::try_from(len)
         .map_err(|_| io::Error::new(io::ErrorKind::FileTooLarge, "file too large for memory"))
 }
 
-/// Copies from `bytes` at `offset` into `buf` as far as there are bytes, and returns how many.
+/// Copies as much of `bytes` from `offset` as fits into `buf`. Returns the number of bytes copied.
 pub(super) fn read_from(bytes: &[u8], offset: u64, buf: &mut [u8]) -> usize {
     let start = usize::try_from(offset).unwrap_or(usize::MAX);
     let available = bytes.get(start..).unwrap_or_default();
@@ -111,7 +111,7 @@ pub(super) fn read_from(bytes: &[u8], offset: u64, buf: &mut [u8]) -> usize {
     len
 }
 
-/// Writes `buf` into `bytes` at `offset`, growing it with zeros.
+/// Writes `buf` into `bytes` at `offset`, extending it with zeros if necessary.
 pub(super) fn write_into(bytes: &mut Vec<u8>, offset: u64, buf: &[u8]) -> io::Result<()> {
     let end = memory_len(offset.saturating_add(buf.len() as u64))?;
     if bytes.len() < end {

@@ -1,4 +1,4 @@
-//! Real files that are only looked at.
+//! A read-only backend for a real directory.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -10,12 +10,13 @@ use super::{Backend, BackendFile};
 use crate::error::Error;
 use crate::sys::{LockedFile, read_fully};
 
-/// Files of a directory that nobody else may change meanwhile, and that are not changed either: every operation that
-/// would is answered with [`io::ErrorKind::ReadOnlyFilesystem`].
+/// A real directory, opened read-only under a shared lock. Mutating operations fail with
+/// [`io::ErrorKind::ReadOnlyFilesystem`].
 ///
-/// A directory that a live process has is refused. While it is looked at, no process can [take](super::DirBackend::open)
-/// it, but others may look too. The lock file is neither made nor written, so a directory without one, as a copy may be,
-/// is not guarded; and a process that is kept out is told which one had the directory last.
+/// Opening fails if a running process has locked the directory. While it is open,
+/// [`DirBackend::open`](super::DirBackend::open) fails, but other readers are allowed. The lock file is neither created
+/// nor written. As a result, a directory without a lock file, such as a copy, is not protected, and a process that is
+/// locked out sees the process ID of the last writer.
 ///
 /// ```
 /// use ferrolite_wal::backend::{Backend, DirBackend, ReadOnlyDir};
@@ -32,16 +33,16 @@ use crate::sys::{LockedFile, read_fully};
 #[derive(Debug, Clone)]
 pub struct ReadOnlyDir {
     path: PathBuf,
-    /// The open lock file, if there is one; dropping the last reference frees the directory.
+    /// The lock file, if it exists. Dropping the last reference unlocks the directory.
     lock: Option<Arc<LockedFile>>,
 }
 
 impl ReadOnlyDir {
-    /// Opens `path`, which must be there, and keeps processes that would write out of it.
+    /// Opens the existing directory `path` and locks it against writers.
     ///
     /// # Errors
-    /// [`Error::InUse`] when a live process has it, [`Error::NoPermission`] when it may not be read, otherwise
-    /// [`Error::Io`].
+    /// Returns [`Error::InUse`] if a writer has locked the directory, [`Error::NoPermission`] if it is not readable,
+    /// and [`Error::Io`] for other failures.
     pub fn open(path: impl AsRef<Path>) -> Result<ReadOnlyDir, Error> {
         let path = path.as_ref().to_path_buf();
         let directory = path.display().to_string();
@@ -67,11 +68,11 @@ impl ReadOnlyDir {
         }
     }
 
-    /// The directory `name` inside this one, under the same lock.
+    /// Opens the subdirectory `name` under the same lock.
     ///
     /// # Errors
-    /// [`Error::Io`] or [`Error::NoPermission`] when it is not there or cannot be read, and for a name that is not one
-    /// plain component.
+    /// Returns [`Error::Io`] or [`Error::NoPermission`] if it is missing or unreadable, or if `name` is not a single
+    /// path component.
     pub fn subdirectory(&self, name: &str) -> Result<ReadOnlyDir, Error> {
         let path = child_path(&self.path, name)
             .and_then(|path| list(&path).map(|_| path))
@@ -82,7 +83,7 @@ impl ReadOnlyDir {
         })
     }
 
-    /// Where the directory is.
+    /// Returns the directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path

@@ -1,11 +1,11 @@
-//! Which entries make up a committed transaction.
+//! Reassembly of committed transactions from their parts.
 //!
-//! Entries of other databases may lie between the parts of a transaction, and only its last part commits. This is the one
-//! place that knows when a transaction ends without a commit:
+//! Entries of other databases may be interleaved with the parts of a transaction, and only the last part commits it.
+//! This module alone decides when a transaction is aborted. That happens at:
 //!
-//! - with a part that says *abandoned*,
-//! - with a part of another transaction of the same database,
-//! - with the first entry of a new leader, who knows nothing of it.
+//! - a part with the *abandoned* flag,
+//! - a part of another transaction of the same database, or
+//! - the first entry of a new leader.
 //!
 //! ```text
 //! entry   1    2    3    4    5
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use super::{PartHeader, TransactionId};
 
-/// Puts transactions together from the entries of a log, which it takes in their order.
+/// Groups log entries, supplied in index order, into transactions.
 ///
 /// ```
 /// use ferrolite_wal::frames::{Assembler, PartHeader, PartWriter, TransactionId};
@@ -36,33 +36,33 @@ pub struct Assembler {
     open: BTreeMap<String, Open>,
 }
 
-/// A transaction without its last part.
+/// A transaction whose last part has not been seen.
 #[derive(Debug)]
 struct Open {
     id: TransactionId,
-    /// The entries that hold its parts.
+    /// Indexes of the entries that hold its parts.
     parts: Vec<u64>,
-    /// Whether the first of these is part 0.
+    /// Whether the first of those is part 0.
     whole: bool,
 }
 
-/// A transaction whose last part was taken.
+/// A transaction whose last part has been seen.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// The entries that hold the parts before the last one.
+    /// Indexes of the entries that hold the earlier parts.
     pub earlier: Vec<u64>,
-    /// Whether part 0 is among the entries that were taken. If not, the transaction began before the first of them.
+    /// Whether part 0 was seen. If not, the transaction began before the first entry passed to the assembler.
     pub whole: bool,
 }
 
 impl Assembler {
-    /// Takes the part in entry `index`. Returns the transaction if this part commits it.
+    /// Processes the part in entry `index`. Returns the transaction if this part commits it.
     pub fn take(&mut self, index: u64, part: &PartHeader) -> Option<Committed> {
         let before = self.open.remove(&part.database);
         if part.abandoned {
             return None;
         }
-        // Another id means that the transaction before it never committed.
+        // A different ID means that the previous transaction was aborted.
         let before = before.filter(|open| open.id == part.id);
         let mut open = before.unwrap_or_else(|| Open {
             id: part.id,
@@ -84,18 +84,18 @@ impl Assembler {
         None
     }
 
-    /// Takes the first entry of a new leader: what the one before it did not finish never will be.
+    /// Processes the first entry of a new leader, which aborts all open transactions.
     pub fn new_leader(&mut self) {
         self.open.clear();
     }
 
-    /// The first entry taken of any transaction that is still open.
+    /// Returns the lowest index seen of any open transaction.
     #[must_use]
     pub fn oldest_open(&self) -> Option<u64> {
         self.oldest(|_| true)
     }
 
-    /// The same, without transactions that began before the first entry that was taken.
+    /// Like [`oldest_open`](Self::oldest_open), but ignores transactions whose part 0 was not seen.
     #[must_use]
     pub fn oldest_whole(&self) -> Option<u64> {
         self.oldest(|open| open.whole)
@@ -115,7 +115,7 @@ mod tests {
     use super::super::PartWriter;
     use super::*;
 
-    /// An entry: a part of a transaction, or a new leader.
+    /// A transaction part, or `None` for a new leader's first entry.
     type Entry = Option<PartHeader>;
 
     fn part(database: &str, id: u64, number: u32, end: End) -> Entry {
@@ -148,8 +148,7 @@ mod tests {
         ]
     }
 
-    /// The parts of the transaction to which the last of these entries belongs, as the format says it: from the last one
-    /// backwards.
+    /// Reference implementation: finds the parts of the last entry's transaction by searching backwards.
     fn parts_of_last(entries: &[Entry]) -> Vec<(usize, &PartHeader)> {
         let last = entries.last().unwrap().as_ref().unwrap();
         let before = entries.iter().enumerate().rev();
@@ -163,7 +162,7 @@ mod tests {
         parts.collect()
     }
 
-    /// The first part of the open transaction of this database, and whether it is part 0.
+    /// Returns the index of the first part of the database's open transaction, and whether it is part 0.
     fn open(entries: &[Entry], database: &str) -> Option<(u64, bool)> {
         let new_leader = entries.iter().rposition(Option::is_none);
         let is_part = |entry: &Entry| entry.as_ref().is_some_and(|part| part.database == database);
@@ -176,7 +175,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever is in the log, a transaction consists of what a search from its end backwards finds.
+        /// For any log, the assembler agrees with a backward search from each transaction's last part.
         #[test]
         fn the_parts_are_found(entries in proptest::collection::vec(entry(), 0..60)) {
             let mut assembler = Assembler::default();
@@ -203,7 +202,7 @@ mod tests {
         }
     }
 
-    /// What ends a transaction without a commit leaves nothing for a later part of the same id to continue.
+    /// A later part with the same ID does not continue an aborted transaction.
     #[test]
     fn what_ended_is_not_continued() {
         let endings = [

@@ -1,4 +1,4 @@
-//! Pages as differences; [the layout](super#differences).
+//! Delta encoding of pages. See [the format](super#deltas).
 
 use bytes::Buf;
 
@@ -7,17 +7,17 @@ use super::{ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE};
 use crate::error::Error;
 use crate::view::FrameLocation;
 
-/// How many differences may stand on each other. It bounds what reading one page costs.
+/// Maximum number of deltas in a chain. This bounds the cost of reading a page.
 pub const MAX_DEPTH: u8 = 64;
-/// Equal bytes between two changes are part of one run where another run would not cost less.
+/// Minimum number of unchanged bytes that separates two runs. A shorter gap is no cheaper than one longer run.
 const MIN_GAP: usize = 3;
-/// Maximum bytes of a varint.
+/// Maximum length of a varint, in bytes.
 const MAX_VARINT_BYTES: u32 = 10;
 
-/// A difference, checked as far as it can be without its base.
+/// A page delta, validated as far as is possible without its base.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Delta<'a> {
-    /// How many entries before its own the base is, and the root.
+    /// Distances in entries back to the base and to the root.
     back: (u64, u64),
     offset: u32,
     len: u32,
@@ -27,10 +27,10 @@ pub struct Delta<'a> {
 }
 
 impl<'a> Delta<'a> {
-    /// Reads the bytes of a frame of encoding 2, of a page of `page_size` bytes.
+    /// Decodes the data of a delta frame for a page of `page_size` bytes.
     ///
     /// # Errors
-    /// [`Error::Malformed`] when they are none: a run that is empty or outside of the page, or a chain that no writer makes.
+    /// Returns [`Error::Malformed`] if a run is empty or outside the page, or if the chain fields are invalid.
     pub fn decode(bytes: &'a [u8], page_size: usize) -> Result<Delta<'a>, Error> {
         let wrong = |reason| Error::malformed("difference in the log", reason);
         let mut rest = bytes;
@@ -68,7 +68,7 @@ impl<'a> Delta<'a> {
         Ok(delta)
     }
 
-    /// Where the base is, of a difference in entry `index`; `None` if that would be before the log's first entry.
+    /// Returns the location of the base, given the index of this delta's entry, or `None` if it would precede index 1.
     #[must_use]
     pub fn base(&self, index: u64) -> Option<FrameLocation> {
         Some(FrameLocation {
@@ -79,26 +79,26 @@ impl<'a> Delta<'a> {
         })
     }
 
-    /// Index of the entry with the whole image that the chain of a difference in entry `index` stands on; `None` as with
-    /// [`base`](Self::base). The log must be kept from there.
+    /// Returns the index of the entry that holds the chain's full image, or `None` if it would precede index 1. `index`
+    /// is the index of this delta's entry. The log must be retained from the returned index onwards.
     #[must_use]
     pub fn root(&self, index: u64) -> Option<u64> {
         before(index, self.back.1)
     }
 
-    /// How many differences there are from here to that image, this one counted.
+    /// Returns the number of deltas in the chain, including this one.
     #[must_use]
     pub fn depth(&self) -> u8 {
         self.depth
     }
 
-    /// Changes the base's image, in `page`, into this one. Whether that is the right one, its checksum tells.
+    /// Applies the delta to the base image in `page`. The caller must verify the result's checksum.
     pub fn apply(&self, page: &mut [u8]) {
         let runs = Runs {
             rest: self.runs,
             end: 0,
         };
-        // That they are whole, and inside of the page, was checked when it was decoded.
+        // `decode` has checked that all runs are complete and within the page.
         for (at, new) in runs.flatten() {
             if let Some(target) = page.get_mut(at..at.saturating_add(new.len())) {
                 target.copy_from_slice(new);
@@ -111,11 +111,11 @@ fn before(index: u64, back: u64) -> Option<u64> {
     index.checked_sub(back).filter(|index| *index > 0)
 }
 
-/// The runs of a difference: where each begins in the page, and its new bytes; `None` for one that is none, which is the
-/// last.
+/// An iterator over the runs of a delta, each with its page offset and new bytes. A malformed run yields `None` as the
+/// last item.
 struct Runs<'a> {
     rest: &'a [u8],
-    /// Where the run before ended.
+    /// End offset of the previous run.
     end: usize,
 }
 
@@ -146,8 +146,8 @@ impl<'a> Runs<'a> {
     }
 }
 
-/// Puts into `out` what makes `image` of the base, for a frame of entry `index`, and says whether that is worth a thought:
-/// whether it is smaller than the page.
+/// Encodes `image` as a delta against `base` into `out`, for entry `index`. Returns whether the delta is smaller than
+/// the page.
 pub(super) fn encode_into(base: &Base<'_>, index: u64, image: &[u8], out: &mut Vec<u8>) -> bool {
     out.clear();
     out.extend_from_slice(&[base.place.encoding, base.depth + 1]);
@@ -175,7 +175,7 @@ pub(super) fn encode_into(base: &Base<'_>, index: u64, image: &[u8], out: &mut V
     true
 }
 
-/// The next run of bytes that differ, from `from` on.
+/// Returns the next range of changed bytes at or after `from`.
 fn next_run(old: &[u8], new: &[u8], from: usize) -> Option<(usize, usize)> {
     let differ = |at: usize| old.get(at) != new.get(at);
     let start = first_difference(old, new, from)?;
@@ -190,7 +190,7 @@ fn next_run(old: &[u8], new: &[u8], from: usize) -> Option<(usize, usize)> {
     Some((start, end))
 }
 
-/// The first place from `from` on where the two differ. Most of a page does not: it is compared in larger pieces.
+/// Returns the first differing offset at or after `from`. Compares in blocks, because most of a page is unchanged.
 fn first_difference(old: &[u8], new: &[u8], from: usize) -> Option<usize> {
     const PIECE: usize = 64;
     let mut at = from;
@@ -205,7 +205,7 @@ fn first_difference(old: &[u8], new: &[u8], from: usize) -> Option<usize> {
         .map(|(nth, _)| at + nth)
 }
 
-/// Adds a number, seven bits a byte, the lowest first; the highest bit says that more follow.
+/// Appends a varint: seven bits per byte, least significant first, with the high bit set if more bytes follow.
 #[allow(clippy::cast_possible_truncation)] // seven bits
 pub(super) fn put_varint(mut number: u64, out: &mut Vec<u8>) {
     while number > 0x7f {
@@ -215,7 +215,7 @@ pub(super) fn put_varint(mut number: u64, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
-/// Reads a number from the beginning of `bytes`; `None` if there is none, or one of more than 64 bits.
+/// Reads a varint from the start of `bytes`. Returns `None` if it is truncated or exceeds 64 bits.
 pub(super) fn get_varint(bytes: &mut &[u8]) -> Option<u64> {
     let mut number = 0_u64;
     for nth in 0..MAX_VARINT_BYTES {

@@ -1,11 +1,11 @@
-//! Pages that are in the log whole, or compressed.
+//! Decoding of full page images, uncompressed or LZ4.
 
 use bytes::Buf;
 
 use super::{ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE, FRAME_PREFIX_BYTES};
 use crate::error::Error;
 
-/// What stands before a page's bytes.
+/// The fields that precede a frame's data.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Prefix {
     pub page_no: u32,
@@ -13,7 +13,7 @@ pub(super) struct Prefix {
     pub encoding: u8,
 }
 
-/// Divides a frame into its prefix and the page's bytes.
+/// Splits a frame into its prefix and its data.
 pub(super) fn split(bytes: &[u8]) -> Result<(Prefix, &[u8]), Error> {
     let wrong = |reason| Error::malformed("page in the log", reason);
     let (mut prefix, bytes) = bytes
@@ -33,10 +33,10 @@ pub(super) fn split(bytes: &[u8]) -> Result<(Prefix, &[u8]), Error> {
     Ok((prefix, bytes))
 }
 
-/// Turns the bytes of a frame into the page; the caller checks that it is the right one.
+/// Decodes a full image into `page`. The caller must verify the checksum.
 ///
 /// # Errors
-/// [`Error::Malformed`] when they do not make a page of that size.
+/// Returns [`Error::Malformed`] if the data does not decode to a page of that size.
 pub(super) fn decode_page(encoding: u8, bytes: &[u8], page: &mut [u8]) -> Result<(), Error> {
     let wrong = |reason| Error::malformed("page in the log", reason);
     match encoding {

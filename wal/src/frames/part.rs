@@ -1,4 +1,4 @@
-//! Reading parts.
+//! Decoding of transaction parts.
 
 use bytes::{Buf, Bytes};
 
@@ -11,7 +11,7 @@ use super::{
 use crate::error::Error;
 use crate::view::FrameLocation;
 
-/// One part of a transaction, decoded and checked as far as lengths go.
+/// One part of a transaction, decoded with all lengths validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Part {
     header: PartHeader,
@@ -19,26 +19,26 @@ pub struct Part {
     user: Option<String>,
 }
 
-/// The encodings that this program knows.
+/// The supported encodings.
 const ENCODINGS: [u8; 3] = [ENCODING_WHOLE, ENCODING_LZ4, ENCODING_DELTA];
 
-/// A page in a [`Part`].
+/// An encoded page in a [`Part`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
     page_no: u32,
     crc: u32,
     encoding: u8,
-    /// Where the bytes begin in the part.
+    /// Offset of the data within the part.
     offset: u32,
     bytes: Bytes,
 }
 
-/// What a part says of itself before its pages.
+/// The header of a transaction part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartHeader {
     /// The database's name.
     pub database: String,
-    /// The transaction.
+    /// The transaction ID.
     pub id: TransactionId,
     /// Number of the part, from 0.
     pub number: u32,
@@ -46,23 +46,23 @@ pub struct PartHeader {
     pub last: bool,
     /// Whether the part ends the transaction without a commit.
     pub abandoned: bool,
-    /// Whether differences, in this part or in a later entry, may have a base before this entry. An entry of which that is not so
-    /// is an [anchor](super#anchors).
+    /// Whether deltas in this or a later entry may have a base before this entry. If not, the entry is an
+    /// [anchor](super#anchors).
     pub leans: bool,
     /// Size of a page, in bytes.
     pub page_size: u32,
-    /// Pages of the database after the transaction; 0 unless last.
+    /// Size of the database after the transaction, in pages. Zero except in the last part.
     pub db_size: u32,
     frames: u32,
-    /// After the frames it says who has committed the transaction.
+    /// Whether the name of the committing user follows the frames.
     has_user: bool,
 }
 
 impl PartHeader {
-    /// Reads what stands before the pages.
+    /// Decodes the header at the start of a part.
     ///
     /// # Errors
-    /// [`Error::Malformed`] when it is no part of a transaction, or one of a later version.
+    /// Returns [`Error::Malformed`] if the bytes are not a transaction part of a supported version.
     pub fn decode(mut bytes: &[u8]) -> Result<Self, Error> {
         let wrong = |reason| Err(Error::malformed("transaction in the log", reason));
         if bytes.len() < PART_HEADER_BYTES {
@@ -115,15 +115,15 @@ impl PartHeader {
 }
 
 impl Part {
-    /// Reads a part. The pages' bytes stay where they are.
+    /// Decodes a part without copying its frames. Page checksums are verified later, when a page is extracted.
     ///
     /// # Errors
-    /// [`Error::Malformed`] when the bytes are not a part; its pages are checked when they are taken out.
+    /// Returns [`Error::Malformed`] if the bytes are not a valid part.
     pub fn decode(bytes: Bytes) -> Result<Self, Error> {
         let wrong = |reason| Error::malformed("transaction in the log", reason);
         let header = PartHeader::decode(&bytes)?;
         let mut rest = bytes.slice(PART_HEADER_BYTES + header.database.len()..);
-        // Each frame has a prefix, so a count cannot promise more than the bytes hold.
+        // Every frame has a prefix, which bounds the plausible frame count.
         let max_len = rest.len() / FRAME_PREFIX_BYTES;
         let count = usize::try_from(header.frames)
             .ok()
@@ -174,73 +174,73 @@ impl Part {
         })
     }
 
-    /// What the part says of itself.
+    /// Returns the part's header.
     #[must_use]
     pub fn header(&self) -> &PartHeader {
         &self.header
     }
 
-    /// The database's name.
+    /// Returns the database's name.
     #[must_use]
     pub fn database(&self) -> &str {
         &self.header.database
     }
 
-    /// Size of a page, in bytes.
+    /// Returns the page size, in bytes.
     #[must_use]
     pub fn page_size(&self) -> u32 {
         self.header.page_size
     }
 
-    /// Pages of the database after the transaction; 0 unless this is the last part.
+    /// Returns the size of the database after the transaction, in pages. Zero except in the last part.
     #[must_use]
     pub fn db_size(&self) -> u32 {
         self.header.db_size
     }
 
-    /// Number of the part, from 0.
+    /// Returns the part's number, starting at 0.
     #[must_use]
     pub fn number(&self) -> u32 {
         self.header.number
     }
 
-    /// The transaction.
+    /// Returns the transaction ID.
     #[must_use]
     pub fn id(&self) -> TransactionId {
         self.header.id
     }
 
-    /// Whether this part commits the transaction.
+    /// Returns whether this part commits the transaction.
     #[must_use]
     pub fn is_last(&self) -> bool {
         self.header.last
     }
 
-    /// Whether this part ends the transaction without a commit.
+    /// Returns whether this part aborts the transaction.
     #[must_use]
     pub fn is_abandoned(&self) -> bool {
         self.header.abandoned
     }
 
-    /// Whether differences, in this part or in a later entry, may have a base before it; see [`PartHeader::leans`].
+    /// Returns whether deltas in this or a later entry may have a base before this entry; see [`PartHeader::leans`].
     #[must_use]
     pub fn allows_deltas(&self) -> bool {
         self.header.leans
     }
 
-    /// The name of the user who has committed the transaction, if the last part says it.
+    /// Returns the name of the user that committed the transaction, if this is the last part and records one.
     #[must_use]
     pub fn user(&self) -> Option<&str> {
         self.user.as_deref()
     }
 
-    /// The pages.
+    /// Returns the part's frames.
     pub fn frames(&self) -> impl ExactSizeIterator<Item = &Frame> + DoubleEndedIterator {
         self.frames.iter()
     }
 }
 
-/// A text after its length.
+/// Reads a UTF-8 string with a `u16` length prefix.
 fn take_string(bytes: &mut Bytes) -> Option<String> {
     let len = usize::from(bytes.try_get_u16_le().ok()?);
     let text = (len <= bytes.len()).then(|| bytes.split_to(len))?;
@@ -248,34 +248,34 @@ fn take_string(bytes: &mut Bytes) -> Option<String> {
 }
 
 impl Frame {
-    /// Number of the page, from 1.
+    /// Returns the page number, starting at 1.
     #[must_use]
     pub fn page_no(&self) -> u32 {
         self.page_no
     }
 
-    /// How the page is encoded.
+    /// Returns the frame's encoding.
     #[must_use]
     pub fn encoding(&self) -> u8 {
         self.encoding
     }
 
-    /// Where the frame is, if its part is entry `index`.
+    /// Returns the frame's location in the log, given the index of its entry.
     #[must_use]
     pub fn location(&self, index: u64) -> FrameLocation {
         FrameLocation {
             index,
             offset: self.offset,
-            // Of a part whose offsets fit.
+            // Cannot overflow, because all offsets in the part fit in a `u32`.
             len: u32::try_from(self.bytes.len()).unwrap_or(u32::MAX),
             encoding: self.encoding,
         }
     }
 
-    /// The page as a difference, if it is one. Its image is that of the base, changed.
+    /// Returns the frame's delta, or `None` if the frame holds a full image.
     ///
     /// # Errors
-    /// [`Error::Malformed`] when the bytes are no difference of a page of that size.
+    /// Returns [`Error::Malformed`] if the data is not a valid delta for a page of that size.
     pub fn delta(&self, page_size: u32) -> Result<Option<Delta<'_>>, Error> {
         if self.encoding != ENCODING_DELTA {
             return Ok(None);
@@ -284,10 +284,10 @@ impl Frame {
         Delta::decode(&self.bytes, page_size).map(Some)
     }
 
-    /// The page's image, out of the base's, which is in `page` before. The bytes are changed as the difference says.
+    /// Applies this frame's delta to the base image in `page`, and verifies the result's checksum.
     ///
     /// # Errors
-    /// [`Error::Malformed`] when it is no difference, or does not make the page that was meant.
+    /// Returns [`Error::Malformed`] if the frame is not a valid delta or the checksum does not match.
     pub fn apply_delta(&self, page: &mut [u8]) -> Result<(), Error> {
         if self.encoding != ENCODING_DELTA {
             return Err(Error::malformed("page in the log", "it is no difference"));
@@ -300,11 +300,11 @@ impl Frame {
         }
     }
 
-    /// The page's image, if the frame has it whole.
+    /// Decodes the frame's full image and verifies its checksum.
     ///
     /// # Errors
-    /// [`Error::Malformed`] when the bytes do not make a page of that size, or not the one that was meant, and for a
-    /// [difference](Frame::delta), which needs its base: [`resolve`](super::resolve) reads that, too.
+    /// Returns [`Error::Malformed`] if the size or checksum is wrong, or if the frame is a [delta](Frame::delta). Use
+    /// [`resolve`](super::resolve) to read frames of any encoding.
     pub fn page(&self, page_size: u32) -> Result<Vec<u8>, Error> {
         let mut page = vec![0; usize::try_from(page_size).unwrap_or(0)];
         decode_page(self.encoding, &self.bytes, &mut page)?;

@@ -1,4 +1,4 @@
-//! Reading pages back out of the log, through the differences that they may be.
+//! Reading pages from the log by resolving delta chains.
 
 use bytes::Bytes;
 
@@ -9,12 +9,13 @@ use crate::error::Error;
 use crate::log::Log;
 use crate::view::FrameLocation;
 
-/// Reads the page `page_no` at `location` into `page`, which has the size of the database's pages. Every image on the way to
-/// it is checked.
+/// Reads page `page_no` from `location` into `page`, whose length must be the page size. Verifies the checksum of every
+/// image in the chain.
 ///
 /// # Errors
-/// [`Error::Malformed`] when there is no such frame, or its chain is broken; otherwise what
-/// [`Log::read_payload_at`] answers. An entry of the chain that is not in the log any more is [`Error::Compacted`].
+/// - [`Error::Malformed`] if there is no such frame or its chain is invalid.
+/// - [`Error::Compacted`] if an entry of the chain is no longer in the log.
+/// - Any other error from [`Log::read_payload_at`].
 pub fn page_at(
     log: &Log,
     page_no: u32,
@@ -35,10 +36,10 @@ pub fn page_at(
     checked(prefix, page)
 }
 
-/// The image of a frame of entry `index`, which was decoded already, whatever its encoding is.
+/// Returns the page image of an already decoded frame of entry `index`, whatever its encoding.
 ///
 /// # Errors
-/// As [`page_at`].
+/// Same as [`page_at`].
 pub fn resolve(log: &Log, index: u64, frame: &Frame, page_size: u32) -> Result<Vec<u8>, Error> {
     let Some(delta) = frame.delta(page_size)? else {
         return frame.page(page_size);
@@ -49,7 +50,7 @@ pub fn resolve(log: &Log, index: u64, frame: &Frame, page_size: u32) -> Result<V
     Ok(page)
 }
 
-/// Puts the image of the base of `last` into `page`. `last` is in entry `index`, and of page `page_no`.
+/// Reads the base image of `last` into `page`. `last` is a delta of page `page_no` in entry `index`.
 fn base_of(
     log: &Log,
     index: u64,
@@ -71,7 +72,7 @@ fn base_of(
                 "a base is another frame than the one that was meant",
             ));
         }
-        depth -= 1; // a decoded difference is at least one deep
+        depth -= 1; // a decoded delta has a depth of at least one
         if depth == 0 {
             image(prefix, bytes, page)?;
             break;
@@ -91,7 +92,7 @@ fn base_of(
     Ok(())
 }
 
-/// Reads a frame with its prefix.
+/// Reads a frame, including its prefix.
 fn read_frame(log: &Log, location: FrameLocation, page_size: usize) -> Result<Bytes, Error> {
     let wrong = |reason| Error::malformed("place of a page in the log", reason);
     let len = usize::try_from(location.len).unwrap_or(usize::MAX);

@@ -1,4 +1,4 @@
-//! The codec against itself, and against bytes of any kind.
+//! Tests of the frame codec: round trips and malformed input.
 
 #![allow(
     clippy::unwrap_used,
@@ -47,8 +47,8 @@ fn encode(pages: &[(u32, Vec<u8>)], db_size: u32) -> (Vec<Bytes>, Vec<Placed>) {
     (parts, places)
 }
 
-/// A transaction of any size comes back as it was, in parts of which only the last commits, and each
-/// page can also be had from its place alone.
+/// A large transaction round-trips in several parts, of which only the last commits. Each page can also be read by its
+/// location alone.
 #[test]
 fn large_transactions_come_in_parts() {
     let pages: Vec<_> = (1..6000)
@@ -101,7 +101,7 @@ fn large_transactions_come_in_parts() {
     );
 }
 
-/// A transaction that will not be finished says so, and changes nothing.
+/// An abandoned part has the flag set and no frames.
 #[test]
 fn abandoned() {
     let mut writer = PartWriter::new("x", PAGE as u32, TransactionId(1, 2)).unwrap();
@@ -110,7 +110,7 @@ fn abandoned() {
     assert!(part.is_abandoned() && !part.is_last() && part.frames().len() == 0);
 }
 
-/// The layout of a last part that says who has committed the transaction. Without a word about that it is what it always was.
+/// Pins the layout of a last part that records the committing user. Without a user the layout is unchanged.
 #[test]
 fn last_part_records_the_user() {
     let writer = || PartWriter::new("app", PAGE as u32, TransactionId(1, 2)).unwrap();
@@ -123,7 +123,7 @@ fn last_part_records_the_user() {
 
     let mut wrong = vec![expected[..expected.len() - 1].to_vec()];
     wrong.push([&expected[..], &[0]].concat());
-    // Not of the last part, and not UTF-8.
+    // The user flag on a part that is not the last, and a name that is not UTF-8.
     for (at, byte) in [(2, 8), (2, 10), (44, 0xff)] {
         let mut forged = expected.clone();
         forged[at] = byte;
@@ -149,8 +149,8 @@ fn last_part_records_the_user() {
     }
 }
 
-/// A flipped bit is noticed, or hits a field that is part of no page (and then another check, the
-/// record's, is there for it); it never makes a page wrong and never panics.
+/// A flipped bit never yields a wrong page or a panic. It is either detected or hits a field outside the pages, which
+/// the record's checksum covers.
 #[test]
 fn every_flipped_bit_is_harmless() {
     let pages = vec![(1, image(1, true)), (2, image(2, false))];
@@ -169,7 +169,7 @@ fn every_flipped_bit_is_harmless() {
 }
 
 proptest! {
-    /// Whatever the bytes are, the decoder answers.
+    /// The decoder does not panic on arbitrary input.
     #[test]
     fn any_bytes(mut bytes in proptest::collection::vec(any::<u8>(), 0..300), real in any::<bool>()) {
         if real && bytes.len() > 2 {
@@ -184,7 +184,7 @@ proptest! {
     }
 }
 
-/// A log in whose entries one page is written again and again.
+/// A log in which one page is written repeatedly.
 struct History {
     log: Log,
     images: Vec<(FrameLocation, u8, u64, Vec<u8>)>,
@@ -203,7 +203,7 @@ impl History {
         }
     }
 
-    /// Writes an image as the next entry, against the one before, or whole.
+    /// Writes an image as the next entry, in full or as a delta against the previous image.
     fn write(&mut self, page_no: u32, image: Vec<u8>, full: bool) -> Placed {
         let index = self.log.last_index() + 1;
         let previous = match self.images.last() {
@@ -261,7 +261,7 @@ impl History {
     }
 }
 
-/// A few changed bytes cost a few bytes, chains end where they must, and every image of a page can be read at any time.
+/// Small changes produce small deltas, chains end at the maximum depth, and every image remains readable.
 #[test]
 fn deltas_are_small_and_chains_are_short() {
     let mut history = History::new();
@@ -270,19 +270,19 @@ fn deltas_are_small_and_chains_are_short() {
         page[usize::from(nth) * 2] ^= 0x55;
         page[300..320].fill(nth);
         let placed = history.write(3, page.clone(), false);
-        // As many differences as a chain may have, then a full image.
+        // The maximum number of deltas, then a full image.
         assert_eq!(placed.depth, nth % (MAX_DEPTH + 1), "image {nth}");
         match placed.depth {
             0 => assert_eq!(placed.encoding, ENCODING_WHOLE),
             _ => assert!(placed.encoding == ENCODING_DELTA && placed.len < 35),
         }
     }
-    // When the caller wants it full; and when so much changed that a difference saves too little.
+    // A full image is written on request, and when a delta would save too little.
     page[0] ^= 1;
     assert_eq!(history.write(3, page.clone(), true).depth, 0);
     page.iter_mut().for_each(|byte| *byte ^= 0x81);
     assert_eq!(history.write(3, page.clone(), false).depth, 0);
-    // The same page again.
+    // An unchanged page.
     let same = history.write(3, page, false);
     assert_eq!((same.depth, same.len), (1, 7));
     for (place, _, _, image) in history.images.iter().rev() {
@@ -291,7 +291,7 @@ fn deltas_are_small_and_chains_are_short() {
     }
 }
 
-/// A difference is no page by itself: reading it without its base is an error, never a wrong page.
+/// Reading a delta without its base returns an error, never a wrong page.
 #[test]
 fn a_delta_needs_its_base() {
     let mut history = History::new();
@@ -317,20 +317,20 @@ fn a_delta_needs_its_base() {
         "the checksum is that of the result"
     );
     let place = history.images[1].0;
-    // Another page than was asked for.
+    // The wrong page number.
     assert_eq!(history.read(place).unwrap(), page);
     assert!(history.read_page(4, place).is_err());
-    // The base is gone from the log.
+    // The base has been compacted.
     history.log.reset(1, 1).unwrap();
     history.append(entry.clone());
     assert!(history.read(place).unwrap_err().is_compacted());
-    // Somebody says of an anchor that it has a difference.
+    // A forged anchor that contains a delta.
     let mut anchor = entry.to_vec();
     anchor[2] &= !FLAG_DELTAS;
     assert!(Part::decode(Bytes::from(anchor)).is_err());
 }
 
-/// An anchor has no difference, whatever the base.
+/// An anchor contains no deltas, even if a base is supplied.
 #[test]
 fn anchors_have_no_deltas() {
     let page = image(7, false);
@@ -356,7 +356,7 @@ fn anchors_have_no_deltas() {
     for (delta_index, encoding) in [
         (None, ENCODING_WHOLE),
         (Some(6), ENCODING_DELTA),
-        // The base would be no earlier entry.
+        // The base is not in an earlier entry.
         (Some(5), ENCODING_WHOLE),
         (Some(4), ENCODING_WHOLE),
     ] {
@@ -364,7 +364,7 @@ fn anchors_have_no_deltas() {
         assert_eq!(found, encoding, "{delta_index:?}");
         assert_eq!(part.allows_deltas(), delta_index.is_some());
     }
-    // Only the part whose index was known.
+    // Only the part whose index was given may contain deltas.
     let mut writer = PartWriter::new("x", PAGE as u32, TransactionId(1, 1))
         .unwrap()
         .with_deltas(6);
@@ -372,7 +372,7 @@ fn anchors_have_no_deltas() {
     assert!(!Part::decode(writer.finish(9)).unwrap().allows_deltas());
 }
 
-/// Chains that no writer makes are refused, and none is followed without end.
+/// Invalid chains are rejected, and none causes an infinite loop.
 #[test]
 fn forged_chains() {
     let mut history = History::new();
@@ -387,7 +387,7 @@ fn forged_chains() {
     let base = history.images[2].0;
     let other = history.images[4].0;
     let (header, frame) = good.split_at(place.offset as usize - FRAME_PREFIX_BYTES);
-    // Encoding and depth, both one byte, then how far back base and root are, and the base's place in its entry.
+    // One byte each for encoding and depth, then the distances to base and root, and the base's offset and length.
     let fixed = |encoding: u8, depth: u8, back: [u64; 2], place: [u32; 2]| {
         let mut bytes = vec![encoding, depth];
         for number in back.into_iter().chain(place.map(u64::from)) {
@@ -429,16 +429,16 @@ fn forged_chains() {
     ] {
         assert!(forge(2, 3, base, root, at).is_err(), "{what}");
     }
-    // Less deep, deeper, not at all, too deep.
+    // Depths that are zero, too low, too high and above the limit.
     for depth in [0, 1, 2, 4, MAX_DEPTH, MAX_DEPTH + 1, 255] {
         assert!(forge(2, depth, 3, 1, at).is_err(), "depth {depth}");
     }
-    // Of an encoding that the base has not.
+    // The wrong encoding for the base.
     for encoding in [0, 1, 3] {
         assert!(forge(encoding, 3, 3, 1, at).is_err());
         assert!(forge(encoding, 1, 3, 3, at).is_err());
     }
-    // Another place.
+    // The wrong offset or length.
     for at in [[0, base.len], [base.offset, 0], [u32::MAX, u32::MAX]] {
         assert!(forge(2, 3, 3, 1, at).is_err(), "{at:?}");
     }
@@ -448,7 +448,7 @@ fn forged_chains() {
     assert!(error.to_string().contains("another frame"), "{error}");
 }
 
-/// Any flipped bit of a chain is noticed by its own checksums, or changes nothing.
+/// A flipped bit in a chain is either detected by the page checksums or has no effect.
 #[test]
 fn flipped_bits_in_chains() {
     let mut history = History::new();
@@ -483,7 +483,7 @@ fn flipped_bits_in_chains() {
 }
 
 proptest! {
-    /// Whatever changes, and whenever a full image is wanted, every image comes back.
+    /// Every image round-trips, for any sequence of changes and full images.
     #[test]
     fn any_history_of_a_page(
         edits in proptest::collection::vec(
@@ -509,7 +509,7 @@ proptest! {
         }
     }
 
-    /// A number comes back as it was, and in no more bytes than it needs; more bits than a number has are none.
+    /// Varints round-trip in the minimum number of bytes. Values above 64 bits are rejected.
     #[test]
     fn varints(number in any::<u64>(), shift in 0..64_u32, tail in 0x02..0x80_u8) {
         let number = number >> shift;
@@ -528,7 +528,7 @@ proptest! {
         prop_assert_eq!(get_varint(&mut &[0xff; 12][..]), None);
     }
 
-    /// Whatever the bytes are, a difference is refused or applied inside of the page.
+    /// An arbitrary delta is either rejected or applied within the page.
     #[test]
     fn any_delta(mut bytes in proptest::collection::vec(any::<u8>(), 0..80), real in any::<bool>()) {
         if real && bytes.len() > 20 {

@@ -1,4 +1,4 @@
-//! Writing parts.
+//! Encoding of transaction parts.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -11,50 +11,50 @@ use super::{
 use crate::error::Error;
 use crate::view::FrameLocation;
 
-/// Room for a part of one or two small differences, which most are.
+/// Initial buffer size. Enough for the common case of one or two small deltas.
 const SMALL_PART_BYTES: usize = 512;
-/// A difference of less than this part of a page is taken without a look at how small the page could be made by itself.
+/// A delta of at most the page size divided by this is used without trying compression.
 const SMALL_DELTA_DIVISOR: usize = 8;
 
-/// Where a page went: into which part, and where in it.
+/// Where and how a page was written within a transaction's parts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Placed {
     /// Number of the part, from 0.
     pub part: u32,
-    /// Offset of the page's bytes from the start of the part.
+    /// Offset of the encoded page from the start of the part.
     pub offset: u32,
-    /// Their length.
+    /// Length of the encoded page, in bytes.
     pub len: u32,
-    /// Their encoding.
+    /// The encoding used.
     pub encoding: u8,
-    /// How many differences there are from here to a whole image: 0 when this is one.
+    /// Number of deltas in the chain, including this frame. Zero for a full image.
     pub depth: u8,
 }
 
-/// What a page may be written as a difference of.
+/// The previous image of a page, for delta encoding.
 #[derive(Debug, Clone, Copy)]
 pub enum Previous<'a> {
-    /// Nothing: the page goes in whole, or compressed.
+    /// No base. The page is written as a full image, possibly compressed.
     FullImage,
-    /// Its image in an earlier entry, if that makes it small enough.
+    /// An image in an earlier entry. It is used as the base if the delta is small enough.
     Image(Base<'a>),
 }
 
-/// An image of a page that is in the log already.
+/// A page image that is already in the log and can serve as the base of a delta.
 #[derive(Debug, Clone, Copy)]
 pub struct Base<'a> {
-    /// Where it is.
+    /// The location of the frame.
     pub place: FrameLocation,
     /// [`Placed::depth`] of that frame.
     pub depth: u8,
-    /// Index of the entry with the whole image at the root of its chain; its own, if that is whole.
+    /// Index of the entry that holds the full image at the root of the chain. For a full image, its own index.
     pub root: u64,
-    /// The page as it was then.
+    /// The decoded page.
     pub image: &'a [u8],
 }
 
 impl Base<'_> {
-    /// Whether a reader would follow a difference in entry `index` to it.
+    /// Returns whether a reader would accept this as the base of a delta in entry `index`.
     fn is_valid_for(&self, index: u64) -> bool {
         let place = &self.place;
         let chain = match place.encoding {
@@ -65,7 +65,7 @@ impl Base<'_> {
     }
 }
 
-/// Cuts a transaction into parts.
+/// Encodes a transaction as a sequence of parts.
 ///
 /// ```
 /// use ferrolite_wal::frames::{Part, PartWriter, TransactionId};
@@ -86,21 +86,21 @@ pub struct PartWriter {
     page_size: u32,
     id: TransactionId,
     part: u32,
-    /// The entry that the present part will be, if it may lean on earlier ones.
+    /// The index that the current part will have, if it may contain deltas.
     delta_index: Option<u64>,
     frames: u32,
     buffer: BytesMut,
-    /// A part is cut once it has this size.
+    /// Size at which a part is ended.
     part_bytes: usize,
     compressed: Vec<u8>,
     changed: Vec<u8>,
 }
 
 impl PartWriter {
-    /// A writer for a transaction of the database `name`.
+    /// Creates a writer for a transaction of the database `name`.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] when the name is longer than [`MAX_NAME_BYTES`].
+    /// Returns [`Error::TooLarge`] if the name is longer than [`MAX_NAME_BYTES`].
     pub fn new(name: &str, page_size: u32, id: TransactionId) -> Result<Self, Error> {
         if name.len() > MAX_NAME_BYTES {
             return Err(Error::TooLarge {
@@ -125,22 +125,22 @@ impl PartWriter {
         Ok(writer)
     }
 
-    /// Cuts parts at `bytes`, if that is less than [`PART_BYTES`].
+    /// Sets the size at which a part is ended, up to [`PART_BYTES`].
     #[must_use]
     pub fn with_part_bytes(mut self, bytes: usize) -> Self {
         self.part_bytes = bytes.min(PART_BYTES);
         self
     }
 
-    /// Says that the present part will be entry `index` of the log, and is no [anchor](super#anchors): its pages may be
-    /// differences, and so may those of later entries be, against images from before it.
+    /// Declares that the current part will be log entry `index` and is not an [anchor](super#anchors). This part and
+    /// later entries may then contain deltas against earlier images.
     #[must_use]
     pub fn with_deltas(mut self, index: u64) -> Self {
         self.delta_index = Some(index);
         self
     }
 
-    /// Ends the present part early: what was pushed so far goes out, and the transaction goes on in the next.
+    /// Ends the current part early and returns it. The transaction continues in the next part.
     #[must_use]
     pub fn cut(&mut self) -> Bytes {
         let part = self.close(0, 0);
@@ -166,24 +166,24 @@ impl PartWriter {
         self.buffer.put_slice(self.name.as_bytes());
     }
 
-    /// Adds the image of page `page_no`, whole or compressed. Says where it went, and hands out the part that it
-    /// filled, if so.
+    /// Adds a full image of page `page_no`, compressed if worthwhile. Returns its placement, and the current part if
+    /// this page filled it.
     ///
     /// # Errors
-    /// [`Error::Malformed`] when the image is not of the page size.
+    /// Returns [`Error::Malformed`] if the image has the wrong size or `page_no` is zero.
     pub fn push(&mut self, page_no: u32, image: &[u8]) -> Result<(Placed, Option<Bytes>), Error> {
         self.push_image(page_no, image, Previous::FullImage)
     }
 
-    /// Adds the image of page `page_no` in the smallest of its encodings. Of two that are nearly as small, the one that
-    /// is quicker to read is taken: the whole page, then LZ4, then a difference.
+    /// Adds page `page_no` in its smallest encoding. Between encodings of similar size, the one that is faster to read
+    /// wins: uncompressed, then LZ4, then delta.
     ///
-    /// A base that cannot be one, above all because its chain has [`MAX_DEPTH`] differences already, is as good as none, and
-    /// so is any in a part that does not [lean](Self::with_deltas). That no anchor lies between its root and this part is the
-    /// caller's to see to.
+    /// The base is ignored if it is unusable, for example because its chain already has [`MAX_DEPTH`] deltas, or if
+    /// [`with_deltas`](Self::with_deltas) was not called for this part. The caller must ensure that no anchor lies
+    /// between the base's root and this part.
     ///
     /// # Errors
-    /// [`Error::Malformed`] when the image, or the one before, is not of the page size.
+    /// Returns [`Error::Malformed`] if the image or the base has the wrong size, or `page_no` is zero.
     pub fn push_image(
         &mut self,
         page_no: u32,
@@ -212,7 +212,7 @@ impl PartWriter {
         } else {
             usize::MAX
         };
-        // Where so little changed, compressing is not even tried.
+        // Skip compression if the delta is very small.
         let mut best = (ENCODING_WHOLE, page_size);
         if changed_len > page_size / SMALL_DELTA_DIVISOR {
             let max_len = lz4_flex::block::get_maximum_output_size(page_size);
@@ -251,14 +251,14 @@ impl PartWriter {
         Ok((placed, full))
     }
 
-    /// The last part, which commits the transaction: the database has `db_size` pages then.
+    /// Returns the last part, which commits the transaction with a database size of `db_size` pages.
     #[must_use]
     pub fn finish(self, db_size: u32) -> Bytes {
         self.finish_for(db_size, None)
     }
 
-    /// The same, and who has committed it: only for readers that all [know of users](super). A name of more than
-    /// [`MAX_USER_BYTES`](super::MAX_USER_BYTES) is left out.
+    /// Like [`finish`](Self::finish), but also records the committing user. Pass a user only if all readers
+    /// [support that field](super). A name longer than [`MAX_USER_BYTES`](super::MAX_USER_BYTES) is omitted.
     #[must_use]
     pub fn finish_for(mut self, db_size: u32, user: Option<&str>) -> Bytes {
         let len = |user: &str| u16::try_from(user.len()).ok();
@@ -270,7 +270,7 @@ impl PartWriter {
         self.close(db_size, FLAG_LAST | FLAG_USER)
     }
 
-    /// A part that says that the transaction will not be finished; what was not handed out yet is dropped.
+    /// Returns a part that aborts the transaction. Frames in the current part are discarded.
     #[must_use]
     pub fn abandon(mut self) -> Bytes {
         self.buffer.clear();

@@ -1,8 +1,8 @@
-//! The writing end of the log.
+//! Appending and syncing.
 //!
-//! One append is one write per segment that it touches; it touches a second one only every few megabytes. What goes
-//! into the segment that is there already waits for a sync; what begins a new one is durable at once
-//! ([`rotate`](super::rotate)).
+//! An append issues one write per segment, and spans two segments only once every few megabytes. Records in the active
+//! segment become durable with the next sync. Records that start a new segment are durable immediately; see
+//! [`rotate`](super::rotate).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,29 +18,29 @@ use crate::format::{MAX_NUMBER, NUMBER_TOO_HIGH, is_disk_full};
 use crate::record::{HEADER_BYTES, stored_bytes};
 use crate::segment::{RECORDS_AT, Spare};
 
-/// A write buffer larger than this is given back after use.
+/// A write buffer larger than this is freed after use.
 const KEPT_BUFFER_BYTES: usize = 1 << 20;
 
-/// Where the next record goes.
+/// The state of the log's append position.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
-    /// Number of the segment that comes after the newest.
+    /// Number of the next segment.
     pub next_number: u64,
-    /// Position at which that segment will begin.
+    /// Byte position at which the next segment starts.
     pub next_position: u64,
-    /// Position at which the log's records end.
+    /// Byte position of the end of the last record.
     pub end: u64,
     /// Header checksum of the last record.
     pub link: u32,
     /// First index of the newest segment, for the header of the next.
     pub newest_first: u64,
-    /// The newest segment, if records may still be added to it.
+    /// The newest segment, if it can still be appended to.
     pub active: Option<Active>,
-    /// Bytes on their way to the file; kept to spare allocations.
+    /// The write buffer, reused to avoid allocations.
     pub buffer: Vec<u8>,
 }
 
-/// The segment that records are added to.
+/// The segment that is being appended to.
 #[derive(Debug)]
 pub(super) struct Active {
     pub number: u64,
@@ -57,7 +57,7 @@ pub(super) struct Active {
 /// Consecutive records that go into one segment.
 struct Run<'a> {
     records: &'a [Record],
-    /// Length of the new segment that they need; `None` when they fit the active one.
+    /// Size of the new segment that the records need, or `None` if they fit into the active one.
     new_segment: Option<u32>,
 }
 
@@ -104,8 +104,8 @@ impl Log {
         Ok(())
     }
 
-    /// Stops the log because the first part of a batch is in it and the rest found no room: that cannot be called
-    /// refused.
+    /// Stops the log if the disk filled up after part of a batch was written, because the append can no longer be
+    /// reported as having no effect.
     fn stop_halfway(&self, error: Error) -> Error {
         match error {
             Error::Full { file, .. } => {
@@ -116,7 +116,7 @@ impl Log {
         }
     }
 
-    /// Checks that the records can go on the log, and returns index and term of the entry before the first.
+    /// Checks that the records can be appended. Returns the index and term of the preceding entry.
     fn check_records(&self, first: u64, records: &[Record]) -> Result<(u64, u64), Error> {
         let map = self.map.read();
         let out_of_order = |record: &Record, reason| {
@@ -135,7 +135,7 @@ impl Log {
                 first: map.first_index(),
             });
         };
-        // A damaged entry may have lost its term; any term may follow it.
+        // The term of a corrupt entry may be unknown, so any term may follow it.
         let prev_term = map.term(before).unwrap_or(0);
         let mut term = prev_term;
         for (record, index) in records.iter().zip(first..) {
@@ -168,7 +168,7 @@ impl Log {
         Ok((before, prev_term))
     }
 
-    /// Divides the records among the active segment and as many new ones as they need.
+    /// Splits the records between the active segment and as many new segments as necessary.
     fn plan<'a>(&self, writer: &Writer, records: &'a [Record]) -> Result<Vec<Run<'a>>, Error> {
         let mut runs = Vec::new();
         let (mut free_bytes, mut new_segment) = match &writer.active {
@@ -179,7 +179,7 @@ impl Log {
             {
                 (active.file_len - active.end, None)
             }
-            // Superseding: always in a new segment.
+            // Superseding records always start a new segment.
             _ => (0, None),
         };
         let (mut rest, mut count) = (records, 0);
@@ -215,8 +215,8 @@ impl Log {
         Ok(runs)
     }
 
-    /// Makes the files ready that the runs need, all of them before anything is written: if there is no room, the
-    /// whole append is refused.
+    /// Preallocates all files that the runs need before anything is written, so that a full disk rejects the whole
+    /// append.
     fn ready(&self, runs: &[Run]) -> Result<VecDeque<Spare>, Error> {
         let mut ready = VecDeque::new();
         for len in runs.iter().filter_map(|run| run.new_segment) {
@@ -231,7 +231,7 @@ impl Log {
         Ok(ready)
     }
 
-    /// Writes records into the active segment, with one write, and then lets readers see them.
+    /// Writes records to the active segment with one write, then makes them visible to readers.
     fn write_run(
         &self,
         writer: &mut Writer,
@@ -263,9 +263,9 @@ impl Log {
             if !is_disk_full(&e) {
                 return Err(self.stop(Error::at("write", &active.name, e)));
             }
-            // On a file system that puts what is written over elsewhere, even a file that is there already may find no
-            // room. All that can have been written lies after the end of the log. If a record of it is there, it must
-            // go: it was refused, and may not turn up after a crash. Then nothing happened.
+            // On a copy-on-write file system, even overwriting a preallocated file can run out of space. Any partial
+            // write lies past the end of the log. Zero it if it contains a record, so that a rejected entry cannot
+            // reappear after a crash.
             let needed_bytes = buffer.len() as u64;
             if wrote_any(active, &placed, buffer) {
                 buffer.fill(0);
@@ -298,7 +298,7 @@ impl Log {
         Ok(())
     }
 
-    /// Makes everything appended durable while nothing more can be appended.
+    /// Syncs the active segment while the caller holds the writer lock.
     pub(super) fn sync_held(&self, writer: &Writer) -> Result<(), Error> {
         if let Some(active) = &writer.active
             && self.durable_position() < writer.end
@@ -314,7 +314,7 @@ impl Log {
     }
 
     pub(super) fn sync_appended(&self) -> Result<u64, Error> {
-        // What this call is to make durable, before it waits for its turn: so one sync serves all that wait meanwhile.
+        // Capture the target position before waiting, so that one sync can serve all waiting callers.
         let (wanted, last) = {
             let writer = self.writer.lock();
             (writer.end, self.map.read().last_index())
@@ -338,7 +338,7 @@ impl Log {
         result.map(|()| last)
     }
 
-    /// Makes everything durable that is appended at this moment, while more is appended.
+    /// Syncs everything appended so far without blocking further appends.
     fn sync_active(&self) -> Result<(), Error> {
         let writer = self.writer.lock();
         let end = writer.end;
@@ -358,7 +358,7 @@ impl Log {
     }
 }
 
-/// Whether the header of any of the records in `buffer` got into the file; if that cannot be found out, yes.
+/// Returns whether any record header in `buffer` reached the file, or `true` if that cannot be determined.
 fn wrote_any(active: &Active, placed: &[Placed], buffer: &[u8]) -> bool {
     placed.iter().any(|record| {
         let mut found = [0; HEADER_BYTES as usize];

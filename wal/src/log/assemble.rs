@@ -1,5 +1,4 @@
-//! Putting the log together from its segments, in their order; steps 2 to 5 of the [reader's
-//! algorithm](super::recovery).
+//! Rebuilding the log from its segments: steps 2 to 5 of the [recovery algorithm](super::recovery).
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,54 +14,54 @@ use crate::error::Error;
 use crate::record::HEADER_BYTES;
 use crate::segment::{RECORDS_AT, SegmentHeader, segment_name};
 
-/// Damaged files are read in pieces of this many bytes, so that one bad sector hides no more than that.
+/// After a read error a file is read in blocks of this size, so that a bad sector affects only one block.
 const BLOCK_BYTES: usize = 4096;
-/// A log that misses more entries than this in all is refused: each takes memory. Even without payloads, they were
-/// 192 MiB of log.
+/// Maximum total number of missing entries. A log with more fails to open, because each one takes memory. Even with
+/// empty payloads, this many entries are 192 MiB of log.
 const MAX_MISSING: u64 = 1 << 22;
 
-/// The log as its files tell it.
+/// The log's state as rebuilt from its files.
 pub(super) struct Assembled {
     pub map: Map,
     pub writer: Writer,
     pub durable: u64,
     pub torn_bytes: u64,
-    /// Files that do not count.
+    /// Files that are no longer part of the log.
     pub obsolete: Vec<String>,
-    /// The file and offset at which the last segment that counts is damaged to its end.
+    /// The file and offset from which the last live segment is corrupt up to its end.
     damaged_tail: Option<(String, u32)>,
-    /// How many entries are missing before the first record of a segment.
+    /// Total number of entries missing between segments.
     missing: u64,
 }
 
-/// What the log is put together for.
+/// Whether assembly may modify the files.
 pub(super) enum Mode<'a> {
-    /// To go on with it: torn ends are cut off, and what counts is made durable.
+    /// Prepare for appending: zero a torn tail and make the live records durable.
     Repair,
-    /// To look at it: nothing is changed, and every segment is shown with what is judged of it.
+    /// Modify nothing, and pass each segment's result to the callback.
     Inspect(&'a mut dyn FnMut(RecoveredSegment<'_>)),
 }
 
-/// A segment that counts, as it was judged.
+/// The result of recovering one live segment.
 pub(super) struct RecoveredSegment<'a> {
     pub name: &'a str,
     pub header: &'a SegmentHeader,
-    /// Whether both copies of its header are damaged, and this one was made up.
+    /// Whether both header copies are corrupt and `header` was reconstructed.
     pub restored: bool,
-    /// The file; zeros where it could not be read.
+    /// The file's contents, with zeros for unreadable ranges.
     pub bytes: &'a [u8],
-    /// Where it could not be read.
+    /// The unreadable ranges.
     pub unreadable: &'a [Range<usize>],
-    /// What is in it, without what is torn.
+    /// The valid records, excluding a torn tail.
     pub found: &'a [ScannedRecord],
-    /// Where a write was torn.
+    /// Offset of the torn write, if any.
     pub cut: Option<u32>,
-    /// Where its durable records ended at least; a segment whose records end before that is damaged.
+    /// Lower bound for the end of the durable records. If the records end earlier, the segment is corrupt.
     pub durable_end: u32,
 }
 
-/// Puts the log together from `segments`, which are in ascending order. `first` is the number of the first one that
-/// counts, and `known` a position up to which the log was durable.
+/// Rebuilds the log from `segments`, which are in ascending order. `first` is the number of the first live segment, and
+/// `known` is a position up to which the log is known to have been durable.
 pub(super) fn assemble(
     mut segments: Vec<SegmentFile>,
     first: u64,
@@ -127,7 +126,7 @@ pub(super) fn assemble(
     }
     let lost_end = (lost.count > 0).then_some((lost.name, 0));
     if let Some((file, offset)) = lost_end.or(log.damaged_tail.take()) {
-        // The log's end is lost. How many entries it held, and whether they superseded others, nobody knows.
+        // The tail is lost. It is unknown how many entries it held and whether they superseded others.
         let first = log.map.last_index() + 1;
         log.map.note_damage(DamagedRange {
             file,
@@ -140,18 +139,18 @@ pub(super) fn assemble(
     }
     log.writer.next_position = log.writer.next_position.max(log.durable);
     if !log.map.is_consistent() {
-        // Headers with right checksums that contradict each other: nobody can tell what the log was.
+        // Headers with valid checksums contradict each other, so the log cannot be reconstructed.
         return Err(all_lost(first));
     }
     Ok(log)
 }
 
-/// Segments that are missing, or unreadable, since the last good one.
+/// The missing or unreadable segments since the last intact one.
 struct Lost {
     count: u64,
     expected: u64,
     name: String,
-    /// The last good one.
+    /// The header of the last intact segment.
     before: Option<SegmentHeader>,
 }
 
@@ -169,8 +168,8 @@ impl Lost {
         self.name = name;
     }
 
-    /// Whether the segments were lost before the one of `header` was made: then the log ended in the last good one at
-    /// that time. What the log showed then was what it went on from, and nothing of it is in doubt now.
+    /// Returns whether the segments were lost before the segment of `header` was created. In that case the log ended in
+    /// the last intact segment at that time and continued from there, so the loss affects no current entry.
     fn is_older_than(&self, header: &SegmentHeader) -> bool {
         self.before.is_some_and(|before| {
             let records = before.position + u64::from(RECORDS_AT);
@@ -197,7 +196,7 @@ impl Assembled {
         } = segment;
         let (bytes, unreadable) = read_all(&*file, header.file_len);
         let Scan { mut found, durable } = scan(&header, &bytes);
-        // Except for one that the log starts with, a segment had a durable record before it had its name.
+        // Unless it starts the log, a segment's first record was durable before the file was renamed.
         let first_record =
             u64::from(RECORDS_AT) + u64::from(HEADER_BYTES) * u64::from(!header.start);
         let begun = header.position + first_record;
@@ -301,12 +300,12 @@ impl Assembled {
         Ok(())
     }
 
-    /// Brings the log to the entry before the first of a segment that counts: supersedes what comes after, and marks
-    /// what is missing as damaged.
+    /// Aligns the end of the log with the entry that precedes a segment: supersedes later entries and marks missing
+    /// ones as corrupt.
     fn reach(&mut self, header: &SegmentHeader, lost: &mut Lost) -> Result<(), Error> {
         if lost.is_older_than(header) {
             lost.count = 0;
-            // What is missing after all was in the last good one.
+            // Any entries that are still missing belonged to the last intact segment.
             lost.name = lost
                 .before
                 .map_or_else(String::new, |s| segment_name(s.number));
@@ -333,16 +332,16 @@ impl Assembled {
         }
         match lost_count {
             0 => {}
-            // The one lost segment superseded everything from its first entry on.
+            // The single lost segment superseded everything from its first index onwards.
             1 => self
                 .map
                 .supersede(header.prev_first.max(self.map.first_index())),
-            // Several may have superseded anything.
+            // Several lost segments may have superseded any entry.
             _ => self.map.supersede(self.map.first_index()),
         }
         self.map.supersede(header.prev_index + 1);
         if header.prev_index < self.map.base().0 {
-            // It supersedes entries of a segment that is lost, from before the oldest that is there.
+            // This segment supersedes entries of a lost segment that preceded the oldest surviving one.
             self.map.set_base((header.prev_index, header.prev_term));
         }
         if self.map.last_index() < header.prev_index {
@@ -365,9 +364,9 @@ impl Assembled {
         Ok(())
     }
 
-    /// Makes sure that the records of the newest segment are on the disk, and not only in the system's memory since
-    /// before the process died. They are written again, because a sync that failed before the restart may have left
-    /// them in memory only, and marked as written.
+    /// Makes the records of the newest segment durable, since they may only be in the page cache after a process crash.
+    /// They are rewritten first, because a sync that failed before the restart may have marked them clean without
+    /// writing them.
     fn make_durable(
         &mut self,
         name: &str,
@@ -393,8 +392,8 @@ impl Assembled {
     }
 }
 
-/// Wipes the torn end of the newest segment. Records after the tear that happen to be whole must not come back once
-/// what is written next reaches them.
+/// Zeroes the torn tail of the newest segment. Otherwise intact records after the tear could reappear once new writes
+/// reach them.
 fn wipe(name: &str, file: &dyn BackendFile, from: u32, to: u32) -> Result<(), Error> {
     let zeros = vec![0; (to - from) as usize];
     if zeros.is_empty() {
@@ -409,14 +408,14 @@ fn known(term: u64) -> Option<u64> {
     Some(term).filter(|term| *term != 0)
 }
 
-/// Where the newest segment has to be cut: at the first thing that is wrong and was not known to be durable.
+/// Returns where the newest segment is torn: the first invalid offset that is not known to have been durable.
 fn torn_offset(header: &SegmentHeader, found: &[ScannedRecord], durable: u64) -> Option<u32> {
     let end = found.last().map_or(RECORDS_AT, |last| last.end);
     let is_torn = |at: &u32| header.position + u64::from(*at) >= durable;
     faults(found).chain([end]).find(is_torn)
 }
 
-/// The offsets at which a record is missing before these, or has another payload than it was written with.
+/// Returns the offsets at which a record is missing or has a corrupt payload.
 fn faults(found: &[ScannedRecord]) -> impl Iterator<Item = u32> {
     let mut end = RECORDS_AT;
     found.iter().flat_map(move |record| {
@@ -427,9 +426,9 @@ fn faults(found: &[ScannedRecord]) -> impl Iterator<Item = u32> {
     })
 }
 
-/// The whole file; what cannot be read is zeros, and named.
+/// Reads the whole file. Unreadable ranges are zeroed and returned.
 fn read_all(file: &dyn BackendFile, file_len: u32) -> (Vec<u8>, Vec<Range<usize>>) {
-    // A file that is shorter than it should be takes no more memory than it has bytes.
+    // Allocate no more than the actual file size, whatever the header claims.
     let len = file.len().map_or(file_len, |len| {
         u32::try_from(len).map_or(file_len, |len| len.min(file_len))
     });

@@ -1,8 +1,8 @@
-//! Encoding records, one after the other.
+//! Sequential encoding of records.
 
 use crate::record::{Record, RecordAddress, RecordHeader, stored_bytes};
 
-/// Where an encoded record stands.
+/// The placement of an encoded record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Placed {
     pub index: u64,
@@ -13,7 +13,7 @@ pub(super) struct Placed {
     pub len: u32,
 }
 
-/// The end of a segment, to which records are added.
+/// The encoding state at the end of a segment.
 #[derive(Debug)]
 pub(super) struct Encoder {
     pub salt: u64,
@@ -24,14 +24,14 @@ pub(super) struct Encoder {
     pub durable: u64,
     /// Offset of the next record.
     pub offset: u32,
-    /// Header checksum of the record before.
+    /// Header checksum of the previous record.
     pub link: u32,
-    /// Term of the entry before.
+    /// Term of the previous entry.
     pub term: u64,
 }
 
 impl Encoder {
-    /// Adds the bytes of `records` to `out`. They must fit the segment, and each payload its length field.
+    /// Appends the encoded `records` to `out`. They must fit into the segment, and each payload length into a `u32`.
     pub fn records(&mut self, records: &[Record], out: &mut Vec<u8>) -> Vec<Placed> {
         records
             .iter()

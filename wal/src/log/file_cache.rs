@@ -1,11 +1,11 @@
-//! The files of the segments, of which few are open at a time.
+//! An LRU cache of open segment files.
 //!
-//! A log that somebody has kept from being shortened may have thousands of segments, and a process may not have thousands of
-//! files open. So what the [map](super::map) has of a segment is a [`SegmentFile`]: it opens the file when it is read, and the
-//! file that was not used for longest is closed for it. The segment that is written to stays open in any case, because the
-//! writer holds its file itself; a segment is synced before it is not written to any more, so closing one loses nothing.
+//! A log that is prevented from compacting can have thousands of segments, more than a process may keep open. The
+//! [map](super::map) therefore holds a [`SegmentFile`] per segment, which opens the file on demand and evicts the least
+//! recently used one. The active segment always stays open, because the writer has its own handle. A segment is synced
+//! before the writer leaves it, so closing a file loses nothing.
 //!
-//! When no descriptor is left, the log closes its own first, and then waits.
+//! If file descriptors run out, the cache closes its own files first and then waits.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,10 +16,10 @@ use parking_lot::Mutex;
 use crate::backend::{Backend, BackendFile, is_out_of_descriptors, wait_for_descriptor};
 use crate::segment::segment_name;
 
-/// Maximum segments open at a time, besides the one that is written to. A log of the default size has no more.
+/// Maximum number of open segments in addition to the active one. A log of the default size has no more than this.
 const MAX_OPEN_FILES: usize = 32;
 
-/// Opens the files of segments, and closes them.
+/// The cache of open segment files.
 #[derive(Debug)]
 pub(super) struct FileCache {
     backend: Arc<dyn Backend>,
@@ -28,20 +28,20 @@ pub(super) struct FileCache {
 
 #[derive(Debug, Default)]
 struct State {
-    /// By number of the segment; the one that was used last is at the end.
+    /// Open files with their segment numbers, most recently used last.
     open: VecDeque<(u64, Arc<dyn BackendFile>)>,
-    /// Segments with lower numbers are gone: what a late reader still opens of them is not kept.
+    /// Segments below this number have been dropped. They are not cached if a late reader opens them.
     first: u64,
 }
 
 impl State {
     fn take(&mut self, number: u64) -> Option<Arc<dyn BackendFile>> {
-        // Reads tend to stay in one segment, so look at the last one first.
+        // Reads tend to stay in one segment, so search from the most recent.
         let at = self.open.iter().rposition(|(open, _)| *open == number)?;
         self.open.remove(at).map(|(_, file)| file)
     }
 
-    /// Keeps a file open; returns another one, to be closed without the lock.
+    /// Caches a file. Returns the evicted file, which the caller closes after releasing the lock.
     fn keep(&mut self, number: u64, file: Arc<dyn BackendFile>) -> Option<Arc<dyn BackendFile>> {
         if number < self.first {
             return None;
@@ -63,7 +63,7 @@ impl FileCache {
         })
     }
 
-    /// The file of segment `number`, to be opened when it is used.
+    /// Returns a handle that opens segment `number` on demand.
     pub fn segment(self: &Arc<Self>, number: u64) -> Arc<dyn BackendFile> {
         Arc::new(SegmentFile {
             number,
@@ -71,7 +71,7 @@ impl FileCache {
         })
     }
 
-    /// The same for a segment whose file is open already.
+    /// Like [`segment`](Self::segment), for a file that is already open.
     pub fn opened(
         self: &Arc<Self>,
         number: u64,
@@ -82,7 +82,7 @@ impl FileCache {
         self.segment(number)
     }
 
-    /// The open file of segment `number`.
+    /// Returns the file of segment `number`, opening it if necessary.
     pub fn get(&self, number: u64) -> io::Result<Arc<dyn BackendFile>> {
         {
             let mut state = self.state.lock();
@@ -105,13 +105,13 @@ impl FileCache {
         Ok(file)
     }
 
-    /// Hands over the file of segment `number`, which becomes something else, and no longer keeps it open.
+    /// Removes the file of segment `number` from the cache and returns it for recycling.
     pub fn release(&self, number: u64) -> io::Result<Arc<dyn BackendFile>> {
         let open = self.state.lock().take(number);
         open.map_or_else(|| self.backend.open(&segment_name(number), false), Ok)
     }
 
-    /// Segments before `first` are gone.
+    /// Evicts the segments before `first`, which have been dropped.
     pub fn forget_before(&self, first: u64) {
         let gone: VecDeque<_> = {
             let mut state = self.state.lock();
@@ -126,7 +126,7 @@ impl FileCache {
     }
 }
 
-/// A segment's file, open or not.
+/// A segment file that is opened on demand.
 #[derive(Debug)]
 struct SegmentFile {
     number: u64,

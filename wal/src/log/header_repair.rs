@@ -1,12 +1,13 @@
-//! Segments whose header is damaged: what is around one often tells what it said.
+//! Reconstruction of corrupt segment headers from the neighbouring segments.
 
 use super::recovery::SegmentFile;
 use crate::error::Error;
 use crate::record::{HEADER_BYTES, RecordAddress, RecordHeader};
 use crate::segment::{MAX_FILE_BYTES, RECORDS_AT, SegmentHeader};
 
-/// Takes the headers off segments that begin after the point at which the log ended when the next good segment was made: they
-/// were lost then, and stay lost although the next one may have helped to make up a header for them.
+/// Discards the headers of segments that start after the point where the log ended when the next intact segment was
+/// created. Those segments were already lost then, and must stay lost even if the later segment now allows their
+/// headers to be reconstructed.
 pub(super) fn discard_orphans(segments: &mut [SegmentFile]) {
     let mut end = None;
     for segment in segments.iter_mut().rev() {
@@ -19,7 +20,7 @@ pub(super) fn discard_orphans(segments: &mut [SegmentFile]) {
     }
 }
 
-/// Makes up the header of a segment that lost it, from the segments beside it and its first record.
+/// Reconstructs each missing header from the adjacent segments and the segment's first record.
 pub(super) fn restore_headers(segments: &mut [SegmentFile], salt: u64) -> Result<(), Error> {
     let mut before: Option<SegmentHeader> = None;
     let after: Vec<_> = segments
@@ -29,7 +30,7 @@ pub(super) fn restore_headers(segments: &mut [SegmentFile], salt: u64) -> Result
         .chain([None])
         .collect();
     for (segment, after) in segments.iter_mut().zip(after) {
-        // A segment of another log has no business here.
+        // Ignore a header that belongs to another log.
         segment.header = segment.header.filter(|header| header.salt == salt);
         if segment.header.is_none() {
             segment.header = restore_header(segment, before, after, salt)?;
@@ -83,7 +84,7 @@ fn restore_header(
         salt,
         prev_index: record.index - 1,
         prev_term: record.prev_term,
-        // At least there; or, if nothing is known of the segment before, anywhere before this one.
+        // A lower bound if the previous segment is known. Otherwise its records may end anywhere before this segment.
         prev_end: before.map_or(position, |before| before.position + u64::from(RECORDS_AT)),
         prev_first: before.map_or(0, |before| before.prev_index + 1),
         link: record.link,

@@ -1,7 +1,7 @@
-//! The log's files as they are: everything that is in them, and every place that is not as it was written.
+//! Implementation of log inspection: lists each segment's contents and every corrupt location.
 //!
-//! Which records count, and where a torn write begins, is judged by [`assemble`], as when a log is opened. What is
-//! added here is the walk over each segment that names the places and says what is wrong with them.
+//! As in recovery, [`assemble`] decides which records are live and where a torn write starts. This module adds a pass
+//! over each segment that locates and describes the corruption.
 
 use super::assemble::{Mode, RecoveredSegment, assemble};
 use super::marks::{HINT, MARK, open_hint};
@@ -69,7 +69,7 @@ pub(crate) fn inspect(backend: &dyn Backend) -> Result<LogReport, Error> {
     })
 }
 
-/// Whether entries of `range` are missing because of `damage`.
+/// Returns whether `damage` is responsible for the loss of entries in `range`.
 fn loses(damage: &Damage, range: &DamagedRange) -> bool {
     match damage.index {
         Some(first) => {
@@ -80,14 +80,14 @@ fn loses(damage: &Damage, range: &DamagedRange) -> bool {
     }
 }
 
-/// The segments so far, and what is wrong with them.
+/// The segment reports and corruption collected so far.
 #[derive(Default)]
 struct Walk {
     segments: Vec<SegmentReport>,
     damage: Vec<Damage>,
 }
 
-/// The entries that a damaged place held, as far as they are known.
+/// The entries affected by a corrupt location, as far as they are known.
 #[derive(Default)]
 struct Lost {
     index: Option<u64>,
@@ -108,7 +108,7 @@ impl Walk {
         });
     }
 
-    /// Takes in a file, before anything is known of its records.
+    /// Adds a report for a file and checks its header copies.
     fn begin(&mut self, segment: &SegmentFile) -> Result<(), Error> {
         let failed = |e| Error::at("read", &segment.name, e);
         let allocated_bytes = segment.file.len().map_err(failed)?;
@@ -139,7 +139,7 @@ impl Walk {
         Ok(())
     }
 
-    /// Goes over the records of a segment that counts.
+    /// Checks the records of a live segment.
     fn check_segment(&mut self, recovered: &RecoveredSegment<'_>) {
         let header = recovered.header;
         if recovered.restored {
@@ -212,8 +212,7 @@ impl Walk {
         }
     }
 
-    /// Names the segments that were not shown: those that do not count, those that nobody can place, and those that
-    /// are not there.
+    /// Reports the segments that assembly skipped: obsolete ones, ones without a usable header, and missing ones.
     fn account(&mut self, obsolete: &[String], first: u64, known: u64) {
         let mut expected = first.max(1);
         let mut lost = Vec::new();
@@ -245,7 +244,7 @@ impl Walk {
     }
 }
 
-/// What is wrong at `offset`, where a record should be.
+/// Describes why there is no valid record at `offset`.
 fn describe_damage(recovered: &RecoveredSegment<'_>, offset: u32) -> &'static str {
     let at = offset as usize;
     let Some(bytes) = recovered.bytes.get(at..at + HEADER_BYTES as usize) else {

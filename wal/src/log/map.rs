@@ -1,9 +1,8 @@
-//! What the log knows in memory: for every entry eight bytes, for every segment its file, for every term its
-//! first entry.
+//! The in-memory index of the log: eight bytes per entry, a file per segment, and the first index of each term.
 //!
-//! Segments stand in the order in which they were written. In that order `first` never falls and the entries of
-//! two segments never overlap: superseding an entry takes it, and what follows it, out of the older segments. A
-//! segment that lost all its entries that way stays in its place until the front of the log is dropped past it.
+//! Segments are kept in the order in which they were written. In that order `first` never decreases and index ranges
+//! never overlap, because superseded entries are removed from the older segments. A segment whose entries were all
+//! superseded stays in the list until compaction passes it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,10 +14,10 @@ use crate::error::Error;
 use crate::record::{RecordAddress, stored_bytes};
 use crate::segment::SegmentHeader;
 
-/// Payload length of an entry that is known to be damaged.
+/// The payload length that marks an entry as corrupt.
 const DAMAGED: u32 = u32::MAX;
 
-/// Where one record is in its segment.
+/// The location of a record within its segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Slot {
     /// Offset of the record's header.
@@ -40,7 +39,7 @@ impl Slot {
     }
 }
 
-/// Bytes that a record with `len` payload bytes takes.
+/// Returns the size on disk of a record with `len` payload bytes.
 fn stored(len: u32) -> u64 {
     stored_bytes(len).map_or(0, u64::from)
 }
@@ -50,10 +49,10 @@ pub(super) struct Segment {
     pub header: SegmentHeader,
     pub name: String,
     pub file: Arc<dyn BackendFile>,
-    /// Index of the entry of `slots[0]`; without slots, the index that the next older entry would have.
+    /// Index of the entry in `slots[0]`. If there are no slots, the index that follows the older segments' entries.
     first: u64,
     slots: Vec<Slot>,
-    /// Whether any of its entries is, or was, damaged.
+    /// Whether any entry of this segment is or was corrupt.
     damaged: bool,
 }
 
@@ -63,7 +62,7 @@ impl Segment {
         self.first + self.slots.len() as u64
     }
 
-    /// Bytes that the records of its entries from `index` on take, without damaged ones.
+    /// Returns the size on disk of the intact entries from `index` onwards.
     fn bytes_from(&self, index: u64) -> u64 {
         let skip = usize::try_from(index.saturating_sub(self.first)).unwrap_or(usize::MAX);
         let slots = self.slots.get(skip..).unwrap_or_default();
@@ -91,7 +90,7 @@ impl Segment {
     }
 }
 
-/// Where an entry is, good for reading without the lock.
+/// The location of an entry, usable after the lock is released.
 #[derive(Debug, Clone)]
 pub(super) struct Location {
     pub file: Arc<dyn BackendFile>,
@@ -141,7 +140,7 @@ impl Map {
         &self.damaged
     }
 
-    /// Whether segments, entries and terms fit together. They do between all calls, whatever was superseded or dropped.
+    /// Returns whether segments, entries and terms are consistent. This holds between all operations.
     pub fn is_consistent(&self) -> bool {
         let mut next = self.first_index();
         let is_next = |segment: &Segment| {
@@ -157,7 +156,7 @@ impl Map {
         entries && terms
     }
 
-    /// Bytes that the records of entries from `index` on take in their segments.
+    /// Returns the size on disk of the entries from `index` onwards.
     pub fn bytes_from(&self, index: u64) -> u64 {
         let segments = self.segments.iter();
         segments.map(|segment| segment.bytes_from(index)).sum()
@@ -171,7 +170,7 @@ impl Map {
         self.segments.back()
     }
 
-    /// Takes in a segment that has no entries yet.
+    /// Adds an empty segment.
     pub fn push_segment(
         &mut self,
         header: SegmentHeader,
@@ -188,8 +187,8 @@ impl Map {
         });
     }
 
-    /// Keeps only the newest segment, which holds no entry yet; the log goes on after `base`. Returns the
-    /// other segments.
+    /// Restarts the log after `base`, keeping only the newest segment, which has no entries yet. Returns the other
+    /// segments.
     pub fn restart(&mut self, base: (u64, u64)) -> Vec<Segment> {
         self.runs.clear();
         self.damaged.clear();
@@ -203,7 +202,7 @@ impl Map {
         dropped
     }
 
-    /// Takes away entry `index` and all after it.
+    /// Removes the entries from `index` onwards.
     pub fn supersede(&mut self, index: u64) {
         if index > self.last {
             return self.damaged.retain(|d| d.first < index);
@@ -233,8 +232,7 @@ impl Map {
         );
     }
 
-    /// Adds the entry after the last one, in the newest segment. Every entry since the segment's first must have
-    /// come the same way.
+    /// Appends an entry to the newest segment. All earlier entries of that segment must have been added this way too.
     pub fn push_entry(&mut self, term: u64, slot: Slot) {
         let index = self.last + 1;
         if let Some(segment) = self.segments.back_mut() {
@@ -250,7 +248,7 @@ impl Map {
         self.last = index;
     }
 
-    /// Adds entries in the newest segment, which supersede all that the log had from the first one on.
+    /// Appends entries to the newest segment, superseding any existing entries from the first index onwards.
     pub fn push_entries(&mut self, entries: &[Placed]) {
         if let Some(first) = entries.first() {
             self.supersede(first.index);
@@ -260,12 +258,12 @@ impl Map {
         }
     }
 
-    /// Adds damaged entries after the last one, up to `range.last`; terms that are not known are 0.
+    /// Appends corrupt entries up to index `last`. Unknown terms are stored as 0.
     pub fn push_damaged(&mut self, file: String, offset: u32, last: u64, term: Option<u64>) {
         let first = self.last + 1;
         let before = self.term(self.last).ok();
         while self.last < last {
-            // Terms never fall, so between two entries of one term there is only that term.
+            // Terms never decrease, so all entries between two entries of the same term have that term.
             let known = if self.last + 1 == last || term == before {
                 term
             } else {
@@ -282,13 +280,13 @@ impl Map {
         });
     }
 
-    /// Says after which entry an empty log goes on.
+    /// Sets the entry after which an empty log continues.
     pub fn set_base(&mut self, base: (u64, u64)) {
         self.base = base;
         self.last = base.0;
     }
 
-    /// Notes damage that took no entry of the log's out of reach: before its first, or after its last.
+    /// Records corruption that lies before the first entry or after the last.
     pub fn note_damage(&mut self, range: DamagedRange) {
         self.damaged.push(range);
     }
@@ -325,7 +323,7 @@ impl Map {
         self.runs.clone()
     }
 
-    /// The error for an entry that is known to be damaged.
+    /// Returns the error for an entry that is known to be corrupt.
     fn damage_at(&self, index: u64) -> Error {
         let range = self
             .damaged
@@ -357,13 +355,13 @@ impl Map {
         found.ok_or_else(|| self.damage_at(index))
     }
 
-    /// Whether `index` still is where `location` says. Bytes read before a yes were that entry's.
+    /// Returns whether entry `index` is still at `location`. If so, bytes read from there earlier belong to that entry.
     pub fn still_at(&self, index: u64, location: &Location) -> bool {
         self.locate(index)
             .is_ok_and(|now| now.address == location.address)
     }
 
-    /// Places of the undamaged entries from `lo` on that lie in the segment of `lo`: offsets and payload lengths.
+    /// Returns offset and payload length of the consecutive intact entries in `lo..hi` that share the segment of `lo`.
     pub fn neighbours(&self, lo: u64, hi: u64) -> impl Iterator<Item = (u32, u32)> + '_ {
         let segment = self.segment_of(lo);
         let skip = segment.map_or(0, |s| usize::try_from(lo - s.first).unwrap_or(usize::MAX));
@@ -377,12 +375,13 @@ impl Map {
             .map(|s| (s.offset, s.len))
     }
 
-    /// Whether [`take_front`](Map::take_front) would take any.
+    /// Returns whether [`take_front`](Map::take_front) would remove a segment.
     pub fn can_take_front(&self, first: u64) -> bool {
         self.segments.len() > 1 && self.oldest().is_some_and(|oldest| oldest.end() <= first)
     }
 
-    /// Takes off the oldest segments that hold no entry at or after `first`; the newest always stays.
+    /// Removes and returns the oldest segments that contain only entries before `first`. The newest segment always
+    /// stays.
     pub fn take_front(&mut self, first: u64) -> Vec<Segment> {
         let mut taken = Vec::new();
         while self.segments.len() > 1
@@ -394,7 +393,7 @@ impl Map {
             && let Some(oldest) = self.segments.front()
         {
             let index = oldest.first - 1;
-            // Only an entry whose term was lost has none, and 0 says so.
+            // Zero marks a term that was lost to corruption.
             self.base = (index, self.term(index).unwrap_or(0));
             self.runs.retain_mut(|run| run.first_index > index);
             let rest = self

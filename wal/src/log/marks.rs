@@ -1,9 +1,10 @@
-//! The two small files beside the segments.
+//! The log's two metadata files: the mark and the hint.
 //!
-//! `log.mark` is written durably, when segments are about to be removed: salt (u64), number of the first segment
-//! that counts (u64), position up to which the log is durable (u64). `log.durable` is written after every sync
-//! without a sync of its own: salt (u64), position (u64). After the crash of the process alone it is exact; after a
-//! power cut it may be old or missing, and then the records' own notes of how far the log was durable tell more.
+//! - The *mark*, `log.mark`, is written durably before segments are removed. It holds the salt, the number of the first
+//!   live segment and the durable position, each a `u64`.
+//! - The *hint*, `log.durable`, is written after every sync of the log but is not synced itself. It holds the salt and
+//!   the durable position, each a `u64`. It is exact after a process crash. After a power failure it may be stale or
+//!   missing, and recovery then relies on the durable positions stored in the records.
 
 use super::Log;
 use crate::backend::Backend;
@@ -51,12 +52,12 @@ fn number_at(payload: &[u8], at: usize) -> Option<u64> {
     get_u64(payload, at).filter(|number| *number <= MAX_NUMBER)
 }
 
-/// The mark, if there is a readable one. A damaged one is as good as none: the segments tell nearly as much.
+/// Opens the mark. A corrupt mark is treated as missing, because the segments provide nearly the same information.
 pub(super) fn open_mark(backend: &dyn Backend) -> Result<Option<(SlotFile, Mark)>, Error> {
     Ok(open(backend, MARK)?.and_then(|(file, payload)| Some((file, Mark::decode(&payload)?))))
 }
 
-/// The position in the hint, if there is a readable one of this log.
+/// Opens the hint and returns its position, if it is readable and belongs to this log.
 pub(super) fn open_hint(
     backend: &dyn Backend,
     salt: u64,
@@ -93,7 +94,7 @@ fn encode_hint(salt: u64, position: u64) -> Vec<u8> {
 }
 
 impl Log {
-    /// Notes that segments before `first_segment` no longer count. Durable on return.
+    /// Durably records that segments before `first_segment` are obsolete.
     pub(super) fn save_mark(&self, first_segment: u64) -> Result<(), Error> {
         let mark = Mark {
             salt: self.salt,
@@ -103,7 +104,7 @@ impl Log {
         self.mark.save(&mark.encode()).map_err(|e| self.stop(e))
     }
 
-    /// Notes how far the log is durable, for recovery to know; costs one small write and no sync.
+    /// Records the durable position for recovery. Costs one small write and no sync.
     pub(super) fn save_hint(&self) -> Result<(), Error> {
         self.hint
             .save_hint(&encode_hint(self.salt, self.durable_position()))

@@ -1,8 +1,8 @@
-//! Reading entries back.
+//! Reading entries, with optimistic validation.
 //!
-//! A place is looked up under the lock and read without it, so in the meantime the entry may have been superseded or
-//! dropped and its file may hold something else. The file is written over only after the map has let the entry go:
-//! if the map still has the entry in its place *after* the read, the bytes are the entry's.
+//! A location is looked up under the lock and read without it. Meanwhile the entry may be superseded or dropped, and
+//! its file recycled. A file is overwritten only after the entry has left the map, so if the map still has the entry at
+//! the same location *after* the read, the bytes belong to that entry.
 
 use bytes::Bytes;
 
@@ -45,14 +45,14 @@ impl Log {
                     records.extend(batch);
                 }
                 Err(e) if records.is_empty() => return Err(e),
-                // The caller meets the error when it asks for that entry.
+                // The caller gets the error when it requests that entry first.
                 Err(_) => break,
             }
         }
         Ok(records)
     }
 
-    /// Consecutive entries of one segment, with one read.
+    /// Reads consecutive entries of one segment with a single read.
     fn read_batch(
         &self,
         lo: u64,
@@ -82,7 +82,7 @@ impl Log {
         let total = usize::try_from(total).unwrap_or(usize::MAX);
         let bytes = match self.read_bytes(&location, total) {
             Ok(bytes) => bytes,
-            // One bad sector must not hide the good entries before it.
+            // A bad sector must not hide the intact entries before it.
             Err(_) => return Ok(vec![self.read_entry(lo)?]),
         };
         let mut records = Vec::with_capacity(extents.len());
@@ -105,7 +105,7 @@ impl Log {
             );
             match checked {
                 Ok(record) if self.map.read().still_at(index, &own) => records.push(record),
-                // Superseded, dropped or damaged: found out one by one.
+                // Superseded, dropped or corrupt. Read the entry on its own to determine which.
                 _ if records.is_empty() => records.push(self.read_entry(index)?),
                 _ => break,
             }
@@ -150,7 +150,7 @@ impl Log {
         Ok(Bytes::from(bytes))
     }
 
-    /// Adds the entry's term, which memory knows even when the disk has forgotten it.
+    /// Adds the entry's term to a corruption error. The map has it even if the record is unreadable.
     fn with_term(&self, error: Error) -> Error {
         match error {
             Error::Damaged {
@@ -169,7 +169,7 @@ impl Log {
     }
 }
 
-/// Turns a record's bytes into the record, if they are that of entry `index`.
+/// Decodes a record, and verifies its checksums and that it is entry `index`.
 fn check(index: u64, location: &Location, bytes: &Bytes) -> Result<Record, Error> {
     let valid = RecordHeader::decode(location.address, bytes)
         .map(|(header, _)| header)

@@ -1,25 +1,25 @@
-//! Opening a log: what is there, what was never finished, and what is damaged.
+//! Crash recovery: opening a log and distinguishing torn writes from corruption.
 //!
-//! # The reader's algorithm
+//! # Algorithm
 //!
-//! 1. Segments before the mark's first do not count; remove them, and spare files. Without a readable mark, all count.
-//! 2. Take the segments in the order of their numbers. One whose header says *the log starts here* makes
-//!    everything before it not count.
-//! 3. Scan each for valid records ([`scan`](super::scan)). Let *durable* be the highest position that the mark, the
-//!    hint, any record, or the next segment's *end of the records before* names. A segment's first record was durable
-//!    before the segment had its name.
-//! 4. The first record of a segment supersedes all entries from its index on.
-//! 5. Where a record is missing or wrong:
+//! 1. Remove spare files and the segments before the mark's first live segment. Without a readable mark, all segments
+//!    are live.
+//! 2. Process the segments in numerical order. A segment with the *start* flag makes all earlier ones obsolete.
+//! 3. Scan each segment for valid records ([`scan`](super::scan)). Let *durable* be the highest durable position
+//!    recorded in the mark, the hint, any record, or the next segment's header. A segment's first record is always
+//!    durable, because it was synced before the file was renamed.
+//! 4. The first record of a segment supersedes all entries from its index onwards.
+//! 5. Classify each missing or invalid record:
 //!
-//! | where | what it is | what is done |
+//! | location | classification | handling |
 //! |---|---|---|
-//! | in an older segment | damage: it was synced before the next segment was made | reported |
-//! | in the newest, before *durable* | damage | reported |
-//! | in the newest, from *durable* on | a torn write: nobody was promised it | cut off, with all that follows |
-//! | a whole segment, or its header | damage | reported, with the entries it must have held |
+//! | in an older segment | corruption, since the segment was synced before the next was created | reported |
+//! | in the newest segment, before *durable* | corruption | reported |
+//! | in the newest segment, at or after *durable* | a torn write that was never acknowledged | discarded, with everything after it |
+//! | a whole segment, or its header | corruption | reported, with the entries that it must have held |
 //!
-//! Entries missing between two records are those between their indexes, because inside a segment indexes rise by one.
-//! A file that is damaged is never written to.
+//! Indexes are consecutive within a segment, so the surrounding records identify the missing entries. A corrupt file is
+//! never written to.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -40,13 +40,13 @@ use crate::segment::{
 };
 use crate::slot::SlotFile;
 
-/// A segment file; without a header when both copies of it are damaged.
+/// A segment file found by recovery. `header` is `None` if both copies are corrupt.
 pub(super) struct SegmentFile {
     pub number: u64,
     pub name: String,
     pub file: Arc<dyn BackendFile>,
     pub header: Option<SegmentHeader>,
-    /// Whether the header was made up from what is around it.
+    /// Whether the header was reconstructed from the neighbouring segments.
     pub restored: bool,
 }
 
@@ -75,7 +75,7 @@ pub(super) fn open(
     let known = known_durable(mark.as_ref(), hint.as_ref());
     let fresh = segments.is_empty();
     if fresh && known > 0 {
-        // An empty log would forget what was acknowledged.
+        // Starting with an empty log would silently lose acknowledged entries.
         return Err(all_lost(first));
     }
     let lowest = segments.first().map_or(1, |segment| segment.number);
@@ -140,23 +140,23 @@ pub(super) fn open(
     Ok((log, recovery))
 }
 
-/// What a directory holds, with nothing changed.
+/// The contents of a log directory, read without modification.
 pub(super) struct Directory {
     pub mark: Option<(SlotFile, Mark)>,
-    /// Number of the first segment that counts, as the mark says; 0 without one.
+    /// Number of the first live segment according to the mark, or 0 without a mark.
     pub first: u64,
-    /// By number.
+    /// The segments, sorted by number.
     pub segments: Vec<SegmentFile>,
-    /// Files that are certainly of no use.
+    /// Files that can safely be removed.
     pub stale: Vec<String>,
     /// The highest number in a spare file's name.
     pub highest_spare: u64,
-    /// The log's salt, if anything there tells it.
+    /// The log's salt, if the mark or a segment header provides it.
     pub salt: Option<u64>,
 }
 
 impl Directory {
-    /// Looks at it; `open` gives the file of a segment by its number and name.
+    /// Reads the directory. `open` opens a segment, given its number and name.
     pub fn read(
         backend: &dyn Backend,
         open: impl Fn(u64, &str) -> io::Result<Arc<dyn BackendFile>>,
@@ -183,8 +183,8 @@ impl Directory {
                     .segments
                     .push(read_segment_header(file, number, name)?);
             } else if number.is_some() || spare.is_some() || is_unfinished_name(&name) {
-                // A spare file too: a crash may have left in it what was to be the next segment. Used again for that
-                // segment, it would bring back records that nobody was promised.
+                // Spare files are removed too. A crash may have left the first records of the next segment in one, and
+                // reusing it for that segment would resurrect unacknowledged records.
                 found.stale.push(name);
             }
         }
@@ -195,7 +195,7 @@ impl Directory {
     }
 }
 
-/// How far the log was durable, as the files beside the segments have it.
+/// Returns the durable position according to the mark and the hint.
 pub(super) fn known_durable(
     mark: Option<&(SlotFile, Mark)>,
     hint: Option<&(SlotFile, u64)>,
@@ -204,7 +204,7 @@ pub(super) fn known_durable(
     hint.map_or(mark, |(_, position)| mark.max(*position))
 }
 
-/// No segment is left of a log that once held something.
+/// Returns the error for a non-empty log of which no usable segment remains.
 pub(super) fn all_lost(first: u64) -> Error {
     Error::Damaged {
         file: segment_name(first.max(1)),
@@ -220,7 +220,7 @@ fn read_segment_header(
     name: String,
 ) -> Result<SegmentFile, Error> {
     let mut block = [0; RECORDS_AT as usize];
-    // A block that cannot be read is a block that is damaged.
+    // Treat an unreadable block as corrupt.
     let len = file.read_at(0, &mut block).unwrap_or(0);
     let header = SegmentHeader::decode(&name, block.get(..len).unwrap_or_default())?;
     Ok(SegmentFile {
@@ -233,7 +233,7 @@ fn read_segment_header(
 }
 
 impl Log {
-    /// Makes what recovery decided durable: files that do not count go, and what counts is on disk.
+    /// Makes the result of recovery durable, and removes the obsolete files.
     fn finish_recovery(&self, obsolete: Vec<String>) -> Result<(), Error> {
         self.backend
             .sync()

@@ -1,11 +1,11 @@
-//! Giving up what is no longer needed: the front of the log, or all of it.
+//! Log compaction: dropping a prefix, erasing a prefix, and resetting.
 //!
-//! The mark says which segment is the first that counts, and is durable before any file goes. So a crash in the
-//! middle leaves files that no longer count, which the next opening removes, and never a hole.
+//! The mark records the first live segment and is made durable before any file is removed. A crash during compaction
+//! therefore leaves obsolete files, which the next recovery removes, but never a gap.
 //!
-//! What is given up is out of reach, but not gone: it shares a segment with entries that are kept, waits in a spare file to
-//! be written over, or lies after the records of a segment that was made of such a file. To *erase* it, the log starts over
-//! with the entries that are kept, in one new segment, and all other files are removed.
+//! A dropped entry is unreachable, but its bytes may remain: in a segment with retained entries, in a spare file, or
+//! after the records of a recycled segment. To *erase* it, the log copies the retained entries into one new segment and
+//! removes all other files.
 
 use std::borrow::Cow;
 
@@ -19,9 +19,9 @@ use crate::error::Error;
 use crate::format::{MAX_NUMBER, NUMBER_TOO_HIGH};
 use crate::segment::{RECORDS_AT, Spare};
 
-/// Maximum bytes of entries that are copied, so that the log does not stand still for long.
+/// Maximum number of bytes that an erase copies. This bounds how long appends are blocked.
 const MAX_COPY_BYTES: u64 = 64 << 20;
-/// Bytes of them in memory at a time.
+/// Number of bytes that an erase holds in memory at a time.
 const COPY_BATCH_BYTES: usize = 1 << 20;
 
 impl Log {
@@ -32,7 +32,7 @@ impl Log {
             if !self.map.read().can_take_front(first) {
                 return Ok(self.first_index());
             }
-            // A segment may be of no use only because later entries supersede its own. Those must be durable first.
+            // A segment may be obsolete only because later entries supersede its own. Those must be durable first.
             self.sync_held(&writer)?;
             let mut map = self.map.write();
             let dropped = map.take_front(first);
@@ -49,7 +49,7 @@ impl Log {
 
     pub(super) fn remove_spares(&self) -> Result<(), Error> {
         let mut spares = self.spares.lock();
-        // One of the usual length serves the next segment.
+        // Keep one file of the standard size for the next segment.
         let usual = |spare: &Spare| spare.len == self.options.segment_bytes;
         let kept = spares.iter().position(usual);
         let kept = kept.map(|at| spares.swap_remove(at));
@@ -116,13 +116,14 @@ impl Log {
             })
         });
         match self.start_with(writer, base, len, &mut kept) {
-            // An entry cannot be read, so all stays as it is.
+            // An entry could not be read, so nothing has changed.
             Err(error) if !error.is_full() && self.failed.get().is_none() => Ok(false),
             started => started.map(|()| true),
         }
     }
 
-    /// The log goes on after `base`, with these entries, in a segment of `len` bytes. Nothing else is left of it in any file.
+    /// Restarts the log after `base` with `entries`, in a new segment of `len` bytes, and removes all files that hold
+    /// older data.
     fn start_with(
         &self,
         mut writer: MutexGuard<'_, Writer>,
@@ -136,7 +137,7 @@ impl Log {
         *self.spares.lock() = blank;
         self.remove_files(Vec::into_iter(used).map(|spare| spare.name))?;
         let spare = self.take_spare(len)?;
-        // From the moment the new segment has its name, the old ones do not count. Readers see them until then.
+        // Renaming the new segment makes the old ones obsolete. Readers use the old ones until then.
         let placed = self.begin_segment(&mut writer, spare, base, Purpose::Start, entries)?;
         let dropped = {
             let mut map = self.map.write();
@@ -153,13 +154,13 @@ impl Log {
         Ok(())
     }
 
-    /// Keeps the files of segments that no longer count for reuse, or removes them. Segment `first` is the first that counts.
+    /// Keeps the files of dropped segments as spares, or removes them. `first` is the first live segment.
     fn recycle(&self, segments: Vec<Segment>, first: u64) -> Result<(), Error> {
         for Segment { header, name, .. } in segments {
             let len = header.file_len;
             let mut spares = self.spares.lock();
             let is_wanted = len == self.options.segment_bytes && spares.len() < self.options.spares;
-            // One that cannot be opened now is not worth the trouble.
+            // If the file cannot be opened, remove it instead.
             let file = is_wanted.then(|| self.files.release(header.number).ok());
             let result = if let Some(file) = file.flatten() {
                 let spare = self.next_spare_name();

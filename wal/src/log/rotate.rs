@@ -1,9 +1,8 @@
-//! Beginning a segment.
+//! Segment rotation.
 //!
-//! A segment is written into a spare file, header and first records with one write, and synced, before the file gets
-//! the segment's name. So a segment that has its name has a header, and its first records are all there. The segment
-//! before it is synced first of all: only the newest segment can ever hold a torn write, and anything wrong in an older
-//! one is damage.
+//! The header and first records of a new segment are written to a spare file and synced before the file is renamed. A
+//! file with a segment name therefore always has a header and its first records. The previous segment is synced
+//! beforehand, so only the newest segment can contain a torn write; any invalid record in an older one is corruption.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -17,19 +16,19 @@ use crate::format::is_disk_full;
 use crate::record::Record;
 use crate::segment::{RECORDS_AT, SegmentHeader, Spare, preallocate, segment_name, spare_name};
 
-/// What a new segment is for.
+/// The reason for starting a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// The log goes on in it, from its first record on.
+    /// The segment continues the log.
     Append,
-    /// The log starts over with it.
+    /// The segment replaces all earlier segments.
     Start,
 }
 
-/// The first records of a segment, in batches, of which one is in memory at a time.
+/// The first records of a segment, in batches so that only one batch is in memory at a time.
 pub(super) type Batches<'a> = dyn Iterator<Item = Result<Cow<'a, [Record]>, Error>> + 'a;
 
-/// Records that are all in memory.
+/// Wraps in-memory records as one batch.
 pub(super) fn single_batch(
     records: &[Record],
 ) -> impl Iterator<Item = Result<Cow<'_, [Record]>, Error>> {
@@ -37,8 +36,8 @@ pub(super) fn single_batch(
 }
 
 impl Log {
-    /// Makes `records`, which come after the entry `prev`, the first of a new segment in the file `spare`, and returns where
-    /// they are. Durable on return.
+    /// Turns `spare` into a new segment that starts with `records`, which follow the entry `prev`. Returns their
+    /// placements. Durable on return.
     pub(super) fn begin_segment(
         &self,
         writer: &mut Writer,
@@ -71,7 +70,7 @@ impl Log {
         };
         let name = segment_name(header.number);
         let failed = |e| self.stop(Error::at("begin segment", &name, e));
-        // Until it has the segment's name, a spare file may hold anything.
+        // A full disk is not fatal here, because a spare file's contents are irrelevant until it is renamed.
         let map_disk_full = |e| {
             let needed_bytes = u64::from(spare.len);
             let file = name.clone();
@@ -106,7 +105,7 @@ impl Log {
             named.map_err(map_disk_full)
         });
         if let Err(e) = named {
-            // The next opening removes it at the latest.
+            // Return the file to the pool. The next recovery removes it if it is still unused.
             self.spares.lock().push(Spare {
                 is_blank: false,
                 ..spare
@@ -124,7 +123,7 @@ impl Log {
         map.push_segment(header, name.clone(), file);
         match purpose {
             Purpose::Append => map.push_entries(&placed),
-            // The segments before it are taken out by the caller, which has to remove their files.
+            // The caller removes the earlier segments from the map and deletes their files.
             Purpose::Start => {}
         }
         writer.newest_first = prev.0 + 1;
@@ -154,7 +153,7 @@ impl Log {
             .map_err(|e| if e.is_full() { e } else { self.stop(e) })
     }
 
-    /// A name that no spare file has had since the log was opened, nor had before.
+    /// Returns a spare file name that neither this process nor a file found by recovery has used.
     pub(super) fn next_spare_name(&self) -> String {
         spare_name(self.spare_number.fetch_add(1, Ordering::Relaxed) + 1)
     }

@@ -1,37 +1,37 @@
-//! What is in one segment: every record that is valid in its place.
+//! Scanning a segment for valid records.
 //!
-//! The scan follows the records one by one. Where the next one is not valid, it looks at every later place for a
-//! record that is, because what lies after a damaged record is still good. It does not judge what it finds
-//! missing; that takes knowing how far the log was durable ([`Scan::durable`] says what the records know of it).
+//! The scan follows the records in sequence. At an invalid record it searches the rest of the file for the next valid
+//! one, because records after a corrupt one are still usable. It does not classify gaps as torn or corrupt. That
+//! requires the log's durable position, to which the scan contributes [`Scan::durable`].
 
 use crate::bytes_le::{get_u64, slice};
 use crate::record::{ALIGNMENT, HEADER_BYTES, RecordAddress, RecordHeader, stored_bytes};
 use crate::segment::{RECORDS_AT, SegmentHeader};
 
-/// A block that was never written.
+/// A block of zeros, for skipping unwritten space.
 const ZEROS: [u8; 1024] = [0; 1024];
 
 /// A record whose header is valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ScannedRecord {
     pub offset: u32,
-    /// One past its last byte, with the zeros after it.
+    /// End offset of the record, including padding.
     pub end: u32,
     pub header: RecordHeader,
     pub checksum: u32,
-    /// Whether the payload is what the header says.
+    /// Whether the payload matches its checksum.
     pub payload_ok: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Scan {
-    /// By offset, and so by index.
+    /// The records, sorted by offset and therefore by index.
     pub found: Vec<ScannedRecord>,
-    /// Position up to which the records say that the log was durable.
+    /// The highest durable position stored in any of the records.
     pub durable: u64,
 }
 
-/// Scans `bytes`, which are the whole file (shorter, if the file is).
+/// Scans a segment. `bytes` is the whole file, which may be shorter than its header claims.
 pub(super) fn scan(header: &SegmentHeader, bytes: &[u8]) -> Scan {
     let mut scan = Scan::default();
     let (mut offset, mut index, mut link) = (RECORDS_AT, header.prev_index + 1, Some(header.link));
@@ -48,7 +48,7 @@ pub(super) fn scan(header: &SegmentHeader, bytes: &[u8]) -> Scan {
     scan
 }
 
-/// The record at `offset`, or else the first valid one after it.
+/// Returns the expected record at `offset`, or else the first valid record after it.
 fn next_record(
     header: &SegmentHeader,
     bytes: &[u8],
@@ -60,8 +60,8 @@ fn next_record(
         found.header.index == index && link.is_none_or(|link| link == found.header.link)
     });
     expected.or_else(|| {
-        // A header has its index after its first word, so most places are turned away by looking at one number, and
-        // whole blocks that were never written by looking at none.
+        // The index is the second word of a header, so one comparison rules out most offsets. Blocks of zeros are
+        // skipped entirely.
         let words_at = offset + 2 * ALIGNMENT;
         let blocks = bytes.get(words_at as usize..)?.chunks(ZEROS.len());
         let written = (words_at..)
@@ -75,7 +75,7 @@ fn next_record(
         });
         for (word_at, word) in words {
             let candidate = word_at - ALIGNMENT;
-            // Before that place there is at least one record that is missing, and none is smaller than a header.
+            // At least one record is missing before this offset, and each is at least as large as a header.
             let max_len = u64::from((candidate - offset) / HEADER_BYTES);
             let there = get_u64(word, 0)?;
             if there > index
@@ -89,7 +89,7 @@ fn next_record(
     })
 }
 
-/// The record whose header stands at `offset`, if it is valid there.
+/// Returns the record at `offset`, if its header is valid at that address.
 fn record_at(header: &SegmentHeader, bytes: &[u8], offset: u32) -> Option<ScannedRecord> {
     let address = RecordAddress {
         salt: header.salt,

@@ -1,17 +1,18 @@
-//! The lock on a directory, which ends when its holder says so.
+//! A file lock that is released explicitly on drop.
 //!
-//! A lock belongs to the open file, and a child process has all open files of its parent until it runs another program. If the file were
-//! only closed, a node that is stopped and started again could find its own directory taken, because another thread has just forked.
+//! The lock belongs to the open file description, which a forked child shares until it calls `exec`. If the file were
+//! only closed, a node that restarts within a process could find its own directory locked because another thread has
+//! just forked.
 
 use std::fs::File;
 
-/// A file that is locked until this is dropped.
+/// A locked file that is unlocked on drop.
 #[derive(Debug)]
 pub(crate) struct LockedFile(pub(crate) File);
 
 impl Drop for LockedFile {
     fn drop(&mut self) {
-        // Should it fail, the lock still ends with the last descriptor.
+        // If this fails, the lock is still released when the last descriptor is closed.
         drop(self.0.unlock());
     }
 }
@@ -21,7 +22,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: a node that is started again in a program that starts others all the time, as LXD does.
+    /// A node can restart inside a program that constantly spawns child processes, as LXD does.
     #[test]
     fn a_child_does_not_keep_the_lock() {
         let file = tempfile::NamedTempFile::new().unwrap();

@@ -1,17 +1,18 @@
-//! The frames of a view: for each its header, and where its page is.
+//! The frame table of a view: each frame's header and the location of its page.
 //!
-//! # One image a page
+//! # One image per page
 //!
-//! An engine whose cache is full writes pages out before their transaction commits, and those that change again, again. As
-//! long as the transaction is open only the last image of each page can be asked for, so that takes the place of the one
-//! before, whose frame is dead from then on. What the transaction takes, in memory, in the spill file and of its limit, are
-//! then the pages that it has changed, not how often they were written.
+//! When its cache is full, the engine writes pages before the transaction commits, and writes them again if they
+//! change. While the transaction is open, only the latest image of each page can be requested. That image therefore
+//! replaces the previous one, whose frame becomes *dead*. A transaction's use of memory, spill space and its size limit
+//! depends on the number of distinct pages, not the number of writes.
 //!
-//! *Going back.* An engine that rolls back to a savepoint writes its next frames over those that came after it, and reads
-//! pages from the frames before it. It does that only with pages that have not changed since the savepoint: every other one
-//! it has put into its own journal before it wrote it out, and has it from there. So when a frame is dropped, its image is
-//! the one that the frame it had replaced has to have, and goes back to it; and a read of a dead frame of an open
-//! transaction yields the page's last image.
+//! # Savepoints
+//!
+//! After rolling back to a savepoint, the engine overwrites the frames that follow it and reads pages from the frames
+//! before it. It does so only for pages that are unchanged since the savepoint; it restores all others from its own
+//! journal. When a frame is dropped, its image is therefore also correct for the frame that it replaced, and moves back
+//! to that frame. Likewise, reading a dead frame of an open transaction returns the page's latest image.
 
 use std::collections::HashMap;
 
@@ -20,9 +21,9 @@ use bytes::Bytes;
 use super::spill::{Spill, SpillLocation};
 use super::{FRAME_HEADER_BYTES, FrameLocation, ViewError, WAL_HEADER_BYTES};
 
-/// Slots in a piece of the list, which is in pieces so that it is never copied to become longer.
+/// Slots per chunk. The list is chunked so that growing it never copies slots.
 const CHUNK: usize = 1024;
-/// An index of pages with room for more than this is given back when its transaction ends.
+/// A page index with a larger capacity than this is freed when its transaction ends.
 const SMALL_INDEX: usize = 4096;
 
 #[derive(Debug, Clone)]
@@ -31,13 +32,13 @@ pub(super) enum Body {
     Spilled(SpillLocation),
     Log(FrameLocation),
     File,
-    /// A later frame of the transaction has the page; this one had replaced the frame `before`.
+    /// A later frame of the transaction holds the page. `before` is the frame that this one had replaced.
     Dead {
         before: Option<u32>,
     },
 }
 
-/// The frame that has the last image of a page, and the one that it replaced.
+/// The frame with the latest image of a page, and the frame that it replaced.
 #[derive(Debug, Clone, Copy)]
 struct Latest {
     nth: u32,
@@ -65,19 +66,19 @@ impl Slot {
 #[derive(Debug, Default)]
 pub(super) struct Frames {
     pub header: Option<[u8; WAL_HEADER_BYTES]>,
-    /// All full but the last.
+    /// All chunks but the last are full.
     chunks: Vec<Vec<Slot>>,
-    /// Frames 1..=taken belong to transactions that were handed out.
+    /// Frames `1..=taken` belong to transactions that were taken.
     pub taken: usize,
     /// Frames 1..=backfilled are in the database file. Never above `taken`.
     pub backfilled: usize,
-    /// The open transaction begins here, after the last frame that commits. Never below `taken`.
+    /// Start of the open transaction, just after the last commit frame. Never below `taken`.
     open_from: usize,
     /// The pages that the open transaction has changed.
     open: HashMap<u32, Latest>,
-    /// Bytes of the pages that are in memory.
+    /// Size of the pages in memory, in bytes.
     image_bytes: u64,
-    /// Takes the pages for which there is no room in memory.
+    /// The file for pages that exceed the memory limit.
     pub spill: Option<Spill>,
 }
 
@@ -89,7 +90,7 @@ impl Frames {
         }
     }
 
-    /// Whether what is in the database file was taken, and what was taken has committed.
+    /// Returns whether all backfilled frames are taken and all taken frames are committed.
     pub fn is_consistent(&self) -> bool {
         let order = [self.backfilled, self.taken, self.open_from, self.len()];
         order.is_sorted() && self.open.len() <= self.len() - self.open_from
@@ -99,7 +100,7 @@ impl Frames {
         self.chunks.get(nth / CHUNK)?.get(nth % CHUNK)
     }
 
-    /// The slots from `nth` on.
+    /// Returns the slots from `nth` onwards.
     pub fn from(&self, nth: usize) -> impl DoubleEndedIterator<Item = &Slot> {
         let (chunk, within) = (nth / CHUNK, nth % CHUNK);
         let first = self.chunks.get(chunk).and_then(|chunk| chunk.get(within..));
@@ -110,7 +111,7 @@ impl Frames {
             .chain(rest.iter().flatten())
     }
 
-    /// Bytes of memory that all of this takes.
+    /// Returns the total memory used, in bytes.
     #[cfg(test)]
     pub fn memory_bytes(&self) -> u64 {
         let slots = self.chunks.len() * CHUNK * size_of::<Slot>();
@@ -123,24 +124,23 @@ impl Frames {
         self.image_bytes
     }
 
-    /// How many pages the open transaction has changed.
+    /// Returns the number of pages that the open transaction has changed.
     pub fn open_pages(&self) -> usize {
         self.open.len()
     }
 
-    /// The frame that has the last image that the open transaction wrote of a page.
+    /// Returns the open transaction's latest frame for a page.
     pub fn latest(&self, page_no: u32) -> Option<usize> {
         Some(self.open.get(&page_no)?.nth as usize)
     }
 
-    /// The frame that has the page in the place of frame `nth`, if that is one of the open transaction.
+    /// Returns the frame that has replaced frame `nth`, if `nth` belongs to the open transaction.
     pub fn successor(&self, nth: usize, page_no: u32) -> Option<usize> {
         let latest = self.latest(page_no)?;
         (self.open_from <= nth && nth < latest).then_some(latest)
     }
 
-    /// Adds a frame, whose page takes the place of the one that the transaction wrote before. There are not more than a
-    /// `u32` counts.
+    /// Adds a frame, replacing the transaction's earlier image of the same page. The frame count must fit in a `u32`.
     pub fn push(&mut self, slot: Slot) {
         let nth = u32::try_from(self.len()).unwrap_or(u32::MAX);
         let replaced = self.open.get(&slot.page_no()).copied();
@@ -177,7 +177,7 @@ impl Frames {
         }
     }
 
-    /// Puts another body in the place of that of slot `nth`, and lets go of the old one.
+    /// Replaces the body of slot `nth` and frees the old one.
     pub fn set(&mut self, nth: usize, body: Body) {
         let slot = self
             .chunks
@@ -193,7 +193,7 @@ impl Frames {
         }
     }
 
-    /// Drops the slots from `nth` on, and returns how many of them ended a transaction.
+    /// Removes the slots from `nth` onwards. Returns the number of commit frames among them.
     pub fn truncate(&mut self, nth: usize) -> u64 {
         let mut commits = 0;
         while self.len() > nth {
@@ -225,7 +225,7 @@ impl Frames {
         slot
     }
 
-    /// Takes the last frame for one that does not commit after all: its transaction is the open one again.
+    /// Reverts the commit in the last frame, which makes its transaction the open one again.
     fn reopen(&mut self) {
         let end = self.len().saturating_sub(1);
         let mut from = end;
@@ -244,7 +244,7 @@ impl Frames {
         self.open = open;
     }
 
-    /// Forgets all frames, if they are in the database file.
+    /// Removes all frames. Fails if a taken frame is not yet backfilled.
     pub fn restart(&mut self) -> Result<(), ViewError> {
         if self.backfilled < self.taken {
             return Err(ViewError::Refused(
@@ -255,7 +255,7 @@ impl Frames {
         Ok(())
     }
 
-    /// Forgets all frames.
+    /// Removes all frames.
     pub fn clear(&mut self) {
         self.chunks = Vec::new();
         self.taken = 0;

@@ -1,19 +1,19 @@
-//! A file beside the log that takes the pages for which there is no room in memory.
+//! The spill file, for pages that exceed a view's memory limit.
 //!
-//! Nothing in it is ever needed after the process: a page in it belongs to a transaction that is not in the log yet. So it
-//! is never synced, and what an earlier process left in it is written over. Places are of one page each, and are used
-//! again; when the last one becomes free, the file is cut to nothing.
+//! A spilled page belongs to a transaction that is not yet in the log, so it is never needed after a restart. The file
+//! is never synced, and any earlier contents are overwritten. It consists of reusable page-sized slots, and is
+//! truncated when all of them are free.
 
 use std::io;
 use std::sync::Arc;
 
 use crate::backend::BackendFile;
 
-/// Where a page is in the file, and which write put it there.
+/// The slot of a spilled page, and the write that put it there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SpillLocation {
     slot: u64,
-    /// Different for every write: a reader without a lock finds out by it whether the page is still the same.
+    /// Unique per write, so that a reader without the lock can detect that the slot was reused.
     write: u64,
 }
 
@@ -21,11 +21,11 @@ pub(super) struct SpillLocation {
 pub(super) struct Spill {
     file: Arc<dyn BackendFile>,
     page_size: u64,
-    /// Places below this one have been used.
+    /// Number of slots allocated so far.
     end: u64,
     free: Vec<u64>,
     writes: u64,
-    /// The file could not be cut; it is not used any more.
+    /// Set if truncating the file failed. The file is then no longer used.
     failed: Option<io::ErrorKind>,
 }
 
@@ -45,13 +45,13 @@ impl Spill {
         Arc::clone(&self.file)
     }
 
-    /// Bytes of the pages in the file.
+    /// Returns the size of the pages in the file, in bytes.
     #[cfg(test)]
     pub fn bytes(&self) -> u64 {
         (self.end - self.free.len() as u64) * self.page_size
     }
 
-    /// Bytes of memory that the list of free places takes.
+    /// Returns the memory used by the free list, in bytes.
     #[cfg(test)]
     pub fn memory_bytes(&self) -> u64 {
         (self.free.capacity() * size_of::<u64>()) as u64
@@ -61,7 +61,7 @@ impl Spill {
         location.slot * self.page_size
     }
 
-    /// Puts a page into the file.
+    /// Writes a page to a free slot.
     pub fn write(&mut self, page: &[u8]) -> io::Result<SpillLocation> {
         if let Some(failed) = self.failed {
             return Err(failed.into());
@@ -82,7 +82,7 @@ impl Spill {
         }
     }
 
-    /// Gives a place up.
+    /// Frees a slot.
     pub fn free(&mut self, location: SpillLocation) {
         self.free.push(location.slot);
         if self.free.len() as u64 == self.end {
@@ -90,7 +90,7 @@ impl Spill {
         }
     }
 
-    /// Gives all places up.
+    /// Frees all slots.
     pub fn clear(&mut self) {
         if self.end > 0 {
             self.failed = self.file.set_len(0).err().map(|e| e.kind());

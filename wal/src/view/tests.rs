@@ -1,4 +1,4 @@
-//! The view as an engine and a replica use it, and as neither should.
+//! Tests of the view under valid and invalid use by an engine and a replica.
 
 #![allow(
     clippy::unwrap_used,
@@ -17,7 +17,7 @@ use crate::backend::{Backend, FaultBackend, MemBackend};
 const PAGE: usize = 512;
 const FRAME: usize = PAGE + FRAME_HEADER_BYTES;
 
-/// A source whose answers name where they were read from.
+/// A source that fills each page with a marker of where it was read from.
 struct Named;
 impl PageSource for Named {
     fn read_from_log(
@@ -35,7 +35,7 @@ impl PageSource for Named {
     }
 }
 
-/// A log that lets go of a page while it is being read, because it has just come into the file.
+/// A source whose page is checkpointed and compacted out of the log during the read.
 struct Purged(Arc<OnceLock<Arc<WalView>>>);
 
 impl PageSource for Purged {
@@ -48,7 +48,7 @@ impl PageSource for Purged {
     }
 }
 
-/// A page that is on its way from the log into the file is found in one of them, whenever it is read.
+/// A page that is being checkpointed can always be read from either the log or the file.
 #[test]
 fn a_page_that_moves_into_the_file_while_it_is_read() {
     let own = Arc::new(OnceLock::new());
@@ -100,7 +100,7 @@ fn page_of(view: &WalView, frame: u64) -> u8 {
     page[0]
 }
 
-/// The engine must read back exactly what it wrote, over the borders of headers and pages.
+/// Reads return exactly what was written, across header and page boundaries.
 #[test]
 fn reads_back_across_borders() {
     let view = view();
@@ -113,8 +113,7 @@ fn reads_back_across_borders() {
     assert_eq!(all[WAL_HEADER_BYTES..n], bytes);
 }
 
-/// Protects: a machine of 32 bits. A position in the view is one in a file, which may be longer than its memory is large.
-/// The frames are all of one page, and as good as none of them are in memory.
+/// Offsets beyond 4 GiB work on 32-bit targets. All frames are for the same page, so the test needs little memory.
 #[test]
 fn reads_and_writes_beyond_4_gib() {
     const LARGE: usize = 1 << 20;
@@ -141,7 +140,7 @@ fn reads_and_writes_beyond_4_gib() {
     assert_eq!((taken.last_frame, taken.db_size), (view.frame_count(), 2));
 }
 
-/// A transaction is handed out whole, once, with one image a page.
+/// A transaction is taken once and completely, with one image per page.
 #[test]
 fn takes_each_transaction_once() {
     let view = view();
@@ -160,8 +159,7 @@ fn takes_each_transaction_once() {
     assert!(view.take().is_none());
 }
 
-/// Commits are counted when they are written, not when they are taken, and a commit that is written
-/// over was none.
+/// Commits are counted when they are written, not when they are taken. An overwritten commit is not counted.
 #[test]
 fn counts_commits_as_they_are_written() {
     let view = view();
@@ -185,7 +183,7 @@ fn counts_commits_as_they_are_written() {
     );
 }
 
-/// A rolled-back spill leaves frames without a commit; the next transaction writes over them.
+/// A rollback leaves uncommitted frames, which the next transaction overwrites.
 #[test]
 fn rewritten_positions_drop_what_was_staged() {
     let view = view();
@@ -199,8 +197,8 @@ fn rewritten_positions_drop_what_was_staged() {
     assert_eq!(view.frame_count(), 1);
 }
 
-/// What was handed out is history: writing over it, or starting over before it is in the database
-/// file, would lose a committed page.
+/// Taken frames cannot be overwritten or discarded before they are backfilled, because that would lose a committed
+/// page.
 #[test]
 fn taken_frames_are_kept_until_backfilled() {
     let view = view();
@@ -238,7 +236,7 @@ fn taken_frames_are_kept_until_backfilled() {
     assert!(view.is_empty());
 }
 
-/// Odd writes are refused without a change.
+/// Invalid writes are rejected and have no effect.
 #[test]
 fn refuses_what_no_engine_writes() {
     let view = view();
@@ -268,7 +266,7 @@ fn refuses_what_no_engine_writes() {
     assert_eq!(small.frame_count(), 0);
 }
 
-/// A view for transactions of three pages, two of them in memory.
+/// Returns a view with a transaction limit of three pages and a memory limit of two.
 fn tight() -> WalView {
     let file = MemBackend::new().open("spill", true).unwrap();
     let view = WalView::new(PAGE as u32, 3 * FRAME as u64, Box::new(Named))
@@ -277,7 +275,7 @@ fn tight() -> WalView {
     view
 }
 
-/// What the transaction that was just committed changed: each page's number and content.
+/// Takes the committed transaction and returns each page's number and fill byte.
 fn taken(view: &WalView) -> Vec<(u32, u8)> {
     let taken = view.take().unwrap();
     let pages: Vec<_> = view.pages_of(&taken).map(Result::unwrap).collect();
@@ -288,8 +286,8 @@ fn taken(view: &WalView) -> Vec<(u32, u8)> {
         .collect()
 }
 
-/// Protects: a transaction whose pages do not fit into the engine's cache, and are written out again and again. It is as
-/// large as the pages that it changes, on disk and in memory, too.
+/// A transaction that overflows the engine's cache writes pages repeatedly. Its size on disk and in memory is still
+/// that of its distinct pages.
 #[test]
 fn a_page_counts_once_however_often_it_is_written() {
     let view = tight();
@@ -307,15 +305,15 @@ fn a_page_counts_once_however_often_it_is_written() {
     ));
     view.write_at(at(91), &frame(2, 3, 90)).unwrap();
     assert_eq!(taken(&view), [(1, 87), (3, 89), (2, 90)]);
-    // The next one has all the room again, and does not touch what was committed.
+    // The next transaction has the full limit again, and leaves the committed frames intact.
     let next = [frame(1, 0, 1), frame(5, 0, 5), frame(6, 6, 6)].concat();
     view.write_at(at(92), &next).unwrap();
     assert_eq!(taken(&view), [(1, 1), (5, 5), (6, 6)]);
     assert_eq!(page_of(&view, 91), 90);
 }
 
-/// Protects: a transaction that goes back to a savepoint. Pages that were written out after it without a change since are
-/// read from the frames before it.
+/// After a rollback to a savepoint, pages that were rewritten unchanged since the savepoint are read from the earlier
+/// frames.
 #[test]
 fn pages_written_out_since_a_savepoint_are_those_from_before_it() {
     let view = tight();
@@ -325,7 +323,7 @@ fn pages_written_out_since_a_savepoint_are_those_from_before_it() {
     let since = [frame(1, 0, 1), frame(2, 0, 99), frame(1, 0, 1)].concat();
     view.write_at(at(4), &since).unwrap();
     assert_eq!((page_of(&view, 1), page_of(&view, 3)), (1, 3));
-    // The engine goes back, and writes page 2 out as it was.
+    // The engine rolls back and writes the original page 2.
     view.write_at(at(4), &frame(2, 0, 2)).unwrap();
     assert_eq!([1, 3, 4].map(|nth| page_of(&view, nth)), [1, 3, 2]);
     assert_eq!(view.frame_count(), 4);
@@ -333,7 +331,7 @@ fn pages_written_out_since_a_savepoint_are_those_from_before_it() {
     assert_eq!(taken(&view), [(1, 1), (2, 2), (3, 33)]);
 }
 
-/// A commit that is written over was none; what its transaction wrote before is still the last image of its pages.
+/// Overwriting a commit frame reopens its transaction, whose earlier frames are still the latest images of their pages.
 #[test]
 fn a_commit_that_is_written_over_leaves_its_transaction_open() {
     let view = tight();
@@ -347,7 +345,7 @@ fn a_commit_that_is_written_over_leaves_its_transaction_open() {
     assert_eq!(taken(&view), [(1, 11), (3, 3), (2, 22)]);
 }
 
-/// After a close nothing is read, so no statement sees pages that change beneath it.
+/// All reads fail after the view is closed, so no running statement sees its pages change.
 #[test]
 fn closed_means_closed() {
     let view = view();
@@ -364,7 +362,7 @@ fn closed_means_closed() {
     assert!(view.take().is_none());
 }
 
-/// A file for spilled pages that keeps no more of a page than its first bytes, and makes up the rest.
+/// A spill file that stores only the first eight bytes of each page and repeats them on read.
 #[derive(Debug)]
 struct Stub {
     page_bytes: u64,
@@ -380,7 +378,7 @@ impl Stub {
     }
 }
 
-/// A page of 4096 bytes with a number all over it.
+/// Returns a 4096-byte page filled with `number`.
 fn numbered(number: u64) -> Vec<u8> {
     number.to_le_bytes().repeat(4096 / 8)
 }
@@ -414,8 +412,8 @@ impl BackendFile for Stub {
     }
 }
 
-/// A transaction of 1 GB, with a reader that is open from before to after it, takes no more than 32 MiB at any time; so
-/// does the next one, while the first is still on its way into the log.
+/// A 1 GB transaction uses at most 32 MiB of memory, even with a reader open throughout. The same holds for a second
+/// transaction while the first is being written to the log.
 #[test]
 fn a_gigabyte_takes_little_memory() {
     const BOUND: u64 = 32 << 20;
@@ -448,7 +446,7 @@ fn a_gigabyte_takes_little_memory() {
         write(frame, frame as u32, if last { FRAMES as u32 } else { 0 });
         if frame % 4096 == 0 {
             gauge();
-            // The writer reads its own pages back, and the reader an old one.
+            // The writer reads one of its own pages, and the reader an old one.
             assert_eq!(read(frame / 2), numbered(frame / 2));
             assert_eq!(read(1), numbered(1));
         }
@@ -469,7 +467,7 @@ fn a_gigabyte_takes_little_memory() {
             gauge();
         }
     }
-    // Another one behind it, all of it spilled, because the first holds the memory.
+    // A second transaction is spilled entirely, because the first occupies the memory.
     write(FRAMES + 1, 9, FRAMES as u32);
     let second = view.take().unwrap();
     assert_eq!(read(FRAMES + 1), numbered(FRAMES + 1));
@@ -489,8 +487,7 @@ fn a_gigabyte_takes_little_memory() {
     println!("1 GiB in {FRAMES} frames took at most {highest} bytes of memory");
 }
 
-/// A page that is read out of the spill file while its place is given up and used again: the reader gets the page, from
-/// where it is now.
+/// If a spill slot is freed and reused during a read, the reader gets the page from its new location.
 #[test]
 fn spilled_pages_that_move_while_they_are_read() {
     #[derive(Debug)]
@@ -512,7 +509,7 @@ fn spilled_pages_that_move_while_they_are_read() {
                 encoding,
             };
             view.bind([(2, location)]);
-            // Its place in the file is another frame's now.
+            // Another frame now reuses the slot.
             view.write_at(at(3), &frame(9, 9, 0xee)).unwrap();
             self.inner.read_at(offset, buf)
         }
@@ -542,7 +539,7 @@ fn spilled_pages_that_move_while_they_are_read() {
     view.close();
 }
 
-/// When spilling fails the write is refused, and nothing is added.
+/// If spilling fails, the write is rejected and no frame is added.
 #[test]
 fn spilling_to_a_full_disk_fails() {
     let disk = FaultBackend::new();
@@ -612,7 +609,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// A view that has to spill does and shows the same as one with room for everything.
+    /// A view that spills behaves the same as one with unlimited memory.
     #[test]
     fn spilling_changes_nothing(steps in prop::collection::vec(step(), 1..60), free_bytes in 0..6_usize) {
         let file = MemBackend::new().open("spill", true).unwrap();

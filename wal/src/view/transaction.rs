@@ -1,4 +1,4 @@
-//! Transactions that the engine has committed, on their way into the log.
+//! Handing committed transactions from the engine to the log.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -8,22 +8,21 @@ use bytes::Bytes;
 use super::frames::Body;
 use super::{FrameLocation, ViewError, WalView};
 
-/// A transaction that was handed out, without its pages: those are asked for one after the other, with
-/// [`WalView::pages_of`].
+/// A transaction taken from a view. Its pages are read separately with [`WalView::pages_of`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TakenTransaction {
-    /// How many transactions the engine had committed with this one; see [`WalView::commits`].
+    /// The view's commit count including this transaction; see [`WalView::commits`].
     pub number: u64,
     /// Number of the transaction's first frame, from 1.
     pub first_frame: u64,
-    /// Number of its last frame, the one that commits.
+    /// Number of the transaction's last frame, the commit frame.
     pub last_frame: u64,
-    /// Pages of the database after the transaction.
+    /// Size of the database after the transaction, in pages.
     pub db_size: u32,
     /// Size of each page, in bytes.
     pub page_size: u32,
-    /// How many pages it changed.
+    /// Number of distinct pages that the transaction changed.
     pub pages: u64,
 }
 
@@ -48,16 +47,15 @@ impl fmt::Debug for StagedPage {
 }
 
 impl WalView {
-    /// Hands out the transaction that the engine has just committed, if there is one. Its pages stay where they are,
-    /// in memory or spilled, until they are [bound](Self::bind) to their places in the log.
+    /// Takes the transaction that the engine has just committed, if any. Its pages stay in memory or the spill file
+    /// until they are [bound](Self::bind) to locations in the log.
     ///
-    /// The caller owns the writer's turn: between the engine's commit and this call no other
-    /// transaction writes.
+    /// The caller must hold the write lock, so that no other transaction writes between the commit and this call.
     #[must_use]
     pub fn take(&self) -> Option<TakenTransaction> {
         let mut frames = self.frames.lock();
         let first = frames.taken;
-        // Frames after the last one that commits are an abandoned spill.
+        // Frames after the last commit frame were left by a rolled-back transaction.
         let after = frames
             .from(first)
             .rev()
@@ -70,7 +68,7 @@ impl WalView {
             if matches!(slot.body, Body::Dead { .. }) {
                 continue;
             }
-            // Several transactions that are handed out as one may have the same page.
+            // Several transactions that are taken together may contain the same page.
             if !seen.insert(slot.page_no()) {
                 frames.set(nth, Body::Dead { before: None });
             }
@@ -87,11 +85,10 @@ impl WalView {
         })
     }
 
-    /// The pages of a transaction that was handed out: the last image of every page that it changed, in the order of
-    /// their frames, each read when its turn comes.
+    /// Returns the latest image of each page that a taken transaction changed, in frame order. Pages are read lazily.
     ///
     /// # Errors
-    /// Each with [`ViewError::Closed`], or [`ViewError::Read`] when it could not be read back.
+    /// An item is [`ViewError::Closed`] if the view is closed, or [`ViewError::Read`] if the page cannot be read.
     pub fn pages_of(
         &self,
         transaction: &TakenTransaction,
@@ -103,7 +100,7 @@ impl WalView {
         })
     }
 
-    /// The page of a frame; none if it was replaced.
+    /// Returns the page of a frame, or `None` if the frame is dead.
     fn page_of(&self, frame: u64) -> Result<Option<StagedPage>, ViewError> {
         let nth = usize::try_from(frame - 1).unwrap_or(usize::MAX);
         let Some(slot) = self.frames.lock().get(nth).cloned() else {
@@ -126,8 +123,8 @@ impl WalView {
         }))
     }
 
-    /// Says where the log holds the pages of taken frames, so that the view can let go of its copies.
-    /// Frames that are in the database file already stay as they are.
+    /// Records the log locations of taken frames, and frees the view's copies of their pages. Frames that are already
+    /// backfilled are left unchanged.
     pub fn bind(&self, locations: impl IntoIterator<Item = (u64, FrameLocation)>) {
         let mut frames = self.frames.lock();
         let (backfilled, taken) = (frames.backfilled, frames.taken);
@@ -144,7 +141,7 @@ impl WalView {
         }
     }
 
-    /// Says that frames 1 to `frame` are in the database file, and synced there.
+    /// Records that frames `1..=frame` are durable in the database file.
     pub fn set_backfilled(&self, frame: u64) {
         let mut frames = self.frames.lock();
         let to = usize::try_from(frame)

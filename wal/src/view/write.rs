@@ -1,4 +1,4 @@
-//! What the engine writes.
+//! The write path of the virtual WAL file.
 
 use std::sync::atomic::Ordering;
 
@@ -8,12 +8,17 @@ use super::frames::{Body, Frames, Slot};
 use super::{FRAME_HEADER_BYTES, ViewError, WAL_HEADER_BYTES, WalView};
 
 impl WalView {
-    /// Writes what the engine writes: the file's header, or whole frames at a frame's position.
+    /// Writes the WAL header, or whole frames at a frame boundary.
+    ///
+    /// A failed write adds no frames. If it fails for lack of space, the staged frames that it would have overwritten
+    /// are discarded.
     ///
     /// # Errors
-    /// [`ViewError::Closed`], [`ViewError::TooLarge`], [`ViewError::Spill`], and [`ViewError::Refused`] for a write over frames
-    /// that were taken, over frames that are not yet in the database file, with a gap, or not of whole
-    /// frames. A refused write adds nothing; frames that it would have stood over are gone when there was no room.
+    /// - [`ViewError::Closed`] if the view is closed.
+    /// - [`ViewError::TooLarge`] if the transaction exceeds the size limit.
+    /// - [`ViewError::Spill`] if a page cannot be spilled.
+    /// - [`ViewError::Refused`] if the write overwrites taken frames, discards frames that are not backfilled, leaves a
+    ///   gap, or is not a whole number of frames.
     pub fn write_at(&self, pos: u64, data: &[u8]) -> Result<(), ViewError> {
         self.while_open(|| self.write_open(pos, data))?
     }
@@ -49,7 +54,7 @@ impl WalView {
         if u32::try_from(first + data.len() / self.frame_bytes()).is_err() {
             return Err(ViewError::Refused("more frames than can be counted"));
         }
-        // A commit that was staged and is written over was none.
+        // Overwriting a staged commit frame undoes that commit.
         let mut commits = self.commits() - frames.truncate(first);
         let mut frames_of = data.chunks_exact(self.frame_bytes());
         let written = frames_of.try_for_each(|frame| {
@@ -68,7 +73,7 @@ impl WalView {
         written
     }
 
-    /// Adds a frame, and answers whether it commits. Its page goes into memory as long as there is room.
+    /// Adds a frame and returns whether it is a commit frame. The page is kept in memory if the limit allows.
     fn push(&self, frames: &mut Frames, frame: &[u8]) -> Result<bool, ViewError> {
         let (header, page) = frame.split_at(FRAME_HEADER_BYTES);
         let mut slot = Slot {
@@ -104,11 +109,11 @@ impl WalView {
         Ok(commits)
     }
 
-    /// Shortens the file to `len` bytes, as the engine does when it starts it over.
+    /// Truncates the virtual file to `len` bytes, as the engine does when it restarts the WAL.
     ///
     /// # Errors
-    /// [`ViewError::Closed`], and [`ViewError::Refused`] when that would lose frames which are not in the
-    /// database file.
+    /// Returns [`ViewError::Closed`] if the view is closed, and [`ViewError::Refused`] if frames that are not
+    /// backfilled would be lost or `len` exceeds the header.
     pub fn truncate(&self, len: u64) -> Result<(), ViewError> {
         self.while_open(|| self.truncate_open(len))?
     }

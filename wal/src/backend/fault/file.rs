@@ -1,4 +1,4 @@
-//! A file on such a disk.
+//! A file on the simulated disk.
 
 use std::io;
 use std::sync::Arc;
@@ -15,14 +15,14 @@ pub(super) struct FaultFile {
 }
 
 impl FaultFile {
-    /// Begins an operation and runs it on the file.
+    /// Starts an operation and runs `body` on the file.
     fn run<T>(
         &self,
         operation: Operation,
         body: impl FnOnce(&mut Inode, Option<FaultKind>, Option<u64>) -> io::Result<T>,
     ) -> io::Result<T> {
         let (mut disk, fault) = self.disk.begin(operation, Some(self.epoch))?;
-        // At the operation where the machine stops, the write has begun and its caller never learns how it went.
+        // A write at the stop point takes effect, but its caller sees a failure.
         let stops = disk.stop_after.is_some_and(|limit| disk.changes > limit);
         let free_bytes = disk
             .capacity
@@ -37,7 +37,7 @@ impl FaultFile {
     }
 }
 
-/// Whether the file may grow to `end`.
+/// Checks that the disk has space for the file to grow to `end`.
 fn check_capacity(file: &Inode, end: u64, free_bytes: Option<u64>) -> io::Result<()> {
     let growth = end.saturating_sub(file.visible.len() as u64);
     if free_bytes.is_some_and(|free_bytes| growth > free_bytes) {
@@ -105,13 +105,13 @@ impl BackendFile for FaultFile {
     fn sync(&self) -> io::Result<()> {
         self.run(Operation::Sync, |file, fault, _| match fault {
             Some(FaultKind::Fails(error)) => {
-                // The system gives up on what it could not write and calls it clean.
+                // Like Linux, discard the dirty data and mark it clean.
                 file.unsynced.clear();
                 Err(error.into())
             }
             Some(FaultKind::Lost) => Ok(()),
             _ => {
-                // What is known to be unwritten is written: not what an earlier, failed sync gave up on.
+                // Write only the data that is still dirty, not data that an earlier failed sync discarded.
                 for change in std::mem::take(&mut file.unsynced) {
                     match change {
                         Change::Write { offset, bytes } => {
