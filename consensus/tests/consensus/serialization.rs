@@ -39,7 +39,7 @@ fn a_configuration_that_breaks_its_invariants_is_refused() {
     };
     let voter = member(1, "Voter");
     let read = |text: String| serde_json::from_str::<Configuration>(&text);
-    assert!(read(of(&[voter.clone()], &[])).is_ok());
+    assert!(read(of(std::slice::from_ref(&voter), &[])).is_ok());
     for bad in [
         of(&[], &[]),
         of(&[member(1, "Standby")], &[]),
