@@ -1,6 +1,6 @@
-//! How fast three nodes commit when disks and network cost nothing: what the core itself costs.
+//! Commit throughput of three nodes with zero-cost storage and network, which isolates the cost of the core.
 //!
-//! `cargo bench -p ferrolite-consensus`. One thread does the work of all three nodes.
+//! Run with `cargo bench -p ferrolite-consensus`. One thread drives all three nodes.
 
 #![allow(
     missing_docs,
@@ -18,7 +18,7 @@ use ferrolite_consensus::{
     Recovered, Role, bootstrap,
 };
 
-/// Three nodes; every write is done at once, every message arrives at once.
+/// Three nodes whose writes and messages complete immediately.
 struct Cluster {
     nodes: Vec<Raft>,
     messages: Vec<Message>,
@@ -44,7 +44,7 @@ impl Cluster {
         cluster
     }
 
-    /// Does everything until nothing is left to do.
+    /// Executes actions and delivers messages until the cluster is quiescent.
     fn run(&mut self) {
         loop {
             for at in 0..self.nodes.len() {

@@ -1,5 +1,4 @@
-//! Runs simulated clusters, and shows one that fails.
-//!
+//! Command-line runner for the cluster simulator. Shrinks and prints a failing run.
 //!
 //! ```text
 //! cargo run --release -p ferrolite-consensus --example simulate -- --help
@@ -131,7 +130,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Prints the script of one tape.
+/// Prints the trace of one tape.
 fn show(name: &str, tape: &Tape, arguments: &Arguments) -> ExitCode {
     let outcome = run_caught(tape.clone(), arguments.steps, true);
     let (choices, status) = if outcome.violation.is_none() {
@@ -169,7 +168,7 @@ fn summary(report: &Report) -> String {
     )
 }
 
-/// Says what fails, shrinks it, and prints its script. Returns the choices that remain.
+/// Reports a violation, shrinks its tape, and prints the trace. Returns the shrunk tape.
 fn explain(name: &str, outcome: &Outcome, arguments: &Arguments) -> Vec<u8> {
     let Some(violation) = &outcome.violation else {
         return outcome.tape.clone();
@@ -193,7 +192,7 @@ fn explain(name: &str, outcome: &Outcome, arguments: &Arguments) -> Vec<u8> {
     small
 }
 
-/// Runs many seeds until one fails.
+/// Runs seeds until one fails.
 fn search(arguments: &Arguments) -> ExitCode {
     let next = AtomicU64::new(arguments.from);
     let end = arguments.from.saturating_add(arguments.seeds);

@@ -47,7 +47,7 @@
 //! `raft.rs` holds the node's state and dispatches events. [`message`] defines the messages and their wire format.
 //! `status.rs` and [`Metrics`] expose the state to the driver.
 //!
-//! # Terms specific to this crate
+//! # Glossary
 //!
 //! - A *standby* is a learner: it receives the log but does not count towards a quorum. A *spare* is a member that does
 //!   not receive the log. See [`Role`].

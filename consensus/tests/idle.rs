@@ -1,4 +1,4 @@
-//! What a node costs that has nothing to do.
+//! Resource use of an idle node: allocations and wakeups.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
@@ -17,8 +17,8 @@ fn options(id: u64) -> Options {
     options
 }
 
-/// Three nodes whose disks and network are done at once; node 1 leads. Returns the nodes and the last message to the
-/// leader.
+/// Creates three nodes with instant storage and network, and elects node 1. Returns the nodes and the last message to
+/// the leader.
 fn cluster() -> (Vec<Raft>, Message) {
     let members = (1..=3).map(|id| Member::new(id, Role::Voter, "").with_incarnation(id));
     let (hard, first) = bootstrap(1, &Configuration::new(members.collect()).unwrap());
@@ -61,7 +61,7 @@ fn cluster() -> (Vec<Raft>, Message) {
     (nodes, answer.unwrap())
 }
 
-/// Does what the nodes ask for but sending, and returns what they would send.
+/// Executes all actions except sends, and returns the messages to send.
 fn settle(nodes: &mut [Raft]) -> Vec<Message> {
     let mut messages = Vec::new();
     for node in nodes {
@@ -88,8 +88,8 @@ fn settle(nodes: &mut [Raft]) -> Vec<Message> {
     messages
 }
 
-/// Protects: a step with nothing to do allocates nothing, whether a tick comes too early, a completion or an answer
-/// comes again, or a driver merely looks.
+/// A step with no work does not allocate. This covers early ticks, duplicate completions and responses, and status
+/// queries.
 #[test]
 fn a_step_with_nothing_to_do_allocates_nothing() {
     let (mut nodes, answer) = cluster();
@@ -126,8 +126,7 @@ fn a_step_with_nothing_to_do_allocates_nothing() {
     assert_eq!(looked.count_total, 0);
 }
 
-/// Protects: the processor of a node whose disk has failed. It wants no tick any more; one that wanted it at once, and did nothing
-/// with it, would have its owner give it one after the other.
+/// A halted node has no deadline. An expired deadline that ticks never advance would make the driver spin.
 #[test]
 fn a_halted_node_has_no_deadline() {
     let (mut nodes, _) = cluster();
@@ -138,8 +137,8 @@ fn a_halted_node_has_no_deadline() {
     }
 }
 
-/// Lets time pass up to `end`. A message takes a millisecond. Calls `look` with the leader before each thing that happens, and returns how
-/// often each node was given the time or a message.
+/// Advances the time to `end`, with a message latency of 1 ms. Calls `look` with the leader before each event. Returns
+/// the number of ticks and messages that each node received.
 fn pass(nodes: &mut [Raft], now: &mut u64, end: u64, look: impl Fn(&Raft, u64)) -> [u64; 3] {
     let (mut woken, mut under_way) = ([0; 3], Vec::<(u64, Message)>::new());
     loop {
@@ -166,8 +165,8 @@ fn pass(nodes: &mut [Raft], now: &mut u64, end: u64, look: impl Fn(&Raft, u64)) 
     }
 }
 
-/// Protects: the machines of a cluster that nobody uses, which are to sleep; and those who come then: the leader is the same, and from
-/// the first answer on it has its lease without a break.
+/// An idle cluster wakes rarely. When activity resumes, the leader is unchanged and holds its lease continuously from
+/// the first response.
 #[test]
 fn idle_nodes_wake_rarely() {
     let (mut nodes, _) = cluster();

@@ -1,13 +1,13 @@
-//! How fast the log appends and syncs on this disk, beside the same bytes written to a plain file.
+//! Benchmark of the log's append and sync throughput, compared with writing the same bytes to a plain file.
 //!
 //! ```sh
 //! cargo run --release -p ferrolite-wal --example log_speed -- --dir DIR [--entry-bytes 4200] [--seconds 3]
 //! ```
 //!
-//! Each line is a way of using the log: one thread that appends a number of entries and syncs, or a number of threads that each
-//! append one entry and sync, as clients do who wait for their commits. Beside it stands a plain file, filled
-//! beforehand, that is written over with as many bytes at a time and synced with `fdatasync`. The two take turns, because
-//! a disk is never equally fast for long; shown are medians.
+//! Each output line is one workload: a single thread that appends a batch and syncs, or several threads that each
+//! append one entry and sync, like clients waiting for their commits. The baseline overwrites a preallocated file with
+//! writes of the same size and calls `fdatasync`. Disk speed varies over time, so the two alternate, and medians are
+//! reported.
 
 use std::error::Error;
 use std::fs::File;
@@ -23,10 +23,10 @@ use ferrolite_wal::backend::{Backend, BackendFile, DirBackend};
 use ferrolite_wal::{Log, LogOptions, Record};
 
 const TURNS: u32 = 9;
-/// What the log keeps, and what the plain file is written over and over in.
+/// Amount of log that is retained, and the size of the plain file, in bytes.
 const KEPT_BYTES: usize = 32 << 20;
 
-/// One way of using the log.
+/// A workload.
 struct Load {
     threads: usize,
     batch: u64,
@@ -55,7 +55,7 @@ const LOADS: [Load; 5] = [
     },
 ];
 
-/// What one turn came to.
+/// The measurements of one turn.
 #[derive(Debug, Clone, Copy, Default)]
 struct Turn {
     seconds: f64,
@@ -65,7 +65,7 @@ struct Turn {
     written_bytes: f64,
 }
 
-/// Counts what goes to the disk.
+/// Counters for bytes written and syncs.
 #[derive(Debug, Default)]
 struct Counts {
     written: AtomicU64,
@@ -148,14 +148,14 @@ impl Bench {
         })
     }
 
-    /// Bytes that `count` entries take in the log.
+    /// Returns the size on disk of `entries` entries.
     fn stored_bytes(&self, entries: u64) -> usize {
         let record = (self.payload.len() + 48).next_multiple_of(8);
         usize::try_from(entries).map_or(usize::MAX, |entries| record * entries)
     }
 
-    /// Appends entries to the log, and gives up its front now and then, as a node does after a
-    /// checkpoint. The caller keeps others from appending.
+    /// Appends entries and periodically compacts the log, as a node does after a checkpoint. The caller must serialize
+    /// appends.
     fn append(&self, count: u64) -> Result<(), ferrolite_wal::Error> {
         let first = self.log.last_index() + 1;
         let record = |index| Record {
@@ -208,7 +208,7 @@ impl Bench {
         })
     }
 
-    /// Writes as many bytes at a time as the log did, and syncs them.
+    /// Writes and syncs the plain file with the same write size as the log.
     fn plain_turn(&mut self, entries_a_sync: u64, time: Duration) -> io::Result<Turn> {
         let bytes = vec![0x5a; self.stored_bytes(entries_a_sync)];
         let mut turn = Turn::default();
@@ -247,7 +247,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut bench = Bench::new(dir, entry_bytes)?;
     let time = Duration::from_secs_f64(seconds / f64::from(TURNS));
 
-    // Until the log's files are there and are used again.
+    // Warm up until segment files are being recycled.
     for _ in 0..2 * KEPT_BYTES / bench.stored_bytes(64) + 1 {
         bench.append(64)?;
         bench.log.sync()?;
@@ -284,7 +284,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Payload bytes a second.
+/// Returns the payload throughput, in bytes per second.
 fn rate(turn: &Turn) -> f64 {
     turn.payload_bytes / turn.seconds
 }

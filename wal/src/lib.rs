@@ -15,9 +15,12 @@
 //!   acknowledged.
 //! - **Corruption is reported.** Recovery distinguishes a torn write from an entry that was durable and is now
 //!   unreadable. It reports such entries by index ([`Recovery::damaged`]) so that they can be fetched from a peer.
-//!   Reading a corrupt entry returns an error, not wrong data.
+//!   Reading a corrupt entry returns an error, except with [`Log::read_payload_at`], whose caller verifies the data.
 //! - **A failed sync is never retried.** After a failed write or sync the log stops and keeps returning that error. A
-//!   full disk is the exception: the append is rejected and can be retried.
+//!   full disk normally only rejects the append, which can be retried.
+//!
+//! Recovery needs evidence that a record was durable: a later record, or a hint file that is not synced. If a power
+//! failure loses the hint, corruption in the last synced batch is indistinguishable from a torn write.
 //!
 //! # Modules
 //!

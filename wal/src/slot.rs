@@ -132,7 +132,7 @@ impl SlotFile {
             let mut copy = [0; COPY_BYTES];
             match file.read_at(block * BLOCK_BYTES, &mut copy) {
                 Ok(_) => {}
-                // Treat an unreadable copy as corrupt, and fail only if no other copy is valid.
+                // Treat an unreadable copy as corrupt, unless it is the last and no earlier copy is valid.
                 Err(e) if newest.is_none() && block == 3 => {
                     return Err(Error::at("read", kind.name, e));
                 }

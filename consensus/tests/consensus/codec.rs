@@ -1,4 +1,4 @@
-//! The bytes of messages, configurations and hard states: what is written can be read, and nothing else can do harm.
+//! Codec tests for messages, configurations and hard states: round trips and malformed input.
 
 use bytes::Bytes;
 use ferrolite_consensus::message::codec::{decode, encode, encode_vectored};
@@ -146,13 +146,13 @@ fn message() -> impl Strategy<Value = Message> {
 }
 
 proptest! {
-    /// Protects: peers of one version understand each other.
+    /// Every message round-trips.
     #[test]
     fn messages_round_trip(message in message()) {
         prop_assert_eq!(decode(&encode(&message)), Ok(message));
     }
 
-    /// Protects: the pieces that are sent one after the other are the message, and what is large is not copied.
+    /// The two buffers concatenate to the plain encoding, and snapshot data is not copied.
     #[test]
     fn vectored_encoding_equals_plain_encoding(message in message()) {
         let (head, data) = encode_vectored(&message);
@@ -166,7 +166,7 @@ proptest! {
         }
     }
 
-    /// Protects: a message that was cut short, or has bytes behind it, is refused and not half believed.
+    /// A truncated message, or one with trailing bytes, is rejected.
     #[test]
     fn only_the_whole_message_is_read(message in message(), cut in any::<prop::sample::Index>()) {
         let bytes = encode(&message);
@@ -176,7 +176,7 @@ proptest! {
         prop_assert!(decode(&longer).is_err());
     }
 
-    /// Protects: no bytes make the reader panic, and what it accepts is written back as it was read.
+    /// Arbitrary input causes no panic, and accepted input re-encodes to the same bytes.
     #[test]
     fn any_bytes_are_read_or_refused(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         if let Ok(message) = decode(&bytes) {
@@ -185,7 +185,7 @@ proptest! {
         }
     }
 
-    /// Protects: a flipped bit in a real message is read as another message or refused, and never panics.
+    /// A message with a flipped bit is rejected or decodes to a different message, without a panic.
     #[test]
     fn a_flipped_bit_does_no_harm(message in message(), at in any::<prop::sample::Index>(), bit in 0_u8..8) {
         let mut bytes = encode(&message).to_vec();
@@ -196,13 +196,13 @@ proptest! {
         }
     }
 
-    /// Protects: configurations in the log and in snapshots stay readable.
+    /// Every configuration round-trips.
     #[test]
     fn configurations_round_trip(configuration in configuration()) {
         prop_assert_eq!(Configuration::decode(&configuration.encode()), Ok(configuration));
     }
 
-    /// Protects: the hard state stays readable, and a damaged one is refused.
+    /// Every hard state round-trips, and a truncated one is rejected.
     #[test]
     fn hard_states_round_trip(
         term in any::<u64>(),
@@ -218,7 +218,7 @@ proptest! {
     }
 }
 
-/// Protects: the layout that other versions and other machines rely on, byte for byte.
+/// Pins the wire layout that other versions and architectures depend on.
 #[test]
 fn the_layout_is_the_documented_one() {
     let entry = Entry {
@@ -252,7 +252,7 @@ fn the_layout_is_the_documented_one() {
     assert_eq!(encode(&message).as_ref(), expected.as_slice());
 }
 
-/// Protects: a count that promises more than the message holds costs no memory.
+/// An entry count larger than the message can hold is rejected without allocating.
 #[test]
 fn an_oversized_count_is_rejected_before_allocating() {
     let body = Body::Append {

@@ -1,4 +1,4 @@
-//! A leader contradicts entries that a follower knows to be committed.
+//! Divergence detection: a leader contradicts entries that a follower knows to be committed.
 
 use bytes::Bytes;
 use ferrolite_consensus::{
@@ -11,7 +11,7 @@ fn voters() -> Configuration {
     Configuration::new((1..=3).map(voter).collect()).unwrap()
 }
 
-/// Node 1 after a restart. It has applied entries up to 20, dropped those up to 10, and entered term 4 with entry 15.
+/// Returns node 1 after a restart. It has applied up to index 20 and compacted up to 10, and term 4 starts at index 15.
 fn follower() -> Raft {
     let mut recovered = Recovered::empty();
     recovered.hard_state = bootstrap(7, &voters()).0;
@@ -26,7 +26,7 @@ fn follower() -> Raft {
     Raft::new(0, Options::new(1, 1), recovered, 1).unwrap()
 }
 
-/// What the follower does with a message from the leader of term 5.
+/// Returns the follower's actions for a message from the leader of term 5.
 fn reaction(body: Body) -> Vec<Action> {
     let mut raft = follower();
     let message = Message {
@@ -77,7 +77,7 @@ fn append(prev: (u64, u64), commit: u64) -> Body {
 
 #[test]
 fn a_contradicting_append_halts_the_node() {
-    // The leader's log is shorter, ends in the dropped part, or is longer and of an earlier term.
+    // The leader's log is shorter, ends in the compacted range, or is longer with an earlier term.
     for (prev, index) in [((12, 2), 13), ((5, 2), 6), ((20, 3), 20), ((30, 3), 20)] {
         assert_eq!(
             reaction(append(prev, 40)),

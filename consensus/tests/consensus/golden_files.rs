@@ -1,7 +1,7 @@
-//! The bytes in `tests/golden/consensus`, which every machine has to read, and to write again just as they are.
+//! Golden files in `tests/golden/consensus`, which every platform must decode and re-encode byte for byte.
 //!
-//! Nodes on machines of different kinds are one cluster, so no byte between them may depend on the order of a machine's
-//! bytes or on how wide its words are. `UPDATE_GOLDENFILES=1` writes the files anew, for when a format has changed on purpose.
+//! A cluster can mix architectures, so no encoding may depend on endianness or word size. After an intentional format
+//! change, `UPDATE_GOLDENFILES=1` regenerates the files.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use ferrolite_consensus::{
     Role, SnapshotMeta,
 };
 
-/// The file's bytes, which are those written now.
+/// Asserts that the golden file equals `written`, and returns its contents.
 fn golden(name: &str, written: &[u8]) -> Bytes {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/golden/consensus");
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
@@ -24,7 +24,7 @@ fn golden(name: &str, written: &[u8]) -> Bytes {
     bytes.into()
 }
 
-/// A configuration on its way to another.
+/// Returns a joint configuration.
 fn joint() -> Configuration {
     let members = vec![
         Member::new(1, Role::Voter, "10.0.0.1:9001"),
@@ -37,7 +37,7 @@ fn joint() -> Configuration {
         .unwrap()
 }
 
-/// A message of each kind, with numbers whose bytes are all different.
+/// Returns one message of each kind, with distinct bytes in each number to expose endianness errors.
 fn bodies() -> Vec<(&'static str, Body)> {
     let position = Position::new(0x0a0b_0c0d_0e0f, 0x0203);
     let entry = |nth, kind, payload: Bytes| Entry {
@@ -136,7 +136,7 @@ fn bodies() -> Vec<(&'static str, Body)> {
     ]
 }
 
-/// Protects: messages between nodes of different kinds.
+/// Messages have the same encoding on all architectures.
 #[test]
 fn messages() {
     for (name, body) in bodies() {
@@ -153,7 +153,7 @@ fn messages() {
     }
 }
 
-/// Protects: terms, votes and configurations on a disk that moves to another machine.
+/// Hard state and configurations remain readable when a disk moves to another architecture.
 #[test]
 fn persistent_state() {
     let configuration = golden("configuration", &joint().encode());

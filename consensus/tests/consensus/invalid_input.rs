@@ -1,8 +1,8 @@
-//! A node among liars, and under a driver that makes no sense.
+//! Robustness of a node against faulty peers and a faulty driver.
 
 use crate::storm;
 
-/// SplitMix64, so that a storm is known by its number.
+/// Generates the input from a seed with SplitMix64, so that a failure is reproducible.
 fn bytes(seed: u64, length: usize) -> Vec<u8> {
     let mut state = seed;
     let mut bytes = Vec::with_capacity(length + 8);
@@ -16,7 +16,7 @@ fn bytes(seed: u64, length: usize) -> Vec<u8> {
     bytes
 }
 
-/// Protects: no message and no event makes a node panic, outgrow its bounds, or take back what it has promised.
+/// No message or event makes a node panic, exceed its limits, or decrease a monotonic value.
 #[test]
 fn a_storm_does_no_harm() {
     for seed in 0..3000 {

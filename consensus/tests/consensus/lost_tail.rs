@@ -1,4 +1,4 @@
-//! A node whose log has lost its end, and nobody knows how much it was.
+//! Recovery of a node that has lost a log tail of unknown length.
 
 use bytes::Bytes;
 use ferrolite_consensus::{
@@ -28,7 +28,7 @@ fn from_leader(term: u64, body: Body) -> Message {
     }
 }
 
-/// Confirms every save of the hard state, and returns the last one.
+/// Completes every hard state write, and returns the last state saved.
 fn save(raft: &mut Raft) -> Option<HardState> {
     let mut last = None;
     for action in raft.take_actions() {
@@ -40,9 +40,11 @@ fn save(raft: &mut Raft) -> Option<HardState> {
     last
 }
 
-/// Protects: the log from entries that the lost end had superseded. Entries 2 and 3 of term 1 are left; those of term 2 in their
-/// place were committed and applied, and are gone. The node takes them from the leader, though it has applied as much, and
-/// votes for nobody before it has an entry of a later term than any that it can have lost.
+/// Surviving entries that the lost tail had overwritten are not trusted.
+///
+/// Entries 2 and 3 of term 1 survive. The term 2 entries that replaced them were committed and applied, and are lost.
+/// The node fetches them from the leader although it has already applied that far. It grants no vote until it holds an
+/// entry of a later term than any it can have lost.
 #[test]
 fn surviving_entries_are_compared_with_the_leader() {
     let members =

@@ -1,4 +1,4 @@
-//! Quorum arithmetic against a naive twin that enumerates sets of voters.
+//! Quorum calculations compared with a brute-force model that enumerates voter sets.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use ferrolite_consensus::quorum::{joint_reached, joint_vote, majority};
 use ferrolite_consensus::{NodeId, VoteResult};
 use proptest::prelude::*;
 
-/// All majorities of a set, by brute force: every subset with more members inside than outside.
+/// Returns every subset that contains more than half of the voters.
 fn majorities(voters: &[NodeId]) -> Vec<Vec<NodeId>> {
     (0_u32..1 << voters.len())
         .map(|mask| {
@@ -19,7 +19,7 @@ fn majorities(voters: &[NodeId]) -> Vec<Vec<NodeId>> {
         .collect()
 }
 
-/// Whether some majority of each set satisfies the predicate as a whole.
+/// Returns whether each set has a majority whose members all satisfy the predicate.
 fn naive(sets: [&[NodeId]; 2], holds: impl Fn(NodeId) -> bool) -> bool {
     sets.iter().all(|set| {
         set.is_empty()
@@ -34,7 +34,7 @@ fn voters() -> impl Strategy<Value = Vec<NodeId>> {
 }
 
 proptest! {
-    /// Protects: the counts agree with the definition, joint or not, for any votes.
+    /// Vote tallies match the definition for all votes, in joint and non-joint configurations.
     #[test]
     fn votes_are_counted_as_defined(
         incoming in voters(),
@@ -52,7 +52,7 @@ proptest! {
         prop_assert_eq!(joint_vote(&incoming, &outgoing, |id| votes.get(&id).copied()), expected);
     }
 
-    /// Protects: the commit index is the greatest that some quorum has reached as a whole, and no greater.
+    /// The result is exactly the greatest value that all members of some quorum have reached.
     #[test]
     fn the_value_reached_is_the_greatest_of_a_quorum(
         incoming in voters(),
@@ -66,14 +66,14 @@ proptest! {
         prop_assert_eq!(joint_reached(&incoming, &outgoing, value), expected);
     }
 
-    /// Protects: two majorities of one set always share a voter, the property that everything else stands on.
+    /// Any two majorities of a set intersect, which is the basis of Raft's safety.
     #[test]
     fn majorities_intersect(size in 1_usize..100) {
         prop_assert!(2 * majority(size) > size);
         prop_assert!(majority(size) <= size);
     }
 
-    /// Protects: an order of answers does not matter, only what they are.
+    /// The result does not depend on the order of the voters.
     #[test]
     fn the_order_of_voters_does_not_matter(mut incoming in voters(), seed in any::<u64>()) {
         let values: BTreeMap<NodeId, u64> = incoming.iter().map(|&id| (id, id.wrapping_mul(seed) % 7)).collect();

@@ -1,11 +1,11 @@
-//! A data directory comes back after another has got its number.
+//! A data directory returns after its node ID was given to another incarnation.
 
 use ferrolite_consensus::{
     Body, Configuration, Entry, EntryKind, Event, Member, Message, Options, Position, Raft,
     Recovered, Role, State, bootstrap,
 };
 
-/// These voters, by their numbers and directories.
+/// Returns a configuration of voters, given as node IDs and incarnations.
 fn voters(voters: &[(u64, u64)]) -> Configuration {
     let voters = voters.iter().map(|&(id, incarnation)| {
         Member::new(id, Role::Voter, format!("n{id}")).with_incarnation(incarnation)
@@ -13,8 +13,8 @@ fn voters(voters: &[(u64, u64)]) -> Configuration {
     Configuration::new(voters.collect()).unwrap()
 }
 
-/// Protects: what is committed without the old directory. It was a voter in the last configuration that it knows to be committed, and
-/// would count its own vote as that of the new one.
+/// The old incarnation must not campaign. It is a voter in the last configuration that it knows to be committed, and
+/// would count its own vote as the new incarnation's. That would endanger entries committed without it.
 #[test]
 fn a_replaced_node_does_not_campaign() {
     let (hard, first) = bootstrap(7, &voters(&[(1, 1), (2, 2), (3, 3)]));
@@ -28,7 +28,7 @@ fn a_replaced_node_does_not_campaign() {
         kind: EntryKind::Config,
         payload: voters.encode(),
     });
-    // The leader was elected a moment ago, and does not know yet how much is committed.
+    // The leader was just elected and does not know the commit index yet.
     let body = Body::Append {
         seq: 1,
         prev: Position::new(1, 1),

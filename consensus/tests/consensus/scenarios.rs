@@ -1,26 +1,25 @@
-//! Scenarios: one idea a file in `tests/scenarios`, told as commands with what the nodes do.
+//! Golden scripts in `tests/scenarios`. Each file tests one behaviour, as commands with their expected output.
 //!
-//! Nothing happens here but what a script says, so a scenario shows one thing at a time. `UPDATE_GOLDENFILES=1` writes
-//! the answers anew. The commands:
+//! Nothing happens unless a command causes it. `UPDATE_GOLDENFILES=1` regenerates the expected output.
 //!
-//! | command | what it does |
+//! | command | effect |
 //! |---|---|
-//! | `voters 1 2 3` | the founding configuration |
-//! | `start 1 [terms=1.1.2] [term=2] [applied=N] [damaged=N] [lease] […]` | starts a node; `terms` makes its log, whose first entry is the configuration; a node that ran before starts from its disk. Options: `cache=` `message=` `uncommitted=` `window=` `chunks=` (of a snapshot) `chunk_bytes=` `chunks_window=` `chunks_bytes=` `lag=` `trailing=` `weight=` `drift=` `jump=` |
-//! | `fresh 4` | starts a node that knows nothing |
-//! | `wait MS` | time passes |
-//! | `timeout 1`, `next` | time passes until the node, or the first of all nodes, wants a tick, and it gets that |
-//! | `deliver [from=] [to=] [only=WORD]` | the messages that wait arrive, and are shown |
-//! | `drop [from=] [to=] [only=WORD]` | they are lost |
-//! | `settle` | messages arrive until there are none |
-//! | `beat 1 N` | the node gets so many ticks, each when it wants it, and what follows from each settles |
-//! | `cut 1 2`, `heal` | messages between the two are lost from now on |
-//! | `hold 1`, `persist 1` | the node's writes are not completed; are all completed |
-//! | `refuse 1` | they are all completed, but for chunks of a snapshot, which cannot be used |
-//! | `propose 1 a b` `read 1 TOKEN` `tell 1 PEER` `transfer 1 [2]` `change 1 add=4 [spare=5] [set=4.voter] [remove=2]` | requests |
-//! | `crash 1`, `purge 1 N`, `fail 1` | the process ends; a prefix of the log goes; storage fails |
-//! | `force 1 CLUSTER [others=2+3]` | a node that is down gets a configuration of which it is the only voter; the others have no vote |
-//! | `status`, `logs`, `peers 1`, `limit 1` | shows nodes, logs, what a leader knows, how far the log may be purged |
+//! | `voters 1 2 3` | sets the initial configuration |
+//! | `start 1 [terms=1.1.2] [term=2] [applied=N] [damaged=N] [lease] […]` | starts a node; `terms` creates its log, whose first entry is the configuration; a node that ran before starts from its disk. Options: `cache=` `message=` `uncommitted=` `window=` `chunks=` (per snapshot) `chunk_bytes=` `chunks_window=` `chunks_bytes=` `lag=` `trailing=` `weight=` `drift=` `jump=` |
+//! | `fresh 4` | starts a node without state |
+//! | `wait MS` | advances the time |
+//! | `timeout 1`, `next` | advances the time to the node's deadline, or the earliest of all deadlines, and ticks that node |
+//! | `deliver [from=] [to=] [only=WORD]` | delivers and prints pending messages |
+//! | `drop [from=] [to=] [only=WORD]` | drops pending messages |
+//! | `settle` | delivers messages until none is left |
+//! | `beat 1 N` | ticks the node N times, each at its deadline, and settles after each tick |
+//! | `cut 1 2`, `heal` | partitions two nodes; removes the partitions |
+//! | `hold 1`, `persist 1` | suspends the node's writes; completes them |
+//! | `refuse 1` | completes the suspended writes, but rejects snapshot chunks |
+//! | `propose 1 a b` `read 1 TOKEN` `tell 1 PEER` `transfer 1 [2]` `change 1 add=4 [spare=5] [set=4.voter] [remove=2]` | submits a request |
+//! | `crash 1`, `purge 1 N`, `fail 1` | crashes the process; compacts the log; fails the storage |
+//! | `force 1 CLUSTER [others=2+3]` | forces a configuration on a stopped node, with that node as the only voter |
+//! | `status`, `logs`, `peers 1`, `limit 1` | prints the nodes, the logs, a leader's progress, or the purge limit |
 
 mod runner;
 

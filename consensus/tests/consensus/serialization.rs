@@ -1,8 +1,8 @@
-//! The optional `Serialize` and `Deserialize`: `cargo test -p ferrolite-consensus --features serde`.
+//! The optional serde support. Run with `cargo test -p ferrolite-consensus --features serde`.
 
 use ferrolite_consensus::{Configuration, HardState, Member, Position, Role};
 
-/// Protects: what is serialised comes back.
+/// Values round-trip through serde.
 #[test]
 fn values_survive_serde() {
     let members = (1..=3).map(|id| Member::new(id, Role::Voter, format!("n{id}")));
@@ -23,7 +23,7 @@ fn values_survive_serde() {
     assert_eq!(serde_json::from_str::<HardState>(&text).unwrap(), state);
 }
 
-/// Protects: the invariants of a configuration, which every quorum relies on, hold whichever way it comes in.
+/// Deserialization enforces the configuration invariants that quorums depend on.
 #[test]
 fn a_configuration_that_breaks_its_invariants_is_refused() {
     let member = |id: u64, role: &str| {

@@ -1,7 +1,7 @@
-//! The core in a simulated cluster: a few thousand seeds, each a different cluster with different misfortunes.
+//! Deterministic simulation of a few thousand clusters, each with its own seed and faults.
 //!
-//! `cargo run --release -p ferrolite-consensus --example simulate -- --seeds N` runs more of them, and shows and shrinks
-//! one that fails.
+//! `cargo run --release -p ferrolite-consensus --example simulate -- --seeds N` runs more seeds, and shrinks and prints
+//! a failure.
 
 use crate::simulator::{
     self, Report, Tape, run_caught,
@@ -10,17 +10,17 @@ use crate::simulator::{
 
 const STEPS: u32 = 400;
 
-/// How many seeds to run; `FERROLITE_CONSENSUS_SEEDS` says otherwise.
+/// Default number of seeds. `FERROLITE_CONSENSUS_SEEDS` overrides it.
 const SEEDS: u64 = 5000;
 
-/// Protects: every invariant of `simulator/invariants`, and liveness, on a range of seeds.
+/// All invariants in `simulator/invariants`, and liveness, hold for a range of seeds.
 #[test]
 fn no_seed_breaks_an_invariant() {
     let seeds = match std::env::var("FERROLITE_CONSENSUS_SEEDS") {
         Ok(text) => text.parse().expect("a number of seeds"),
         Err(_) => SEEDS,
     };
-    // Two halves at a time; each seed is a run of its own, so that this changes nothing but the time it takes.
+    // Use two threads. Seeds are independent, so this affects only the run time.
     let (first, second) = std::thread::scope(|scope| {
         let odd = scope.spawn(|| run_seeds((1..=seeds).step_by(2)));
         let even = run_seeds((2..=seeds).step_by(2));
@@ -29,7 +29,7 @@ fn no_seed_breaks_an_invariant() {
     let mut total = first.0;
     total.add(&second.0);
     let liveness_runs = first.1 + second.1;
-    // A simulation in which nothing happens proves nothing.
+    // Guard against a vacuous pass: the runs must exercise the cluster.
     assert!(
         liveness_runs > seeds / 2,
         "only {liveness_runs} of {seeds} seeds reached the second phase"
@@ -39,7 +39,7 @@ fn no_seed_breaks_an_invariant() {
     }
 }
 
-/// Runs seeds; returns what happened, and how many got to the second phase.
+/// Runs the seeds. Returns the combined report and the number of runs that reached the liveness phase.
 fn run_seeds(seeds: impl Iterator<Item = u64>) -> (Report, u64) {
     let mut total = Report::default();
     let mut liveness_runs = 0;
@@ -61,7 +61,7 @@ fn run_seeds(seeds: impl Iterator<Item = u64>) -> (Report, u64) {
     (total, liveness_runs)
 }
 
-/// Protects: the same tape gives the same run, without which no failure could be replayed.
+/// The same tape produces the same run, so every failure can be replayed.
 #[test]
 fn a_run_is_a_function_of_its_tape() {
     for seed in [3, 17, 99] {
@@ -71,10 +71,10 @@ fn a_run_is_a_function_of_its_tape() {
     }
 }
 
-/// Protects: what fails is made small before it is shown, and still fails in the same way.
+/// Shrinking makes a tape smaller and preserves the failure.
 #[test]
 fn a_tape_shrinks_to_what_matters() {
-    // In place of a failure: a leader is elected, and a node crashes.
+    // A stand-in for a failure: a leader is elected and a node crashes.
     let matters = |bytes: &[u8]| {
         let report = simulator::run(Tape::from_bytes(bytes), STEPS, false).report;
         report.elections > 0 && report.crashes > 0
@@ -94,7 +94,7 @@ fn a_tape_shrinks_to_what_matters() {
     );
 }
 
-/// Protects: of a script that goes round in circles at its end only the beginning and the end of that are shown.
+/// A long, repetitive liveness phase is abbreviated to its beginning and end.
 #[test]
 fn a_script_is_cut_short_where_it_repeats_itself() {
     let mut script: Vec<String> = (0..100).map(|n| format!("rough {n}")).collect();

@@ -1,19 +1,20 @@
-//! Misfortunes that are timed.
+//! An adversary that times faults for the worst effect.
 //!
-//! Some bugs need several mishaps within a few milliseconds of one another, which chance alone brings together once in a
-//! hundred thousand runs. In a part of the runs an adversary who sees the nodes' timers brings them together. It does
-//! nothing that a network, a clock or an operator could not do; only the moment is chosen.
+//! Some bugs need several faults within a few milliseconds, which random injection produces about once in 100,000 runs.
+//! In some runs, an adversary that can see the nodes' timers combines them deliberately. It causes only faults that a
+//! network, a clock or an operator could cause, and merely chooses the moment.
 //!
-//! - **A rival.** One voter hears the leader no more. Just before it stands for election the others cease to hear the
-//!   leader too; and then either their clocks jump as far as they may, or their processes start anew. If that suffices
-//!   to make them forget their loyalty, there are two leaders, and the old one is read from all the while. Then an
-//!   operator may ask the old one to put a wiped voter in place of all others; or the network heals, the old leader's
-//!   log must give way while its disk is slow, and leadership is handed on at that moment.
-//! - **A successor.** A leader that has just asked who still follows it is told to hand over. What is said to it comes
-//!   late from then on, the answers to that question as well as the news that another one leads; and it is read from.
-//! - **A farewell.** A leader is asked to remove itself. The entry that does so reaches no other disk before the power
-//!   fails everywhere; and since the others are then weighted not to wish to lead, the removed one may well be elected
-//!   once more, and has to hand over.
+//! - **Rival.** One voter is cut off from the leader. Just before it campaigns, the others are cut off too, and then
+//!   either their clocks jump by the maximum or their processes restart. If that defeats leader stickiness, there are
+//!   two leaders, and clients keep reading from the old one. Then either an operator asks the old leader to replace all
+//!   other voters with a wiped one, or the network heals and leadership is transferred while the old leader's log is
+//!   being overwritten on a slow disk.
+//! - **Successor.** A leader that has just started a heartbeat round is asked to transfer leadership. From then on all
+//!   messages to it are delayed, including the responses to that round and those that reveal the new leader. Clients
+//!   keep reading from it.
+//! - **Self-removal.** A leader is asked to remove itself, and power fails on all nodes before that entry reaches
+//!   another disk. The other nodes have high weights, so the removed node is likely to be elected again and must
+//!   transfer leadership.
 
 use ferrolite_consensus::{Change, Configuration, Member, NodeId, Raft, Role};
 
@@ -21,13 +22,13 @@ use super::Violation;
 use super::profile::JUMP_MS;
 use super::world::{Pending, World};
 
-/// What is under way, and whom it concerns.
+/// An attack in progress and its targets.
 #[derive(Clone, Copy, Debug)]
 pub struct Attack {
     pub leader: NodeId,
     rival: NodeId,
     kind: Kind,
-    /// The operator has made the mistake already.
+    /// Whether the operator has already requested the replacement of the voters.
     replaced: bool,
 }
 
@@ -39,25 +40,25 @@ enum Kind {
     Successor,
 }
 
-/// The steps of an ambush.
+/// The stages of an attack.
 #[derive(Clone, Copy, Debug)]
 pub enum Stage {
-    /// Nobody hears the leader any more.
+    /// The leader's messages reach no other node.
     Silence,
-    /// Clocks jump, or processes start anew.
+    /// Clocks jump, or processes restart.
     Strike,
-    /// The network is whole again, and the old leader's log is slow.
+    /// The network heals, and the old leader's log writes become slow.
     Heal,
-    /// Leadership is handed on.
+    /// Leadership is transferred.
     HandOver,
-    /// The power fails everywhere, and comes back.
+    /// Power fails on all nodes and returns.
     Outage,
-    /// Nothing more is planned.
+    /// The attack ends.
     Over,
 }
 
 impl World {
-    /// Lays an ambush, if none is under way and somebody leads.
+    /// Starts an attack if there is a leader and no attack is in progress.
     pub fn plan_attack(&mut self) -> Result<(), Violation> {
         let leader = self.leader_excluding(&self.banned);
         let Some(leader) = leader.filter(|_| self.attack.is_none()) else {
@@ -124,7 +125,7 @@ impl World {
         Ok(())
     }
 
-    /// The next step of the ambush.
+    /// Executes the next stage of the attack.
     pub fn advance_attack(&mut self, stage: Stage) -> Result<(), Violation> {
         let Some(attack) = self.attack else {
             return Ok(());
@@ -175,7 +176,7 @@ impl World {
         Ok(())
     }
 
-    /// While an old leader does not know of the new one: reads, proposals, and an operator's mistake.
+    /// Sends reads, proposals and a harmful membership change to a leader that does not know it is deposed.
     pub fn exploit(&mut self, deposed: NodeId) -> Result<(), Violation> {
         self.read_at(deposed)?;
         if self.tape.chance(30) {
@@ -197,7 +198,7 @@ impl World {
         self.replace_voters_with_wiped_node(deposed, attack.rival)
     }
 
-    /// The operator asks for one change by which all other voters go, and a wiped one of them comes back as standby.
+    /// Requests one change that removes all other voters and re-adds one of them, wiped, as a standby.
     fn replace_voters_with_wiped_node(
         &mut self,
         deposed: NodeId,
@@ -229,7 +230,8 @@ impl World {
         Ok(())
     }
 
-    /// A leader has another configuration in effect: if it says farewell by that, nobody hears of it before the power fails.
+    /// Handles a configuration change on the leader. If the leader has removed itself, isolates it until the power
+    /// failure.
     pub fn watch_self_removal(&mut self, id: NodeId, configuration: &Configuration) {
         let leaves = self
             .attack
@@ -249,7 +251,7 @@ impl World {
         self.cut.extend(ids.into_iter().map(|to| (leader, to)));
     }
 
-    /// The clock jumps as far as it may, if it may.
+    /// Advances the node's clock by the maximum jump, unless it has jumped recently.
     fn jump_far(&mut self, id: NodeId) {
         let now_us = self.now_us;
         if let Some(node) = self.nodes.get_mut(&id)
@@ -270,7 +272,7 @@ impl World {
         raft.configuration().cloned()
     }
 
-    /// The moment of real time at which a node that runs wants its next tick.
+    /// Returns the real time of a running node's next deadline.
     fn timer_us(&self, id: NodeId) -> Option<u64> {
         let node = self.nodes.get(&id)?;
         let raft = node

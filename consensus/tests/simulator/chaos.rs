@@ -1,4 +1,4 @@
-//! The first phase: clients and operators at work while everything goes wrong.
+//! The fault injection phase: client and operator requests under random faults.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::profile::JUMP_MS;
 use super::world::World;
 
 impl World {
-    /// Runs `steps` events, with disturbances between them, or until the tape ends.
+    /// Runs `steps` events with disturbances between them, or until the tape ends.
     pub fn chaos(&mut self, steps: u32) -> Result<(), Violation> {
         let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
         for id in ids {
@@ -37,7 +37,7 @@ impl World {
             if let Some(deposed) = self.deposed_leader()
                 && self.tape.chance(self.profile.read)
             {
-                // It does not know yet that another one leads: whatever it answers now is the hardest case.
+                // A read on a leader that does not know it is deposed is the hardest case.
                 self.read_at(deposed)?;
             }
             if !self.advance()? {
@@ -47,7 +47,7 @@ impl World {
         Ok(())
     }
 
-    /// One thing that a client, an operator or fate may do, if this run's profile has it.
+    /// Performs one client request, operator action or fault, if the run's profile enables it.
     fn disturb(&mut self) -> Result<(), Violation> {
         let profile = self.profile.clone();
         match self.tape.below(13) {
@@ -72,7 +72,7 @@ impl World {
         }
     }
 
-    /// Small things that an owner may do at any time.
+    /// Makes a harmless call that a driver may make at any time.
     fn perturb(&mut self) -> Result<(), Violation> {
         let (Some(id), Some(other)) = (self.any_node(|_| true), self.any_node(|_| true)) else {
             return Ok(());
@@ -104,7 +104,7 @@ impl World {
         self.tape.pick(&ids)
     }
 
-    /// A node that still leads although another leads a later term.
+    /// Returns a node that acts as leader although another node leads a later term.
     fn deposed_leader(&self) -> Option<NodeId> {
         let leads = |node: &&super::node::Node| node.is_leader();
         let mut leaders = self.nodes.values().filter(leads);
@@ -157,7 +157,7 @@ impl World {
             return Ok(());
         };
         if self.tape.chance(80) {
-            // In the middle of doing what the node asked for.
+            // Crash while the driver is executing a batch of actions.
             let after = self.tape.below(4);
             self.crash_in_actions = Some((id, after));
             return Ok(());
@@ -167,7 +167,7 @@ impl World {
         Ok(())
     }
 
-    /// Decides when a crashed node starts again, and whether its disk is found damaged then.
+    /// Schedules a crashed node's restart, and may corrupt its disk.
     pub fn after_crash(&mut self, id: NodeId) {
         let delay_ms = if self.tape.chance(128) {
             self.tape.below(2000)
@@ -231,7 +231,7 @@ impl World {
         self.note(|| "the network's cuts change".to_owned());
     }
 
-    /// News reach a leader late, perhaps it reaches nobody any more: it goes on to believe that it leads.
+    /// Delays messages to the leader and may drop those from it, so that it keeps acting as leader.
     fn delay_messages_to_leader(&mut self, ids: &[NodeId]) {
         let Some(leader) = self.any_node(super::node::Node::is_leader) else {
             return;
@@ -243,7 +243,7 @@ impl World {
         }
     }
 
-    /// One node does not hear the leader any more, and would lead; another one, which still does, starts anew.
+    /// Cuts one node off from the leader so that it campaigns, and restarts another that is still connected.
     fn isolate_rival(&mut self, ids: &[NodeId]) {
         let Some(leader) = self.any_node(super::node::Node::is_leader) else {
             return;
@@ -322,12 +322,12 @@ impl World {
         if self.tape.chance(20)
             && let Some(id) = self.tape.pick(&ids)
         {
-            // Under its old number, but perhaps another data directory by now.
+            // Re-add the node with the same ID; it may be a different incarnation by now.
             let member = Member::new(id, Role::Standby, format!("n{id}"));
             changes.extend([Change::Remove { id }, Change::Add(member)]);
         }
         if self.tape.chance(16) {
-            // One remains: the smallest quorum there is, next to the one that is being left.
+            // Shrink to one voter, the smallest possible incoming quorum.
             let others = (current.voter_ids().iter()).filter(|&&id| id != leader);
             changes = others.map(|&id| Change::Remove { id }).collect();
         }
@@ -347,7 +347,7 @@ impl World {
         Ok(())
     }
 
-    /// What a member without a vote may be named by: the data directory that it has, or none.
+    /// Returns a valid incarnation for a non-voter: its actual one, or zero.
     fn incarnation_or_none(&mut self, id: NodeId) -> u64 {
         let known = self.nodes.get(&id).map_or(0, |node| node.incarnation);
         if self.tape.chance(128) { known } else { 0 }
@@ -368,7 +368,7 @@ impl World {
         Ok(())
     }
 
-    /// A node makes its application's state durable, and may then drop a prefix of its log.
+    /// Checkpoints a node's state machine, and may compact its log.
     fn compact(&mut self) -> Result<(), Violation> {
         let Some(id) =
             self.any_node(|node| node.raft.as_ref().is_some_and(|raft| !raft.is_halted()))
@@ -436,7 +436,7 @@ impl World {
         Ok(())
     }
 
-    /// A machine is replaced by an empty one of the same number.
+    /// Replaces a machine with an empty one that has the same node ID.
     fn wipe(&mut self) -> Result<(), Violation> {
         let Some(id) = self.any_node(|_| true) else {
             return Ok(());
@@ -449,7 +449,7 @@ impl World {
         Ok(())
     }
 
-    /// The machine is down, and its disk is an empty one.
+    /// Crashes the node and replaces its disk with an empty one.
     pub fn lose_disk(&mut self, id: NodeId) -> Result<(), Violation> {
         self.crash(id);
         let incarnation = 1000 + self.number();
@@ -465,8 +465,8 @@ impl World {
         self.observe(&Observation::Wiped { node: id })
     }
 
-    /// Whether every configuration on any disk, each of which could come into effect, still has a quorum without these
-    /// nodes.
+    /// Returns whether every configuration on any disk, each of which could become active, has a quorum without the
+    /// `lost` nodes.
     pub fn tolerates(&self, lost: &BTreeSet<NodeId>) -> bool {
         self.nodes
             .values()
@@ -474,7 +474,7 @@ impl World {
             .all(|(_, _, configuration)| self.has_quorum(&configuration, lost))
     }
 
-    /// Whether the nodes that a configuration means, without these, are a quorum of it.
+    /// Returns whether the configuration has a quorum of matching incarnations without the `lost` nodes.
     pub fn has_quorum(&self, configuration: &Configuration, lost: &BTreeSet<NodeId>) -> bool {
         let is_sound = |id| {
             !lost.contains(&id)
@@ -486,7 +486,7 @@ impl World {
         configuration.vote_result(|id| Some(is_sound(id))) == VoteResult::Won
     }
 
-    /// Nodes whose logs are not what they were: damaged, or bound by a claim.
+    /// Returns the nodes whose logs are corrupt or that have a claim.
     pub fn impaired(&self) -> BTreeSet<NodeId> {
         self.nodes
             .values()
@@ -499,7 +499,7 @@ impl World {
             .collect()
     }
 
-    /// At most one node's log is damaged at a time, and only where a quorum can do without it.
+    /// Allows corruption on at most one node at a time, and only if a quorum remains without it.
     fn may_damage(&self, id: NodeId) -> bool {
         let mut lost = self.impaired();
         lost.is_empty() && lost.insert(id) && self.tolerates(&lost)

@@ -1,8 +1,8 @@
-//! A simulated disk: what is durable, what is only written, and what a crash leaves of it.
+//! A simulated disk that tracks durable and pending writes.
 //!
-//! Writes are reported done in any order, but become durable as a chain does: a log write counts only behind the writes
-//! before it. A crash keeps any prefix of the writes under way, the last of them perhaps in part; of the saves of the
-//! hard state it keeps any one. Entries can be damaged later, and recovery then reports the first of them.
+//! Writes complete in any order, but a log write becomes durable only after all earlier ones. A crash keeps a prefix of
+//! the pending log writes, the last possibly torn, and any one of the pending hard state writes. Entries can be
+//! corrupted later, and recovery then reports the first corrupt one.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,7 +12,7 @@ use ferrolite_consensus::{
 
 use super::tape::Tape;
 
-/// A log image: the entries behind a boundary.
+/// The contents of a log: a boundary and the entries after it.
 #[derive(Clone, Debug, Default)]
 pub struct Image {
     pub boundary: Position,
@@ -32,7 +32,7 @@ impl Image {
         self.entries.get(self.place(index)?)
     }
 
-    /// Whether the image holds this position, be it behind the boundary.
+    /// Returns whether the log contains this position. Compacted positions count as contained.
     pub fn holds(&self, position: Position) -> bool {
         position.index <= self.boundary.index
             || self
@@ -40,7 +40,7 @@ impl Image {
                 .is_some_and(|entry| entry.position() == position)
     }
 
-    /// Writes entries; whatever stood at or after the first is superseded.
+    /// Writes entries, replacing any existing ones from the first index onwards.
     fn write(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         let Some(place) = self.place(first.index) else {
@@ -68,7 +68,7 @@ struct Write {
     done: bool,
 }
 
-/// The application's state, as far as it matters: how far it is, and a hash of all it has applied.
+/// The state machine: its applied index and a hash of all applied entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AppState {
     pub index: Index,
@@ -77,23 +77,23 @@ pub struct AppState {
 
 #[derive(Default)]
 pub struct Disk {
-    /// What a crash leaves for certain.
+    /// The log that is certain to survive a crash.
     pub durable: Image,
-    /// What the running node reads: with the writes under way.
+    /// The log that the running node sees, including pending writes.
     pub current: Image,
     pub hard: HardState,
-    /// The application's durable state.
+    /// The state machine's durable state.
     pub checkpoint: AppState,
-    /// The configuration in effect at the boundary.
+    /// The configuration that is active at the boundary.
     pub base: Option<(Index, Configuration)>,
     writes: VecDeque<Write>,
     saves: VecDeque<(u64, HardState)>,
-    /// The save that `hard` came from.
+    /// Sequence number of the write that produced `hard`.
     saved: u64,
     damaged: BTreeSet<Index>,
-    /// The log as it was before its end was last superseded.
+    /// The log as it was before its suffix was last overwritten.
     earlier: Option<Image>,
-    /// The log's end is gone, and nobody can tell how much it was.
+    /// Whether a log tail of unknown length is lost.
     tail_lost: bool,
 }
 
@@ -124,28 +124,28 @@ impl Disk {
         self.saves.push_back((seq, state));
     }
 
-    /// The hints of the commit index that a crash could leave, and that are believed then: the saved one, and those being saved.
+    /// Returns the commit hints that a node could trust after a crash: the saved one and those of pending writes.
     pub fn hints(&self) -> impl Iterator<Item = Index> {
         let under_way = (self.saves.iter()).filter(|(seq, _)| *seq > self.saved);
         let hints = under_way.map(|(_, state)| state.commit);
         let hints = std::iter::once(self.hard.commit).chain(hints);
-        // Nobody believes one while the log's end is gone, at this start or the next.
+        // No hint is trusted while the tail is lost, at this start or the next.
         hints.filter(|_| !self.tail_lost)
     }
 
-    /// Whether the log is being written.
+    /// Returns whether a log write is pending.
     pub fn is_writing(&self) -> bool {
         !self.writes.is_empty()
     }
 
-    /// Whether an older write than this one is still under way.
+    /// Returns whether an earlier write than `seq` is still pending.
     pub fn is_overtaking(&self, seq: u64) -> bool {
         self.writes
             .iter()
             .any(|write| write.seq < seq && !write.done)
     }
 
-    /// The write is done. Returns the position of its last entry.
+    /// Completes a log write. Returns the position of its last entry.
     pub fn complete_append(&mut self, seq: u64) -> Option<Position> {
         let write = self.writes.iter_mut().find(|write| write.seq == seq)?;
         write.done = true;
@@ -169,7 +169,7 @@ impl Disk {
         self.durable.write(entries);
     }
 
-    /// The save is done. One that is older than what is on disk changes nothing there.
+    /// Completes a hard state write. It has no effect if a later write is already on disk.
     pub fn complete_save(&mut self, seq: u64) -> bool {
         let Some(at) = self.saves.iter().position(|(number, _)| *number == seq) else {
             return false;
@@ -187,7 +187,7 @@ impl Disk {
         }
     }
 
-    /// Replaces state and log by a snapshot.
+    /// Replaces the state machine and the log with a snapshot.
     pub fn install(&mut self, boundary: Position, state: AppState, base: (Index, Configuration)) {
         let image = Image {
             boundary,
@@ -206,7 +206,7 @@ impl Disk {
     pub fn purge(&mut self, boundary: Position, base: (Index, Configuration)) {
         self.durable.purge(boundary);
         self.current.purge(boundary);
-        // An earlier state that does not hold the boundary is none that damage could bring back.
+        // Corruption cannot bring back an earlier log that does not contain the new boundary.
         drop(
             self.earlier.take_if(|earlier| {
                 !earlier.holds(boundary) || earlier.last().index < boundary.index
@@ -222,7 +222,7 @@ impl Disk {
         self.damaged = self.damaged.split_off(&(boundary.index + 1));
     }
 
-    /// The power fails: chance decides what of the writes under way is there afterwards. Returns whether some is not.
+    /// Simulates a power failure that keeps a random part of the pending writes. Returns whether log entries were lost.
     pub fn crash(&mut self, tape: &mut Tape) -> bool {
         let written = self.current.last();
         let survivors = tape.below(self.writes.len() as u64 + 1);
@@ -250,7 +250,7 @@ impl Disk {
         self.durable.last() != written
     }
 
-    /// Makes some durable entries unreadable. Returns whether there were any to damage.
+    /// Corrupts some durable entries. Returns `false` if there are none.
     pub fn damage(&mut self, tape: &mut Tape) -> bool {
         let count = self.durable.entries.len() as u64;
         if count == 0 {
@@ -263,8 +263,8 @@ impl Disk {
         true
     }
 
-    /// Loses the log's end, so that what the log was at an earlier time is left: perhaps with entries that the lost ones
-    /// had superseded. Returns whether there was any to lose.
+    /// Loses the log's tail, leaving an earlier state of the log. That state may contain entries that the lost ones had
+    /// overwritten. Returns whether anything was lost.
     pub fn mark_tail_lost(&mut self, tape: &mut Tape) -> bool {
         let earlier = self.earlier.take().filter(|_| tape.chance(128));
         let left = earlier.unwrap_or_else(|| self.durable.clone());
@@ -281,8 +281,8 @@ impl Disk {
         true
     }
 
-    /// The configurations on this disk, written or being written, with index and term of their entries; without a term
-    /// the one at the boundary, which is committed.
+    /// Returns the configurations on this disk, durable or pending, with their indexes and terms. The one at the
+    /// boundary is committed and has no term.
     pub fn configurations(&self) -> Vec<(Index, Option<Term>, Configuration)> {
         let base = (self.base.iter()).map(|(index, base)| (*index, None, base.clone()));
         let logged = (self.current.entries.iter().chain(&self.durable.entries))
@@ -298,15 +298,16 @@ impl Disk {
         !self.damaged.is_empty() || self.tail_lost
     }
 
-    /// Whether the node may count as holding a position: it does, or it is bound to vote as though it did.
+    /// Returns whether the node counts as holding a position: it has the entry, or its claim makes it vote as if it
+    /// had.
     pub fn vouches_for(&self, position: Position) -> bool {
-        // One whose end is gone is bound from its next start on, and says nothing before.
+        // A node with a lost tail has a claim from its next start, and sends nothing before then.
         self.tail_lost
             || self.durable.holds(position)
             || self.hard.claim.is_some_and(|claim| claim >= position)
     }
 
-    /// What a starting node is told.
+    /// Returns the state that a starting node recovers.
     pub fn recovered(&self) -> Recovered {
         let mut recovered = Recovered::empty();
         recovered.hard_state = self.hard;
@@ -321,7 +322,7 @@ impl Disk {
                 .expect("a configuration on disk can be read");
         }
         if let Some(first) = recovered.damaged_from {
-            // Configurations behind the damage could be read, but the log there counts as lost.
+            // Configurations after the corruption may be readable, but that part of the log counts as lost.
             recovered.configurations.retain(|(index, _)| *index < first);
         }
         if self.tail_lost {

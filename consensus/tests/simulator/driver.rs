@@ -1,4 +1,4 @@
-//! A node's driver: doing what the core asks for, on a simulated disk and network.
+//! The simulated driver: executes a node's actions on the simulated disk and network.
 
 use ferrolite_consensus::{Action, Body, Entry, Index, Message, NodeId, RefusedReason, State};
 
@@ -217,7 +217,7 @@ impl World {
         Ok(())
     }
 
-    /// The network: a message may be lost, doubled, or late.
+    /// Sends a message through the network, which may drop, duplicate or delay it.
     fn transmit(&mut self, message: Message) {
         if self.is_cut(message.from, message.to) {
             return;
@@ -250,7 +250,7 @@ impl World {
         if message.body == Body::TimeoutNow && !self.calm && self.tape.chance(self.profile.transfer)
         {
             self.report.hit("calls to take over that come too late");
-            // So late that the leader has given up the transfer.
+            // Delay the message until the transfer has timed out.
             delay += 300_000 + self.tape.below(600) * 1000;
         }
         self.schedule(delay, Pending::Deliver(message));

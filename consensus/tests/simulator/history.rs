@@ -1,10 +1,10 @@
-//! What the whole cluster has done: the memory that no single node has.
+//! The global history of the cluster, which the invariants are checked against.
 
 use std::collections::HashMap;
 
 use ferrolite_consensus::{Entry, EntryKind, Index, Position, Term};
 
-/// What is known of an entry that some log has held.
+/// An entry that some log has contained.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Known {
     pub kind: EntryKind,
@@ -19,7 +19,7 @@ pub struct Committed {
     pub position: Position,
     /// Term of the leader that committed it.
     pub by_term: Term,
-    /// Hash of the application's state after it.
+    /// Hash of the state machine after applying the entry.
     pub hash: u64,
 }
 
@@ -78,7 +78,7 @@ impl History {
     }
 }
 
-/// The hash of the state that follows `state` when `entry` is applied.
+/// Returns the state hash after applying `entry` to `state`.
 pub fn digest(state: u64, entry: &Entry) -> u64 {
     let mut hash = state ^ 0xCBF2_9CE4_8422_2325;
     let mut mix = |byte: u8| hash = (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01B3);

@@ -1,4 +1,4 @@
-//! The second phase: what is healed must work, whatever happened before.
+//! The liveness phase: once a quorum is healed it must make progress, whatever happened before.
 
 use std::collections::BTreeSet;
 
@@ -7,13 +7,12 @@ use ferrolite_consensus::{Configuration, Index, NodeId, PeerMode, Raft, VoteResu
 use super::Violation;
 use super::world::World;
 
-/// How long the healed part may take, in real time. An election takes at most a second with the weights of the
-/// simulation; the rest is for messages and writes that were begun before and may be late by a second and a half, and
-/// for splits of the vote.
+/// Time limit for the healed quorum, in simulated microseconds. An election takes at most a second with the simulated
+/// weights. The rest allows for split votes, and for earlier messages and writes, which may be delayed by 1.5 s.
 const LIMIT_US: u64 = 30_000_000;
 
 impl World {
-    /// Heals all but a minority, and waits until the rest has elected, committed and converged.
+    /// Heals all but a minority, and waits for the healed nodes to elect a leader, commit and converge.
     pub fn liveness(&mut self) -> Result<(), Violation> {
         let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
         self.calm = true;
@@ -23,7 +22,7 @@ impl World {
         self.attack = None;
         self.slow_log = None;
         for &id in &ids {
-            // What a driver has not done yet could be a change of members that no disk shows.
+            // Pending actions could contain a membership change that no disk shows yet.
             self.drain(id)?;
             if self
                 .nodes
@@ -48,7 +47,7 @@ impl World {
         }
         self.report.liveness_checked = true;
         self.note(|| format!("---- healed, but for {dead:?} ----"));
-        // A late message could bring back a configuration that no log holds any more and that needs a node that is gone.
+        // A delayed message could restore a configuration that no log holds any more and that requires a dead node.
         self.lose_configurations();
         for &id in &ids {
             if !dead.contains(&id) || self.tape.chance(100) {
@@ -58,7 +57,7 @@ impl World {
                 self.banned.insert(id);
             }
         }
-        // What is broken and runs is deaf: it disturbs the others, and cannot be told anything.
+        // Unhealed nodes that still run can send but not receive, so they disrupt the others.
         let deaf = dead.iter().filter(|id| !self.banned.contains(*id));
         let links = deaf.flat_map(|&to| ids.iter().map(move |&from| (from, to)));
         self.cut.extend(links);
@@ -106,8 +105,8 @@ impl World {
         })
     }
 
-    /// Whether the nodes that are not dead must be able to elect and commit: one of them can be elected now, and whichever
-    /// configuration comes into effect after that, it has a quorum among them.
+    /// Returns whether the live nodes must be able to make progress: one of them is electable now, and they form a
+    /// quorum in every configuration that could become active.
     fn can_work(&self, dead: &BTreeSet<NodeId>) -> bool {
         self.is_electable(dead)
             && self
@@ -116,7 +115,7 @@ impl World {
                 .all(|configuration| self.has_quorum(configuration, dead))
     }
 
-    /// The last committed configuration, and those in any log that are not committed.
+    /// Returns the last committed configuration and all uncommitted ones in any log.
     fn decisive_configurations(&self) -> Vec<Configuration> {
         let committed = self.history.last_committed();
         let mut latest: Option<(Index, Configuration)> = None;
@@ -136,8 +135,8 @@ impl World {
         open
     }
 
-    /// Whether some node that is not dead can be elected by nodes that are not: it has an undamaged log that is good
-    /// enough for a quorum of the configuration at its end.
+    /// Returns whether the live nodes can elect one of them: a node whose log is intact and sufficiently up to date for
+    /// a quorum of its latest configuration.
     fn is_electable(&self, dead: &BTreeSet<NodeId>) -> bool {
         self.nodes
             .values()
@@ -162,14 +161,14 @@ impl World {
                                 && voter.vote_position() <= candidate.vote_position()
                         })
                 };
-                // A candidate that is on its way out is covered by the voters that remain.
+                // A candidate that is being removed need not be considered; the remaining voters cover that case.
                 candidate.matches_incarnation(configuration)
                     && configuration.is_voter(candidate.id)
                     && configuration.vote_result(|id| Some(would_vote(id))) == VoteResult::Won
             })
     }
 
-    /// What is still missing for the healed part to be as it should.
+    /// Returns the first convergence condition that the healed nodes do not meet yet.
     fn unmet(&self, leader: NodeId, dead: &BTreeSet<NodeId>) -> Option<&'static str> {
         let Some(raft) = self.nodes.get(&leader).and_then(|node| node.raft.as_ref()) else {
             return Some("no leader");

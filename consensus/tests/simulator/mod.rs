@@ -1,17 +1,22 @@
-//! A whole cluster, simulated from one tape of bytes.
+//! A deterministic cluster simulator driven by a tape of bytes.
 //!
-//! Everything that a real cluster leaves to chance (which message is lost, when a disk answers, who crashes, what an
-//! operator does) is read from a [`Tape`]. A seed makes an endless tape, libFuzzer's input is a short one, and a failing
-//! tape can be shrunk byte by byte, because any tape is a valid run.
+//! Every nondeterministic choice (message loss, disk latency, crashes, operator actions) is read from a [`Tape`]. A
+//! seed generates an endless tape, and libFuzzer supplies a finite one. Every tape is a valid run, so a failing tape
+//! can be shrunk byte by byte.
 //!
-//! A run has two phases. In the first everything may go wrong at any time; after every event the
-//! [`invariants`](invariants) are checked. In the second a part of the cluster that holds a quorum is healed, the rest
-//! stays broken, and within a bounded time the healed part must elect a leader, commit, and converge.
+//! A run has two phases. The first injects faults and checks the [`invariants`] after every event. The second heals a
+//! quorum and leaves the other nodes broken. The quorum must then elect a leader, commit and converge within a time
+//! limit.
 //!
-//! The files: `tape` (choices), `profile` (what kind of run), `disk`, `node` and `driver` (one machine around a
-//! [`Raft`](ferrolite_consensus::Raft)), `snapshots` (what it sends and receives of them), `world` (time, network, all machines), `chaos` (what goes wrong), `attack` (what goes wrong at once), `liveness`
-//! (the second phase), `history` and `invariants` (what must hold), `report` (what has happened), `script` (words for
-//! it), `shrink` (making a failure small).
+//! | modules | purpose |
+//! |---|---|
+//! | `tape`, `profile` | random choices, and the fault rates of a run |
+//! | `node`, `disk`, `driver`, `snapshots` | one machine around a [`Raft`](ferrolite_consensus::Raft) |
+//! | `world` | time, the network and all machines |
+//! | `chaos`, `adversary` | the first phase: random faults and timed attacks |
+//! | `liveness` | the second phase |
+//! | `history`, `invariants` | the checks |
+//! | `report`, `script`, `shrink` | coverage counts, traces, and minimization of failures |
 
 #![allow(
     dead_code,
@@ -38,16 +43,16 @@ pub use report::Report;
 pub use tape::Tape;
 use world::World;
 
-/// A broken promise.
+/// A violated invariant.
 #[derive(Clone, Debug)]
 pub struct Violation {
-    /// The invariant's name, as in the papers.
+    /// The invariant's name.
     pub invariant: &'static str,
-    /// What was seen.
+    /// A description of the violation.
     pub details: String,
 }
 
-/// The outcome of one run: what it did, what it consumed, and its script if that was asked for.
+/// The result of one run: its report, any violation, the consumed tape, and the trace if requested.
 pub struct Outcome {
     pub report: Report,
     pub violation: Option<Violation>,
@@ -75,7 +80,7 @@ pub fn run(tape: Tape, steps: u32, trace: bool) -> Outcome {
     }
 }
 
-/// Runs a tape and takes a panic inside the core for a violation.
+/// Runs a tape, and reports a panic as a violation.
 pub fn run_caught(tape: Tape, steps: u32, trace: bool) -> Outcome {
     let copy = tape.clone();
     match std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(tape, steps, trace))) {

@@ -1,4 +1,4 @@
-//! One simulated machine: a clock, a disk, an application, and the core while the process runs.
+//! A simulated machine: a clock, a disk, a state machine, and the Raft core while the process runs.
 
 use std::collections::HashMap;
 
@@ -7,25 +7,25 @@ use ferrolite_consensus::{Configuration, Incarnation, NodeId, Options, Position,
 use super::disk::{AppState, Disk};
 use super::snapshots::{Receiver, Stream};
 
-/// A machine's clock: it drifts, and it jumps forward now and then.
+/// A machine's clock, which drifts and occasionally jumps forward.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Clock {
-    /// Parts per million that it runs fast (or, negative, slow).
+    /// Drift in parts per million. Negative if the clock is slow.
     pub drift_ppm: i64,
-    /// What it is ahead, in microseconds.
+    /// Offset from real time, in microseconds.
     pub ahead_us: u64,
-    /// When it jumped last, in real time.
+    /// Real time of the last jump.
     pub jumped_at_us: u64,
 }
 
 impl Clock {
-    /// What the clock shows at a moment of real time, in milliseconds.
+    /// Returns the clock's reading at a real time, in milliseconds.
     pub fn read_ms(&self, real_us: u64) -> u64 {
         let scaled = i128::from(real_us) * i128::from(1_000_000 + self.drift_ppm) / 1_000_000;
         (scaled as u64 + self.ahead_us) / 1000
     }
 
-    /// The earliest moment of real time at which it shows at least `ms`.
+    /// Returns the earliest real time at which the clock reads at least `ms`.
     pub fn real_us(&self, ms: u64) -> u64 {
         let target = i128::from(ms.saturating_mul(1000).saturating_sub(self.ahead_us));
         let scale = i128::from(1_000_000 + self.drift_ppm);
@@ -41,17 +41,17 @@ pub struct Node {
     pub disk: Disk,
     /// The core; `None` while the process is down.
     pub raft: Option<Raft>,
-    /// Counts starts, so that what was meant for an earlier process is not given to a later one.
+    /// Number of starts. Keeps events for an earlier process from reaching a later one.
     pub boot: u64,
-    /// The application's state in memory.
+    /// The in-memory state machine.
     pub app: AppState,
-    /// Snapshot streams that were begun, by id.
+    /// Open snapshot streams, by ID.
     pub streams: HashMap<u64, Stream>,
     /// The snapshot that is being received.
     pub receiver: Receiver,
-    /// Its driver hands in further events before it takes the actions.
+    /// Whether the driver is batching events before it takes the actions.
     pub batches_events: bool,
-    /// What earlier incarnations held when they were lost. They count as dead, not as never having held it.
+    /// The disks of earlier incarnations. They count as dead nodes that still hold their entries.
     pub lost: HashMap<Incarnation, Disk>,
 }
 
@@ -77,14 +77,14 @@ impl Node {
         self.clock.read_ms(real_us)
     }
 
-    /// Whether a configuration that names this node means this data directory, and not one that was lost.
+    /// Returns whether the configuration refers to this incarnation of the node, and not to a wiped one.
     pub fn matches_incarnation(&self, configuration: &Configuration) -> bool {
         configuration
             .member(self.id)
             .is_none_or(|member| member.accepts(self.incarnation))
     }
 
-    /// The end of the log that the node votes by.
+    /// Returns the position that the node compares candidates' logs with.
     pub fn vote_position(&self) -> Position {
         let claim = self
             .raft
@@ -105,7 +105,7 @@ impl Node {
         self.raft.as_ref().is_some_and(Raft::is_leader)
     }
 
-    /// Starts the process from what the disk holds.
+    /// Starts the process from the state on disk.
     pub fn start(&mut self, real_us: u64, seed: u64) -> Result<(), ferrolite_consensus::Error> {
         self.boot += 1;
         self.app = self.disk.checkpoint;

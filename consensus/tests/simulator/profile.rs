@@ -1,15 +1,15 @@
-//! What kind of run it is: which faults it has and how often, and the nodes' settings.
+//! The profile of a run: its fault rates and node options.
 
 use ferrolite_consensus::{Lease, Options};
 
 use super::tape::Tape;
 
-/// The most that the clock of a node drifts, either way, in parts per million.
+/// Maximum clock drift in either direction, in parts per million.
 pub const DRIFT_PPM: i64 = 20_000;
-/// The most that a clock jumps within one election timeout, in milliseconds.
+/// Maximum clock jump within one election timeout, in milliseconds.
 pub const JUMP_MS: u64 = 20;
 
-/// How rough this run is; drawn once, so that runs differ in kind and not only in detail.
+/// The probabilities of faults and requests, out of 256. Chosen once per run, so that runs differ in character.
 #[derive(Clone, Debug, Default)]
 pub struct Profile {
     pub drop: u8,
@@ -29,7 +29,7 @@ pub struct Profile {
     pub compact: u8,
     pub batch: u8,
     pub minor_fault: u8,
-    /// Misfortunes that are timed; runs that have them are quick ones, with clocks at their limits.
+    /// Timed attacks. Runs that have them use short delays and clocks at their limits.
     pub attack: u8,
 }
 
@@ -61,13 +61,13 @@ impl Profile {
             minor_fault: level(4, 40),
             attack: 0,
         };
-        // A zero byte says no.
+        // A zero byte disables attacks.
         profile.attack = [0, 0, 0, 8][tape.below(4) as usize];
         profile
     }
 }
 
-/// The settings of all nodes of a run, small enough that every limit is met.
+/// Generates the options for all nodes of a run, with limits small enough to be reached.
 pub fn generate_options(tape: &mut Tape) -> Options {
     let mut options = Options::new(1, 1);
     options.election_timeout_min_ms = 200;
@@ -89,7 +89,7 @@ pub fn generate_options(tape: &mut Tape) -> Options {
         [1 << 20, chunk_bytes, chunk_bytes * 2, 30.max(chunk_bytes)][snapshots / 12];
     options.eager_commit = tape.below(2) == 1;
     if tape.below(2) == 1 {
-        // Two clocks differ by twice what one drifts, and a little for the quotient.
+        // Two clocks can differ by twice the drift of one, plus a margin for the ratio.
         options.lease = Some(Lease {
             drift_ppm: 2 * DRIFT_PPM as u64 + 2000,
             jump_ms: JUMP_MS,

@@ -1,4 +1,4 @@
-//! What runs did, so that it can be seen that every feature and every fault was met.
+//! Coverage counts, which show that the runs exercised every feature and fault.
 
 use std::collections::BTreeMap;
 
@@ -17,19 +17,19 @@ pub struct Report {
     pub transfers: u64,
     pub damages: u64,
     pub wipes: u64,
-    /// The second phase was run (it is left out when what is broken leaves no quorum to heal).
+    /// Whether the liveness phase ran. It is skipped if no quorum can be healed.
     pub liveness_checked: bool,
-    /// How often each of the rarer things happened.
+    /// Counts of the rarer events, by name.
     pub hits: BTreeMap<&'static str, u64>,
 }
 
 impl Report {
-    /// Notes that something happened.
+    /// Counts an event.
     pub fn hit(&mut self, name: &'static str) {
         *self.hits.entry(name).or_default() += 1;
     }
 
-    /// Adds what a node's core has counted.
+    /// Adds a node's metrics.
     pub fn add_metrics(&mut self, metrics: &Metrics) {
         for (name, count) in [
             ("core: rounds of pre-voting", metrics.pre_elections),
@@ -79,7 +79,7 @@ impl Report {
         }
     }
 
-    /// What never happened, of all that is counted.
+    /// Returns the expected events that never occurred.
     pub fn missing(&self) -> Vec<&'static str> {
         let never = EXPECTED
             .iter()
@@ -104,7 +104,7 @@ impl Report {
     }
 }
 
-/// Everything that a few thousand seeds must meet.
+/// The events that a few thousand seeds must cover.
 const EXPECTED: &[&str] = &[
     "ambushes: a farewell",
     "ambushes: a rival",

@@ -1,4 +1,4 @@
-//! Words for what happens, for the script of a run.
+//! Formatting of entries, configurations and messages for the trace of a run.
 
 use ferrolite_consensus::{Body, Configuration, Entry, Member, Message};
 

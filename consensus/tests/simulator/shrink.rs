@@ -1,8 +1,8 @@
-//! Making a failing tape small: the fewer and the smaller its bytes, the shorter and calmer the script.
+//! Shrinking of failing tapes. Fewer and smaller bytes give a shorter trace with fewer faults.
 
 use super::{Tape, run_caught};
 
-/// The smallest tape found within `tries` runs that still breaks `invariant`.
+/// Returns the smallest tape found within `tries` runs that still violates `invariant`.
 pub fn shrink(tape: &[u8], steps: u32, invariant: &str, tries: u32) -> Vec<u8> {
     shrink_while(tape, tries, |bytes| {
         let outcome = run_caught(Tape::from_bytes(bytes), steps, false);
@@ -12,7 +12,7 @@ pub fn shrink(tape: &[u8], steps: u32, invariant: &str, tries: u32) -> Vec<u8> {
     })
 }
 
-/// The smallest bytes found within `tries` calls for which `holds` is true, as it is for `tape`.
+/// Returns the smallest tape found within `tries` calls that satisfies `holds`, which `tape` must satisfy.
 pub fn shrink_while(tape: &[u8], tries: u32, holds: impl Fn(&[u8]) -> bool) -> Vec<u8> {
     let mut tries = tries;
     let mut fails = |bytes: &[u8]| {
@@ -20,7 +20,7 @@ pub fn shrink_while(tape: &[u8], tries: u32, holds: impl Fn(&[u8]) -> bool) -> V
         Some(holds(bytes))
     };
     let mut best = tape.to_vec();
-    // The end first: whatever follows the failure does not matter.
+    // Truncate first, since everything after the failure is irrelevant.
     let (mut low, mut high) = (0, best.len());
     while low < high {
         let middle = usize::midpoint(low, high);
@@ -33,7 +33,7 @@ pub fn shrink_while(tape: &[u8], tries: u32, holds: impl Fn(&[u8]) -> bool) -> V
     if fails(&best[..high]) == Some(true) {
         best.truncate(high);
     }
-    // Then ever smaller pieces: left out, or put to rest (a zero byte chooses the quiet alternative).
+    // Then remove or zero progressively smaller ranges. A zero byte selects the fault-free alternative.
     let mut piece = best.len() / 2;
     while piece > 0 {
         let mut at = 0;
@@ -65,8 +65,7 @@ pub fn shrink_while(tape: &[u8], tries: u32, holds: impl Fn(&[u8]) -> bool) -> V
     best
 }
 
-/// The lines of a script that tell how it came to a failure: all of the rough phase, and of the second the beginning and
-/// the end, between which the same is tried again and again.
+/// Abbreviates a trace to the whole fault injection phase, and the beginning and end of the repetitive liveness phase.
 pub fn essential(script: &[String]) -> Vec<String> {
     const BEGINNING: usize = 40;
     const END: usize = 20;

@@ -1,8 +1,8 @@
-//! Snapshots as a driver has them: streams that are read in chunks, and chunks that are written one after the other.
+//! The simulated driver's snapshot streams: reading and writing chunks.
 //!
-//! A stream is the application's state and some filler, so that it takes several chunks. The filler says how often the
-//! stream had been read from when each byte of it was: like database files, that are sent while they are in use, it is
-//! another one each time.
+//! A stream consists of the state machine and enough filler to span several chunks. Each filler byte records how often
+//! the stream had been read when that byte was produced. The stream therefore changes between reads, like database
+//! files that are sent while in use.
 
 use std::collections::VecDeque;
 
@@ -14,7 +14,7 @@ use super::disk::AppState;
 use super::invariants::Observation;
 use super::world::{Pending, World};
 
-/// Bytes of the state, before the filler.
+/// Size of the state that precedes the filler, in bytes.
 const STATE_BYTES: usize = 16;
 
 /// A snapshot being sent.
@@ -22,7 +22,7 @@ pub struct Stream {
     meta: SnapshotMeta,
     state: AppState,
     filler: usize,
-    /// How often it was read from; stops at the greatest.
+    /// Number of reads so far, saturating.
     reads: u8,
 }
 
@@ -37,23 +37,23 @@ impl Stream {
     }
 }
 
-/// The state that a stream has brought.
+/// Decodes the state from a received stream.
 fn state(bytes: &[u8]) -> Option<AppState> {
     let index = u64::from_le_bytes(bytes.get(..8)?.try_into().ok()?);
     let hash = u64::from_le_bytes(bytes.get(8..STATE_BYTES)?.try_into().ok()?);
     Some(AppState { index, hash })
 }
 
-/// Which reads the bytes of the filler are of.
+/// Returns the filler, whose bytes identify the reads that produced them.
 pub fn versions(bytes: &[u8]) -> &[u8] {
     bytes.get(STATE_BYTES..).unwrap_or_default()
 }
 
-/// A chunk that a driver is to write.
+/// A chunk that the driver must write.
 #[derive(Clone, Debug)]
 pub struct Chunk {
     pub token: u64,
-    /// Which beginning of a stream it is of; set by the receiver.
+    /// The attempt at the stream that this chunk belongs to. Set by the receiver.
     pub attempt: u64,
     pub meta: SnapshotMeta,
     pub offset: u64,
@@ -61,20 +61,20 @@ pub struct Chunk {
     pub done: bool,
 }
 
-/// What a driver has of the snapshot that it is given.
+/// The driver's state for an incoming snapshot.
 #[derive(Default)]
 pub struct Receiver {
-    /// The stream and its bytes, as far as they are written.
+    /// The stream ID and the bytes written so far.
     written: Option<(u64, Vec<u8>)>,
-    /// What it has still to write.
+    /// The pending chunks.
     pub writes: VecDeque<Chunk>,
-    /// The stream of the chunk that it was given last, and the offset after that.
+    /// The stream ID and end offset of the last chunk received.
     pub handed: Option<(u64, u64)>,
     attempt: u64,
 }
 
 impl Receiver {
-    /// Writes a chunk; `false` if it does not go on from what there is.
+    /// Writes a chunk. Returns `false` if it does not continue the stream.
     fn write(&mut self, chunk: &Chunk) -> bool {
         if chunk.offset == 0 {
             self.written = Some((chunk.meta.id, Vec::new()));
@@ -143,7 +143,7 @@ impl World {
         }
     }
 
-    /// A node's driver is given a chunk.
+    /// Passes a chunk to a node's driver.
     pub fn write_chunk(
         &mut self,
         id: NodeId,
@@ -172,7 +172,7 @@ impl World {
         Ok(())
     }
 
-    /// A node's driver has written a chunk, and perhaps more than one before it says so.
+    /// Completes one or more chunk writes, and returns the event that reports them.
     pub fn chunk_written(&mut self, id: NodeId) -> Result<Option<Event>, Violation> {
         loop {
             let receiver = self.nodes.get_mut(&id).map(|node| &mut node.receiver);
@@ -188,7 +188,7 @@ impl World {
             if !is_written || chunk.done && !self.install(id, &chunk.meta)? {
                 let receiver = self.nodes.get_mut(&id).map(|node| &mut node.receiver);
                 if let Some(receiver) = receiver.filter(|it| it.attempt == chunk.attempt) {
-                    // What was handed out before the core knows of this goes on where it was, and is refused as well.
+                    // Later chunks that the core has already emitted continue this attempt, and are rejected too.
                     receiver.written = None;
                 }
                 self.note(|| format!("n{id} snapshot {stream} refused at {}", chunk.offset));
@@ -210,7 +210,7 @@ impl World {
         }
     }
 
-    /// Puts a received snapshot in place of state and log. Returns `false` if its bytes make no sense.
+    /// Installs a received snapshot. Returns `false` if it is malformed.
     fn install(&mut self, id: NodeId, meta: &SnapshotMeta) -> Result<bool, Violation> {
         let Some(node) = self.nodes.get_mut(&id) else {
             return Ok(false);

@@ -1,11 +1,11 @@
-//! The one source of chance.
+//! The simulator's only source of randomness.
 
-/// A tape of bytes: from a seed and endless, or given and finite.
+/// A sequence of bytes, either generated endlessly from a seed or given and finite.
 #[derive(Clone, Debug)]
 pub struct Tape {
     bytes: Vec<u8>,
     at: usize,
-    /// State of the generator that lengthens the tape; `None` for a finite one.
+    /// State of the generator that extends the tape, or `None` for a finite tape.
     seed: Option<u64>,
 }
 
@@ -26,17 +26,17 @@ impl Tape {
         }
     }
 
-    /// Whether a finite tape has run out; from then on it reads as zeros.
+    /// Returns whether a finite tape has run out. It then reads as zeros.
     pub fn is_exhausted(&self) -> bool {
         self.seed.is_none() && self.at >= self.bytes.len()
     }
 
-    /// The bytes that were read.
+    /// Returns the bytes read so far.
     pub fn consumed(&self) -> Vec<u8> {
         self.bytes[..self.at.min(self.bytes.len())].to_vec()
     }
 
-    /// The bytes as far as they are known, or of a seed as many as any run could read.
+    /// Returns all bytes of a finite tape or, for a seed, as many as any run can read.
     pub fn whole(mut self) -> Vec<u8> {
         if self.seed.is_some() {
             while self.bytes.len() < 1 << 16 {
@@ -65,7 +65,7 @@ impl Tape {
         byte
     }
 
-    /// A value below `bound` (0 if the bound is 0).
+    /// Returns a value below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         match bound {
             0 | 1 => 0,
@@ -79,12 +79,13 @@ impl Tape {
         }
     }
 
-    /// True in `per_256` of 256 cases. A zero byte says no, so that an exhausted tape is a quiet one.
+    /// Returns `true` with probability `per_256` / 256. A zero byte gives `false`, so an exhausted tape injects no
+    /// faults.
     pub fn chance(&mut self, per_256: u8) -> bool {
         per_256 > 0 && self.byte() > 255 - per_256
     }
 
-    /// One of the values.
+    /// Returns a random element of `values`.
     pub fn pick<T: Copy>(&mut self, values: &[T]) -> Option<T> {
         if values.is_empty() {
             None

@@ -1,7 +1,7 @@
-//! Time, the network, and all machines: the discrete-event loop.
+//! The discrete-event loop: time, the network and all machines.
 //!
-//! Real time is in microseconds. What is going to happen (a message arrives, a write is done) waits in one queue by
-//! time; beside it every node wants a tick at its deadline. [`World::advance`] lets the next of these happen.
+//! Real time is in microseconds. Future events, such as message deliveries and write completions, wait in one queue
+//! ordered by time. Each node also has a deadline for its next tick. [`World::advance`] runs the earliest of these.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashSet};
@@ -24,7 +24,7 @@ use super::tape::Tape;
 
 pub const CLUSTER: u128 = 0xF00D;
 
-/// Something that will happen.
+/// A scheduled event.
 #[derive(Clone, Debug)]
 pub enum Pending {
     Deliver(Message),
@@ -66,7 +66,7 @@ pub enum Pending {
     Restart {
         node: NodeId,
     },
-    /// The next step of what was planned.
+    /// The next stage of an attack.
     Attack(Stage),
     /// The driver takes the actions of a batch of events.
     Drain {
@@ -104,9 +104,9 @@ pub struct World {
     queue: BinaryHeap<Reverse<Queued>>,
     order: u64,
     pub nodes: BTreeMap<NodeId, Node>,
-    /// Links on which nothing arrives: (from, to).
+    /// Links that drop all messages, as (from, to).
     pub cut: HashSet<(NodeId, NodeId)>,
-    /// Links on which everything arrives late.
+    /// Links that delay all messages.
     pub slow: HashSet<(NodeId, NodeId)>,
     pub profile: Profile,
     pub history: History,
@@ -115,15 +115,15 @@ pub struct World {
     pub script: Vec<String>,
     trace: bool,
     pub next_number: u64,
-    /// No more faults: messages and disks are quick and reliable.
+    /// Whether fault injection has ended. Messages and disks are then fast and reliable.
     pub calm: bool,
-    /// This node is to crash when it has done so many more actions of its next batch.
+    /// A node that will crash after this many actions of its next batch.
     pub crash_in_actions: Option<(NodeId, u64)>,
-    /// What is planned against the nodes at present.
+    /// The attack in progress.
     pub attack: Option<Attack>,
-    /// The writes to this node's log take long.
+    /// A node whose log writes are slow.
     pub slow_log: Option<NodeId>,
-    /// These stay down.
+    /// Nodes that are not restarted.
     pub banned: BTreeSet<NodeId>,
 }
 
@@ -183,7 +183,7 @@ impl World {
         world
     }
 
-    /// Adds a line to the script, if one is wanted.
+    /// Adds a line to the trace, if tracing is enabled.
     pub fn note(&mut self, line: impl FnOnce() -> String) {
         if self.trace {
             let at = self.now_us as f64 / 1e6;
@@ -206,7 +206,7 @@ impl World {
         }));
     }
 
-    /// Loses every message on its way that carries a configuration.
+    /// Drops every in-flight message that carries a configuration.
     pub fn lose_configurations(&mut self) {
         let carries = |message: &Message| match &message.body {
             Body::Append { entries, .. } => {
@@ -247,7 +247,7 @@ impl World {
         self.tape.below(most) * 100
     }
 
-    /// The node that wants a tick first, and when.
+    /// Returns the earliest deadline and its node.
     fn next_tick(&self) -> Option<(u64, NodeId)> {
         self.nodes
             .values()
@@ -261,7 +261,7 @@ impl World {
             .min()
     }
 
-    /// Lets the next thing happen. Returns `false` if nothing ever will.
+    /// Runs the next event. Returns `false` if there is none.
     pub fn advance(&mut self) -> Result<bool, Violation> {
         let tick = self.next_tick();
         let queued = self.queue.peek().map(|Reverse(queued)| queued.at_us);
@@ -283,7 +283,7 @@ impl World {
         }
     }
 
-    /// The running process that something is meant for.
+    /// Returns whether the node's process `boot` is still running.
     fn is_running(&self, node: NodeId, boot: u64) -> bool {
         self.nodes
             .get(&node)
@@ -405,7 +405,7 @@ impl World {
         }
     }
 
-    /// Whether something goes wrong that the core must take in its stride; counted under this name.
+    /// Decides whether to inject a fault that the core must tolerate, and counts it under `name`.
     pub fn minor_fault(&mut self, name: &'static str) -> bool {
         let happens = !self.calm && self.tape.chance(self.profile.minor_fault);
         if happens {
@@ -426,12 +426,12 @@ impl World {
         is_cut
     }
 
-    /// Gives a running node an event, and does what it asks for, now or together with what follows from later events.
+    /// Passes an event to a running node and executes its actions, either now or batched with those of later events.
     pub fn step(&mut self, id: NodeId, event: Event) -> Result<(), Violation> {
         self.with(id, |raft, now| raft.step(now, event)).map(drop)
     }
 
-    /// Calls a method of a node's core, and does what follows.
+    /// Calls a method on a node's core and executes the resulting actions.
     pub fn with<T>(
         &mut self,
         id: NodeId,
@@ -469,7 +469,7 @@ impl World {
         Ok(Some(result))
     }
 
-    /// Does what a node asks for, and checks the invariants.
+    /// Executes a node's actions and checks the invariants.
     pub fn drain(&mut self, id: NodeId) -> Result<(), Violation> {
         let Some(node) = self.nodes.get_mut(&id) else {
             return Ok(());
@@ -496,7 +496,7 @@ impl World {
             .check(&self.nodes, &mut self.history, observation)
     }
 
-    /// The process dies, and with it whatever the disk had not made durable.
+    /// Crashes the process. Writes that are not durable may be lost.
     pub fn crash(&mut self, id: NodeId) {
         let Some(node) = self.nodes.get_mut(&id) else {
             return;
@@ -534,14 +534,14 @@ impl World {
         self.drain(id)
     }
 
-    /// Counts what the nodes that run have done.
+    /// Adds the metrics of the running nodes to the report.
     pub fn count_metrics(&mut self) {
         for raft in self.nodes.values().filter_map(|node| node.raft.as_ref()) {
             self.report.add_metrics(&raft.metrics());
         }
     }
 
-    /// The leader of the highest term among the nodes that are not dead.
+    /// Returns the leader with the highest term among the nodes not in `dead`.
     pub fn leader_excluding(&self, dead: &BTreeSet<NodeId>) -> Option<NodeId> {
         self.nodes
             .values()

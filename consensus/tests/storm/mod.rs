@@ -1,8 +1,8 @@
-//! One node in a storm of events that no correct peer and no correct driver would send.
+//! Fuzzing of a single node with a *storm*: events that no correct peer or driver would send.
 //!
-//! Numbers are drawn from where arithmetic goes wrong: zero, the edges of what the node itself knows, the greatest
-//! there are. The node must not panic, must stay within its bounds, and must not go back in what it has promised. What
-//! it decides is not looked at: peers that lie about terms, votes and entries can mislead any Raft.
+//! Numbers are chosen to provoke arithmetic errors: zero, the node's own indexes and terms, and the maximum values. The
+//! node must not panic, exceed its limits, or decrease a monotonic value. Its decisions are not checked, because Raft
+//! does not tolerate Byzantine peers.
 
 use bytes::Bytes;
 use ferrolite_consensus::message::codec::{decode, encode};
@@ -12,10 +12,10 @@ use ferrolite_consensus::{
 };
 
 const CLUSTER: u128 = 7;
-/// A term further ahead than this is not believed.
+/// The node rejects a term that is further ahead than this.
 const MAX_TERM_JUMP: u64 = 1 << 32;
 
-/// Choices, as bytes; zeros after the end.
+/// The input bytes, read as choices. Reads past the end return zero.
 struct Choices<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -36,7 +36,7 @@ impl Choices<'_> {
         self.byte() & 1 == 1
     }
 
-    /// A number that is likely to hurt.
+    /// Returns a boundary value.
     fn number(&mut self, raft: &Raft) -> u64 {
         match self.below(14) {
             0 => 0,
@@ -56,7 +56,7 @@ impl Choices<'_> {
 
     fn position(&mut self, raft: &Raft) -> Position {
         if self.below(3) == 0 {
-            // One that fits, so that the storm gets past the first check.
+            // A matching position, so that the message passes the first check.
             let index = raft.last_index();
             return Position::new(index, raft.term_at(index).unwrap_or(0));
         }
@@ -271,7 +271,7 @@ fn begin(choices: &mut Choices<'_>) -> Option<Raft> {
     let recovered = match choices.below(4) {
         0 => Recovered::empty(),
         1 => {
-            // Any numbers at all: refused, or the start of a node like any other.
+            // Arbitrary values. The node must either reject them or start normally.
             let mut number = || match choices.below(4) {
                 0 => u64::MAX,
                 1 => u64::from(choices.byte()) << 56,
@@ -308,7 +308,7 @@ fn begin(choices: &mut Choices<'_>) -> Option<Raft> {
     Raft::new(0, options, recovered, u64::from(choices.byte())).ok()
 }
 
-/// Runs one storm. Panics if the node breaks a promise.
+/// Runs one storm. Panics if the node violates an invariant.
 pub fn run(bytes: &[u8]) {
     let mut choices = Choices { bytes, at: 0 };
     let Some(mut raft) = begin(&mut choices) else {
@@ -375,7 +375,7 @@ pub fn run(bytes: &[u8]) {
     }
 }
 
-/// Does some of what the node wants.
+/// Executes a random subset of the node's actions.
 fn drain(raft: &mut Raft, choices: &mut Choices<'_>, now: u64) {
     for action in raft.take_actions() {
         let does = choices.below(4) != 0;
@@ -419,7 +419,7 @@ fn drain(raft: &mut Raft, choices: &mut Choices<'_>, now: u64) {
     }
 }
 
-/// What can be said at all survives its bytes.
+/// Checks that an encodable message round-trips.
 fn check_codec(message: &Message) {
     if let Body::Append { prev, entries, .. } = &message.body {
         // Entries carry no index on the wire.

@@ -1,4 +1,4 @@
-//! Damage to what was durable: reported, with the right entries, and never handed out.
+//! Corruption of durable data is reported with the affected entries, and never returned as data.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use ferrolite_wal::{Error, Log, Recovery};
 
 use crate::support::{Content, Event, options, record};
 
-/// A log of several segments, the first of them superseded in part, all durable.
+/// Returns a fully synced log of several segments, the first of them partly superseded.
 pub fn small_log() -> (FaultBackend, Content) {
     let disk = FaultBackend::new();
     let (log, _) = Log::open(Arc::new(disk.clone()), options()).unwrap();
@@ -35,7 +35,7 @@ fn open(disk: &FaultBackend) -> Result<(Log, Recovery), Error> {
     Log::open(Arc::new(disk.clone()), options())
 }
 
-/// What is readable is right, and what is not readable is reported, all of it.
+/// Checks that every readable entry is correct and every unreadable one is reported.
 fn check(log: &Log, recovery: &Recovery, model: &Content) -> Result<(), String> {
     let reported = |index| {
         recovery
@@ -70,7 +70,7 @@ pub fn bytes_of(disk: &FaultBackend, name: &str) -> Vec<u8> {
     bytes
 }
 
-/// Every bit that carries meaning, turned over alone: either nothing is lost, or what is lost is reported.
+/// Flipping any significant bit either loses nothing or is reported.
 #[test]
 fn every_flipped_bit_is_reported_or_harmless() {
     let (disk, model) = small_log();
@@ -103,8 +103,8 @@ fn every_flipped_bit_is_reported_or_harmless() {
     println!("{flips} bits flipped");
 }
 
-/// A log of one segment: every single bit that was ever written, and every 61st of those that never were. What comes out
-/// is right or reported, nothing else is there, and the log can be used on without losing what was shown.
+/// Flips every written bit of a one-segment log, and every 61st unwritten bit. Each entry is correct or reported, no
+/// other entry appears, and further appends keep the recovered entries.
 #[test]
 fn every_bit_of_a_small_log() {
     let disk = FaultBackend::new();
@@ -121,7 +121,7 @@ fn every_bit_of_a_small_log() {
     for name in disk.list().unwrap() {
         let bytes = bytes_of(&disk, &name);
         let block = |at: usize| at / 4096 * 4096;
-        // Up to the last byte that is not zero in each block.
+        // Count each block as written up to its last non-zero byte.
         let written: Vec<_> = (0..bytes.len())
             .map(|at| {
                 bytes[at..bytes.len().min(block(at) + 4096)]
@@ -158,8 +158,8 @@ fn every_bit_of_a_small_log() {
     println!("{flips} bits of a small log flipped");
 }
 
-/// A damaged record in the middle is reported with file, offset, index and term; those around it stay, and once it was
-/// fetched again the log is whole.
+/// A corrupt record is reported with file, offset, index and term. Its neighbours remain readable, and appending it
+/// again repairs the log.
 #[test]
 fn damage_in_the_middle() {
     let (disk, model) = small_log();
@@ -175,7 +175,7 @@ fn damage_in_the_middle() {
         .windows(payload.len())
         .position(|window| window == payload)
         .unwrap();
-    // The payload alone, then with the header: without the header, its neighbours say what was there.
+    // Corrupt only the payload, then the header too. Without the header, the neighbours identify the entry.
     for (from, to) in [(at + 3, at + 4), (at - 48, at + 90)] {
         let fork = disk.fork();
         for byte in from..to {
@@ -213,7 +213,7 @@ fn damage_in_the_middle() {
             "what comes before it is read"
         );
 
-        // A second opening tells the same.
+        // A second recovery reports the same.
         drop(log);
         let (log, again) = open(&fork).unwrap();
         assert_eq!(again, recovery);
@@ -233,7 +233,8 @@ fn damage_in_the_middle() {
     }
 }
 
-/// A damaged end is damage when it was known to be durable, and not cut off; when the entries came again, all is well.
+/// A corrupt tail that is known to have been durable is reported, not truncated. Appending the entries again repairs
+/// the log.
 #[test]
 fn damage_at_the_end() {
     let (disk, model) = small_log();
@@ -274,8 +275,8 @@ fn damage_at_the_end() {
     model.matches(&log).unwrap();
 }
 
-/// Without the hint, the later records still say what was durable before them; only the end of the log is then a torn
-/// write for all that anyone knows.
+/// Without the hint, later records still prove that earlier ones were durable. Only corruption in the last batch is
+/// then indistinguishable from a torn write.
 #[test]
 fn records_tell_what_was_durable() {
     let (disk, model) = small_log();
@@ -299,7 +300,7 @@ fn records_tell_what_was_durable() {
         check_readable(&log, &model);
         recovery
     };
-    // 10 to 14 were one batch; a record of a later batch stands after 8 and 9 only.
+    // Entries 10 to 14 are the last batch, so only 8 and 9 are followed by a record of a later batch.
     let log = Log::open(Arc::new(disk.clone()), options()).unwrap().0;
     assert_eq!(log.payload_len(9).unwrap(), 0);
     drop(log);
@@ -319,8 +320,7 @@ fn records_tell_what_was_durable() {
     );
 }
 
-/// The first record of a segment was durable before the segment had its name: damaged, it is damage, even when nothing
-/// else speaks for it.
+/// A segment's first record is synced before the rename, so it is reported as corrupt even without other evidence.
 #[test]
 fn the_first_record_of_a_segment_is_known_to_be_durable() {
     let disk = FaultBackend::new();
@@ -348,8 +348,8 @@ fn check_readable(log: &Log, model: &Content) {
     }
 }
 
-/// A record that is whole, and in its place, but of another life of that place: the link to the record before it does
-/// not hold, and it is not taken for an entry.
+/// An intact record from an earlier use of the same address is rejected, because its link to the previous record does
+/// not match.
 #[test]
 fn stale_records_are_rejected() {
     let lives: Vec<_> = [1, 2]
@@ -378,7 +378,7 @@ fn stale_records_are_rejected() {
     assert_eq!(log.entry(3).unwrap(), record(3, 2, 100));
 }
 
-/// A segment that is gone, or whose header and first record are, takes its own entries with it and no others.
+/// A segment that is missing, or whose header and first record are corrupt, loses only its own entries.
 #[test]
 fn lost_segments() {
     let (disk, model) = small_log();
@@ -405,7 +405,7 @@ fn lost_segments() {
             check(&log, &recovery, &model)
                 .unwrap_or_else(|reason| panic!("{name}: {reason}; {recovery:?}"));
         }
-        // The header alone is made up from what is around it.
+        // If only the header is corrupt, it is reconstructed.
         let fork = disk.fork();
         fork.open(name, false)
             .unwrap()
@@ -424,7 +424,7 @@ fn lost_segments() {
     );
 }
 
-/// Whatever the files hold, opening the log does not panic, and hands out nothing that was not written.
+/// With arbitrary file contents, recovery neither panics nor returns an entry that was not written.
 #[test]
 fn garbage_is_never_an_entry() {
     let (disk, model) = small_log();
@@ -441,7 +441,7 @@ fn garbage_is_never_an_entry() {
                 0 => file.set_len(at).unwrap(),
                 1 => file.write_at(at, &rng.next().to_le_bytes()).unwrap(),
                 2 => {
-                    // A piece of one file in another.
+                    // Copy a range of one file into another.
                     let other = fork
                         .open(&names[(rng.next() % names.len() as u64) as usize], false)
                         .unwrap();
@@ -458,7 +458,7 @@ fn garbage_is_never_an_entry() {
             Ok((log, _)) => {
                 for index in log.first_index()..=log.last_index() {
                     if let Ok(found) = log.entry(index) {
-                        // Old entries may show where those that superseded them are lost, and say so by their term.
+                        // Superseded entries may reappear if their replacements are lost. Their term identifies them.
                         let expected = &model.records[&index];
                         let superseded = (3..=4).contains(&index) && found == record(index, 1, 50);
                         assert!(

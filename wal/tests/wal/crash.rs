@@ -1,8 +1,8 @@
-//! Crash exploration: stop at every operation on the disk, keep every choice of what was not synced, open again.
+//! Crash exploration: stop at every disk operation, keep each subset of the unsynced data, and recover.
 //!
-//! Whatever the crash, the log must hold a state that it went through after the last one it promised to keep: no
-//! promised entry is missing, and nothing is there that was never appended. A crash must never look like damage. And
-//! what an opening showed once must be there after the next crash too.
+//! After any crash the log must be in a state that it passed through at or after the last acknowledged one: no
+//! acknowledged entry is missing, and no entry appears that was never appended. A crash must never be reported as
+//! corruption. A recovered state must also survive the next crash.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use std::io::ErrorKind;
 use ferrolite_wal::backend::{FaultBackend, FaultKind, Operation};
 use ferrolite_wal::{Error, Log, Record};
 
-/// Up to this many unsynced parts, every choice is tried; beyond, choices are drawn.
+/// With up to this many unsynced parts, all subsets are tried. With more, subsets are sampled.
 const EXHAUSTIVE_PARTS: usize = 4;
 const RANDOM_CASES: u64 = 118;
 
@@ -22,8 +22,8 @@ fn batch(from: u64, to: u64, term: u64, len: usize) -> Vec<Record> {
         .collect()
 }
 
-/// Appends of all sizes, superseding inside a segment, across segments and of everything unsynced; dropping the front
-/// while files are reused; starting over.
+/// Appends of all sizes; superseding within a segment, across segments and of unsynced entries; compaction with file
+/// reuse; and resets.
 fn workload(log: &Log, history: &mut History) -> Result<(), Error> {
     let h = history;
     h.append(log, &batch(1, 4, 1, 40))?;
@@ -31,11 +31,11 @@ fn workload(log: &Log, history: &mut History) -> Result<(), Error> {
     h.append(log, &batch(4, 6, 1, 700))?;
     h.append(log, &batch(6, 8, 1, 10))?;
     h.sync(log)?;
-    // Supersede what is promised, twice, before the sync.
+    // Supersede acknowledged entries twice before the next sync.
     h.append(log, &batch(5, 9, 2, 300))?;
     h.append(log, &batch(6, 8, 3, 200))?;
     h.sync(log)?;
-    // Over the end of a segment, in one batch.
+    // One batch that crosses a segment boundary.
     h.append(log, &batch(8, 14, 3, 30_000))?;
     h.sync(log)?;
     log.prepare()?;
@@ -48,7 +48,7 @@ fn workload(log: &Log, history: &mut History) -> Result<(), Error> {
     h.append(log, &batch(19, 24, 4, 25_000))?;
     h.drop_prefix(log, 17)?;
     h.sync(log)?;
-    // The same entries again, as a leader may send them.
+    // The same entries again, as in a leader's retransmission.
     h.append(log, &batch(22, 24, 4, 25_000))?;
     h.append(log, &batch(24, 25, 5, 5))?;
     h.reset(log, 40, 6)?;
@@ -58,7 +58,7 @@ fn workload(log: &Log, history: &mut History) -> Result<(), Error> {
     h.drop_prefix(log, 44)?;
     h.append(log, &batch(44, 46, 7, 64))?;
     append_to_full_disk(log, h)?;
-    // The promised entry 44 is superseded by one that is not durable yet.
+    // An unsynced entry has superseded the acknowledged entry 44.
     h.drop_prefix(log, 44)?;
     h.append(log, &batch(45, 46, 7, 40_000))?;
     h.sync(log)?;
@@ -69,7 +69,7 @@ fn workload(log: &Log, history: &mut History) -> Result<(), Error> {
     h.sync(log)
 }
 
-/// An append that finds no room in the middle of its write, and is refused.
+/// Runs an append that is rejected because the disk fills up during its write.
 fn append_to_full_disk(log: &Log, history: &mut History) -> Result<(), Error> {
     history.disk.inject(
         Operation::Write,
@@ -89,7 +89,7 @@ fn run(disk: &FaultBackend, history: &mut History) -> Result<(), Error> {
     workload(&log, history)
 }
 
-/// Opens after a crash, and checks what is there.
+/// Recovers after a crash and checks the log's contents.
 fn reopen(disk: &FaultBackend, history: &History) -> Result<Content, String> {
     let (log, recovery) =
         Log::open(Arc::new(disk.clone()), options()).map_err(|e| e.to_string())?;
@@ -99,7 +99,8 @@ fn reopen(disk: &FaultBackend, history: &History) -> Result<Content, String> {
     history.find(&log)
 }
 
-/// One crash: the log is in a state that it promised; after another crash still in that one; and it goes on.
+/// Checks one crash: the log recovers to a valid state, keeps that state through another crash, and accepts new
+/// entries.
 fn check(
     disk: &FaultBackend,
     history: &History,
@@ -118,7 +119,7 @@ fn check(
         .map_err(|reason| format!("what was recovered is gone after another crash: {reason}"))?;
     let mut after = found;
     let (last, term) = after.last();
-    // The entries that were lost come again, word for word, and others after them.
+    // Append the first lost entry again unchanged, or a new one if there is none.
     let again = history.events.iter().rev().find_map(|event| match event {
         Event::Push(record) if record.index == last + 1 && record.term >= term => {
             Some(record.clone())
@@ -138,7 +139,7 @@ fn check(
         .map_err(|reason| format!("after going on: {reason}"))
 }
 
-/// All crashes at the operation `stop` of `operations`; returns how many there were.
+/// Explores the crashes at operation `stop` of `operations`. Returns the number of states checked.
 fn explore(stop: u64, operations: u64) -> u64 {
     let disk = FaultBackend::new();
     disk.stop_after(stop);
@@ -166,7 +167,7 @@ fn explore(stop: u64, operations: u64) -> u64 {
     one(&mut |_| true, "all".into());
     let mut rng = Rng(stop);
     for draw in 0..RANDOM_CASES {
-        // Mostly lost, mostly kept, or one hole, or one survivor.
+        // Lose one part, keep one part, keep about half, or keep most.
         let (seed, odd) = (rng.next(), (rng.next() % parts as u64) as usize);
         let mut coin = Rng(seed);
         let mut keep = |part: usize| match draw % 4 {
@@ -180,8 +181,8 @@ fn explore(stop: u64, operations: u64) -> u64 {
     states
 }
 
-/// At every operation of the workload, and with every choice of what reached the disk, nothing promised is lost and
-/// nothing comes back that was not there.
+/// For a crash at every operation and with any surviving subset, no acknowledged entry is lost and no unexpected entry
+/// appears.
 #[test]
 fn every_crash_keeps_every_promise() {
     let whole = FaultBackend::new();

@@ -1,4 +1,4 @@
-//! A process that has no file descriptor left, and a log that does not use them all up.
+//! The log's use of file descriptors, and its behaviour when they run out.
 
 use std::io;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use ferrolite_wal::backend::{
 
 use crate::support::{Content, Event, options, record};
 
-/// A directory in memory that knows how many files are open.
+/// An in-memory directory that counts its open files.
 #[derive(Debug, Clone, Default)]
 struct Counted {
     files: MemBackend,
@@ -77,7 +77,7 @@ impl BackendFile for CountedFile {
     }
 }
 
-/// However long the log is, it has few files open: while it grows, while all of it is read, and when it is opened again.
+/// A long log keeps few files open while it grows, is read in full, and is reopened.
 #[test]
 fn a_long_log_has_few_files_open() {
     const ENTRIES: u64 = 300;
@@ -106,15 +106,14 @@ fn a_long_log_has_few_files_open() {
     few();
     model.matches(&log).unwrap();
     few();
-    // What is given up is not kept open, and neither is what is used again.
+    // Files of dropped and recycled segments do not stay in the cache.
     log.drop_prefix(ENTRIES).unwrap();
     let open_files = disk.open.load(Ordering::SeqCst);
     assert!(open_files <= 5, "{open_files} files are open");
     assert_eq!(log.entry(ENTRIES).unwrap(), model.records[&ENTRIES]);
 }
 
-/// Without a descriptor an append that needs one is refused like one on a full disk, nothing of it is there, and it works later.
-/// Reads wait.
+/// Without a free descriptor, an append that needs one is rejected as on a full disk and succeeds later. Reads wait.
 #[test]
 fn no_descriptor_is_no_failure() {
     let disk = FaultBackend::new();

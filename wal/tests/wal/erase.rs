@@ -1,4 +1,4 @@
-//! Erasing the log's front: what was given up is in no file any more.
+//! Erasing a log prefix: no file contains the dropped entries afterwards.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::support::{options, record};
 use ferrolite_wal::backend::{Backend, FaultBackend};
 use ferrolite_wal::{Log, Record};
 
-/// Names of the files that hold the beginning of this record's payload.
+/// Returns the names of the files that contain the start of the record's payload.
 fn holders(disk: &FaultBackend, record: &Record) -> Vec<String> {
     let wanted = &record.payload[..16];
     let mut names = disk.list().unwrap();
@@ -24,13 +24,13 @@ fn batch(from: u64, to: u64, term: u64, len: usize) -> Vec<Record> {
     (from..to).map(|index| record(index, term, len)).collect()
 }
 
-/// Entries before the first that is kept, superseded ones, and those in files that wait for reuse: all are gone, and the rest is
-/// there, even after the next opening. The same holds for a log that starts over after a snapshot.
+/// Erasing removes dropped and superseded entries, including those in spare files, and the retained entries survive a
+/// restart. A reset after a snapshot does the same.
 #[test]
 fn nothing_remains() {
     let disk = FaultBackend::new();
     let (log, _) = Log::open(Arc::new(disk.clone()), options()).unwrap();
-    // Of several segments; the first become spare files, and one of those a segment again that is not full.
+    // Fill several segments. The first become spares, and one of those is reused as a partly filled segment.
     let old = batch(1, 8, 1, 30_000);
     log.append(&old).unwrap();
     log.drop_prefix(6).unwrap();
@@ -62,7 +62,7 @@ fn nothing_remains() {
     }
 }
 
-/// What is kept may be more than a segment holds: it stays in order, and the log goes on.
+/// The retained entries may exceed the segment size. They stay in order, and appends continue.
 #[test]
 fn more_than_a_segment_is_kept() {
     let disk = FaultBackend::new();
@@ -78,7 +78,7 @@ fn more_than_a_segment_is_kept() {
     assert_eq!((log.first_index(), log.last_index()), (3, 71));
 }
 
-/// An entry that has rotted cannot be copied: all stays as it is, unless it is one of those that go.
+/// A corrupt entry cannot be copied, so nothing is erased unless that entry is among those dropped.
 #[test]
 fn not_with_damage() {
     let disk = FaultBackend::new();

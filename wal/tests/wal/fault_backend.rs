@@ -1,4 +1,4 @@
-//! The simulated disk itself: it must fail exactly as it says, or the tests that stand on it prove nothing.
+//! Tests of the simulated disk. The tests that use it are valid only if it fails exactly as documented.
 
 use std::io;
 
@@ -11,7 +11,7 @@ fn content(disk: &FaultBackend, name: &str) -> Vec<u8> {
     bytes
 }
 
-/// Each sector of an unsynced write is lost or kept by itself, and what was synced stays.
+/// Each sector of an unsynced write is kept or lost independently, and synced data survives.
 #[test]
 fn crash_tears_writes_at_sectors() {
     let disk = FaultBackend::new();
@@ -36,7 +36,7 @@ fn crash_tears_writes_at_sectors() {
     assert_eq!(content(&fork, "a"), [1; 1024]);
 }
 
-/// Names need the directory's sync; a rename whose file never came to be is lost with it.
+/// Names are durable only after a directory sync. A rename is lost if the file's creation is lost.
 #[test]
 fn names_need_their_own_sync() {
     let disk = FaultBackend::new();
@@ -53,7 +53,7 @@ fn names_need_their_own_sync() {
     assert!(elsewhere.list().unwrap().is_empty());
 }
 
-/// The machine stops at exactly the operation asked for, and a write that it stops in may be there.
+/// The machine stops at exactly the requested operation, and a write at that point may survive.
 #[test]
 fn stops_in_the_middle() {
     let disk = FaultBackend::new();
@@ -68,7 +68,7 @@ fn stops_in_the_middle() {
     assert_eq!(content(&disk, "a"), [1]);
 }
 
-/// Injected faults hit the operation that they were meant for, once.
+/// An injected fault affects the intended operation exactly once.
 #[test]
 fn faults_hit_once() {
     let disk = FaultBackend::new();
@@ -101,7 +101,7 @@ fn faults_hit_once() {
     assert_eq!(content(&disk, "a"), [1, 3, 1, 1]);
 }
 
-/// What a failed sync gave up on stays lost: a later sync that succeeds does not bring it back.
+/// Data discarded by a failed sync is not made durable by a later successful sync.
 #[test]
 fn data_of_a_failed_sync_stays_lost() {
     let disk = FaultBackend::new();

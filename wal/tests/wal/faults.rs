@@ -1,4 +1,4 @@
-//! A disk that fails while the log is in use.
+//! Disk failures while the log is in use.
 
 use std::io::ErrorKind;
 use std::sync::{Arc, Barrier};
@@ -19,7 +19,7 @@ fn push(log: &Log, model: &mut Content, index: u64, len: usize) -> Result<(), Er
     Ok(())
 }
 
-/// After a failed write or sync every call answers the same error, and an fsync is never tried a second time.
+/// After a failed write or sync, every call returns the same error and the sync is not retried.
 #[test]
 fn failures_latch() {
     for (operation, kind) in [
@@ -61,7 +61,7 @@ fn failures_latch() {
     }
 }
 
-/// A sync that failed leaves bytes in the system's cache that look written. The next opening writes them again.
+/// A failed sync leaves unwritten data marked clean in the page cache. Recovery writes it again.
 #[test]
 fn bytes_of_a_failed_sync_are_written_again() {
     let disk = FaultBackend::new();
@@ -78,7 +78,8 @@ fn bytes_of_a_failed_sync_are_written_again() {
     model.matches(&open(&disk)).unwrap();
 }
 
-/// A full disk refuses what needs a new segment, keeps serving reads, loses nothing, and goes on once there is room.
+/// On a full disk, operations that need a new segment are rejected, reads work, and nothing is lost. Appends resume
+/// once there is space.
 #[test]
 fn full_disk() {
     let disk = FaultBackend::new();
@@ -124,8 +125,8 @@ fn full_disk() {
     model.matches(&open(&disk)).unwrap();
 }
 
-/// No room in the middle of a write in place, or of beginning a segment: the append is refused, what was half written
-/// does not turn up after any crash, reads go on, and so does the log once there is room. A second failure stops it.
+/// The disk fills up during an in-place write or a rotation. The append is rejected, its partial write does not
+/// reappear after any crash, and reads work. Appends resume once there is space. A second failure stops the log.
 #[test]
 fn disk_full_during_an_in_place_write() {
     let full = ErrorKind::StorageFull;
@@ -148,7 +149,7 @@ fn disk_full_during_an_in_place_write() {
         push(&log, &mut model, 2, 10).unwrap();
         log.prepare().unwrap();
         log.sync().unwrap();
-        // In place the first two are whole after half of the write; large ones go into a new segment.
+        // Half of an in-place write leaves the first two records intact. A large record goes into a new segment.
         let lens = if len > 50_000 {
             vec![len]
         } else {
@@ -170,7 +171,7 @@ fn disk_full_during_an_in_place_write() {
             assert_eq!(recovery.damaged, []);
             assert!(log.last_index() <= 2, "a refused entry is there");
         }
-        // The first of them alone, then something else: nothing of the refused write follows it.
+        // Append only the first record, then different ones. Nothing from the rejected write may follow it.
         push(&log, &mut model, 3, batch[0].payload.len()).unwrap();
         log.sync().unwrap();
         let fork = disk.fork();
@@ -195,8 +196,8 @@ fn disk_full_during_an_in_place_write() {
     assert!(!error.is_full(), "{error}");
     assert_eq!(log.entry(1).unwrap_err().to_string(), error.to_string());
 
-    // One of the batch is in place, and beginning the segment for the other finds no room: after the write in place and
-    // the note of its sync. A file system that does so keeps nothing free for files that are filled.
+    // The first record is written in place, and after that write and the hint, starting a segment for the second runs
+    // out of space. This models a file system that reserves no space for preallocated files.
     let disk = FaultBackend::new();
     let log = open(&disk);
     push(&log, &mut Content::default(), 1, 10).unwrap();
@@ -212,7 +213,7 @@ fn disk_full_during_an_in_place_write() {
     assert!((1..=2).contains(&open(&disk).last_index()));
 }
 
-/// While a sync is on its way, entries are read and appended; what came after its beginning is not promised by it.
+/// Reads and appends continue during a sync. The sync does not cover entries appended after it started.
 #[test]
 fn a_slow_sync_blocks_neither_reads_nor_appends() {
     let disk = FaultBackend::new();
@@ -237,8 +238,7 @@ fn a_slow_sync_blocks_neither_reads_nor_appends() {
     model.matches(&open(&disk)).unwrap();
 }
 
-/// A batch costs one write and one sync, however many entries it has; the note of how far the log is durable is a write
-/// that nobody waits for.
+/// A batch of any size costs one write and one sync, plus an unsynced write of the hint.
 #[test]
 fn one_write_and_one_sync_a_batch() {
     let disk = FaultBackend::new();
@@ -260,7 +260,7 @@ fn one_write_and_one_sync_a_batch() {
     }
 }
 
-/// All that wait for a sync share the next one.
+/// All callers that wait for a sync share the next one.
 #[test]
 fn syncs_are_shared() {
     let disk = FaultBackend::new();
@@ -288,14 +288,14 @@ fn syncs_are_shared() {
         assert!(others.into_iter().all(|sync| sync.join().unwrap() == 2));
         before
     });
-    // The first one's hint; and one sync and one hint for the eight.
+    // The first sync's hint, then one sync and one hint for the eight waiters.
     assert_eq!(disk.changes() - before, 3);
     drop(log);
     disk.crash(|_| false);
     model.matches(&open(&disk)).unwrap();
 }
 
-/// The power goes while a sync is on its way: its caller is told that it failed.
+/// A sync that is interrupted by a power failure returns an error.
 #[test]
 fn a_crash_during_a_late_sync() {
     let disk = FaultBackend::new();
@@ -312,7 +312,7 @@ fn a_crash_during_a_late_sync() {
     assert_eq!(open(&disk).last_index(), 0);
 }
 
-/// A record that cannot be read, or was written to the wrong place, is an error of its own and stops nothing.
+/// An unreadable or misdirected record fails only its own read, and does not stop the log.
 #[test]
 fn bad_reads() {
     let disk = FaultBackend::new();
@@ -331,7 +331,7 @@ fn bad_reads() {
         3,
         "one bad read of many entries is tried one by one"
     );
-    // It rots while the log is open: the read finds out.
+    // Corruption while the log is open is detected on read.
     let name = "0000000000000001.log";
     disk.flip_bit(name, 8 * (4096 + 48 + 7));
     let error = log.entry(1).unwrap_err();
@@ -357,7 +357,7 @@ fn bad_reads() {
     assert_eq!(log.entry(3).unwrap(), model.records[&3]);
 }
 
-/// A disk that says it wrote what it did not is found out at the next opening.
+/// Recovery detects a disk that acknowledged a write and a sync without performing them.
 #[test]
 fn lying_disk_is_found_out() {
     let disk = FaultBackend::new();
@@ -369,7 +369,7 @@ fn lying_disk_is_found_out() {
     push(&log, &mut model, 2, 100).unwrap();
     disk.inject(Operation::Sync, 0, FaultKind::Lost);
     log.sync().unwrap();
-    // The hint in the file beside it did reach the disk, as the system writes it now and then.
+    // The hint did reach the disk, through background writeback.
     disk.open("log.durable", false).unwrap().sync().unwrap();
     drop(log);
     disk.crash(|_| false);
@@ -382,7 +382,7 @@ fn lying_disk_is_found_out() {
     assert_eq!(log.entry(1).unwrap(), model.records[&1]);
 }
 
-/// A reader that goes on while the log is written, dropped and its files reused never sees another entry's bytes.
+/// A reader never sees another entry's bytes during concurrent appends, compaction and file reuse.
 #[test]
 fn readers_beside_a_writer() {
     let disk = FaultBackend::new();
@@ -395,7 +395,7 @@ fn readers_beside_a_writer() {
                 scope.spawn(move || {
                     let mut rng = crate::support::Rng(seed);
                     let mut read = 0;
-                    // On a busy machine the writer may be done before this has begun.
+                    // On a busy machine the writer may finish before this thread starts.
                     while log.last_index() < 3000 || read == 0 {
                         let (first, last) = (log.first_index(), log.last_index());
                         let index = first + rng.next() % (last + 1 - first).max(1);

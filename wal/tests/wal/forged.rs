@@ -1,4 +1,4 @@
-//! Segment headers with right checksums and impossible numbers, as somebody might write who knows the log's salt.
+//! Forged segment headers with valid checksums and impossible values.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::support::{options, record};
 
 const SECOND: &str = "0000000000000002.log";
 
-/// Two segments: 1 to 3, and 4 to 6.
+/// Returns a log with two segments: entries 1 to 3, and 4 to 6.
 fn two_segments() -> FaultBackend {
     let disk = FaultBackend::new();
     let (log, _) = open(&disk).unwrap();
@@ -26,7 +26,7 @@ fn open(disk: &FaultBackend) -> Result<(Log, Recovery), Error> {
     Log::open(Arc::new(disk.clone()), options())
 }
 
-/// Puts `value` in the field at `offset` of both copies of a header, and makes the checksums right.
+/// Sets the field at `offset` in both header copies, and recomputes their checksums.
 fn forge(disk: &FaultBackend, name: &str, offset: usize, value: u64) {
     let file = disk.open(name, false).unwrap();
     let mut copy = [0; 92];
@@ -40,7 +40,7 @@ fn forge(disk: &FaultBackend, name: &str, offset: usize, value: u64) {
     file.sync().unwrap();
 }
 
-/// The log opens, or is refused as damaged; and what it hands out was written.
+/// Checks that the log either fails to open as corrupt or returns only entries that were written.
 fn check(disk: &FaultBackend, what: &str) {
     match open(disk) {
         Ok((log, _)) => {
@@ -58,7 +58,7 @@ fn check(disk: &FaultBackend, what: &str) {
     }
 }
 
-/// No number in a header overflows a sum, or makes the log take memory for entries that there cannot be.
+/// No header value causes an overflow, or an allocation for entries that cannot exist.
 #[test]
 fn headers_with_impossible_numbers() {
     let disk = two_segments();
@@ -85,7 +85,7 @@ fn headers_with_impossible_numbers() {
     }
 }
 
-/// More entries missing than the log keeps places for are no log: it is refused before memory is taken for them.
+/// A log with too many missing entries is rejected before memory is allocated for them.
 #[test]
 fn a_gap_of_any_length_is_refused() {
     let disk = two_segments();
@@ -93,7 +93,7 @@ fn a_gap_of_any_length_is_refused() {
     assert!(open(&disk).unwrap_err().is_damaged());
 }
 
-/// A header that claims a long file does not make the log read, or make room for, more than there is.
+/// A header that overstates the file size causes no read or allocation beyond the actual size.
 #[test]
 fn a_file_shorter_than_its_header_says() {
     let disk = two_segments();
@@ -104,7 +104,7 @@ fn a_file_shorter_than_its_header_says() {
     }
 }
 
-/// A file whose name has a number that no log gets to is not taken for one of the log's.
+/// A file name with an out-of-range number is not treated as part of the log.
 #[test]
 fn names_with_impossible_numbers() {
     for name in ["ffffffffffffffff.log", "ffffffffffffffff.spare"] {

@@ -1,8 +1,7 @@
-//! The bytes in `tests/golden`, which every machine has to read, and to write again just as they are.
+//! Golden files in `tests/golden`, which every platform must decode and re-encode byte for byte.
 //!
-//! A data directory may be carried to a machine of another kind, and nodes of different kinds are one cluster. So no byte
-//! may depend on the order of a machine's bytes or on how wide its words are. These files were written on one machine, and
-//! this test runs on many. `UPDATE_GOLDENFILES=1` rewrites them, for when a format has changed on purpose.
+//! A data directory can move between architectures, and a cluster can mix them, so no format may depend on endianness
+//! or word size. After an intentional format change, `UPDATE_GOLDENFILES=1` regenerates the files.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -22,7 +21,7 @@ fn folder(name: &str) -> PathBuf {
     root.join("../tests/golden").join(name)
 }
 
-/// All files of a backend, by name.
+/// Returns all files of a backend, by name.
 fn files(backend: &dyn Backend) -> BTreeMap<String, Vec<u8>> {
     let mut files = BTreeMap::new();
     for name in backend.list().unwrap() {
@@ -34,7 +33,7 @@ fn files(backend: &dyn Backend) -> BTreeMap<String, Vec<u8>> {
     files
 }
 
-/// Says where files differ from those of the folder, or writes them there.
+/// Asserts that `files` match the golden files in `folder`, updating those first if requested.
 fn compare(folder: &Path, files: &BTreeMap<String, Vec<u8>>) {
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
         std::fs::create_dir_all(folder).unwrap();
@@ -56,7 +55,7 @@ fn compare(folder: &Path, files: &BTreeMap<String, Vec<u8>>) {
     }
 }
 
-/// The folder's files, in memory.
+/// Loads the files in `folder` into memory.
 fn load(folder: &Path) -> MemBackend {
     let backend = MemBackend::new();
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -69,7 +68,7 @@ fn load(folder: &Path) -> MemBackend {
     backend
 }
 
-/// A page that no compression makes smaller.
+/// Returns an incompressible page.
 fn noise(seed: u32) -> Vec<u8> {
     (0..PAGE)
         .map(|n| {
@@ -81,7 +80,7 @@ fn noise(seed: u32) -> Vec<u8> {
         .collect()
 }
 
-/// The image of a page, and another that is nearly the same.
+/// Returns two page images that differ in a few bytes.
 fn images() -> (Vec<u8>, Vec<u8>) {
     let before = noise(1);
     let mut after = before.clone();
@@ -98,7 +97,8 @@ fn place(index: u64, placed: Placed) -> FrameLocation {
     }
 }
 
-/// What the log holds: nothing, a transaction of whole pages, its page as a difference, and a transaction given up.
+/// Returns the test records: an empty one, a transaction of full images, a delta of one of its pages, and an abandoned
+/// transaction.
 fn records() -> Vec<Record> {
     let (before, after) = images();
     let mut whole = PartWriter::new("app", PAGE, TransactionId(2, 7)).unwrap();
@@ -139,7 +139,7 @@ fn options() -> LogOptions {
     options
 }
 
-/// A log's segment and its slots, and in them all that [`records`] holds.
+/// A log's segment and metadata files, containing [`records`].
 #[test]
 fn a_log() {
     let disk = MemBackend::new();
@@ -161,7 +161,7 @@ fn a_log() {
     assert_eq!(resolve(&log, 3, frame, PAGE).unwrap(), images().1);
 }
 
-/// A vote, as a node keeps it: the slots are here, what they hold is `consensus`' own.
+/// A slot file for the hard state. The `consensus` crate tests the payload's format.
 #[test]
 fn a_vote() {
     const HARD_STATE: SlotKind = SlotKind {
@@ -182,8 +182,8 @@ fn a_vote() {
     assert_eq!(found, value(5));
 }
 
-/// Compressed pages. What is written may differ from one machine to another: the compressor looks for repetitions in its
-/// words. What was written is read on each.
+/// Compressed pages are readable on every platform. The compressor's output depends on the word size, so only decoding
+/// is checked.
 #[test]
 fn compressed_pages() {
     let page = |nth: u32| -> Vec<u8> {

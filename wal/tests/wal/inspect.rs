@@ -1,5 +1,4 @@
-//! Looking at a log: it tells of every place that is not as it was, says the same as opening the log would, and changes
-//! nothing.
+//! Inspection reports every corrupt location, agrees with recovery, and modifies nothing.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -14,7 +13,7 @@ use ferrolite_wal::{Log, TermRun};
 use crate::corruption::{bytes_of, small_log};
 use crate::support::{options, record};
 
-/// Looks at the log, and checks that this changed nothing and that opening the log tells the same.
+/// Inspects the log, and checks that nothing changed and that recovery reports the same.
 fn look(disk: &FaultBackend) -> LogReport {
     let changes = disk.changes();
     let report = inspect::log(disk).unwrap();
@@ -37,7 +36,7 @@ fn look(disk: &FaultBackend) -> LogReport {
     report
 }
 
-/// Every segment is told with what it holds, and a log without damage is called sound.
+/// Every segment's contents are reported, and an intact log is reported as sound.
 #[test]
 fn a_sound_log() {
     let (disk, model) = small_log();
@@ -52,7 +51,7 @@ fn a_sound_log() {
     let [first, second, ..] = report.segments.as_slice() else {
         panic!("{report:?}")
     };
-    // Of its four records two were superseded; they are still there.
+    // Two of its four records are superseded but still present.
     assert_eq!(
         (first.state, first.base, first.first_index, first.last_index),
         (SegmentState::Start, Some((0, 0)), Some(1), Some(4))
@@ -74,7 +73,7 @@ fn a_sound_log() {
     assert!(inspect::log(&FaultBackend::new()).unwrap().is_sound());
 }
 
-/// Every bit of a header, a record or a mark that is turned over is found, even where nothing is lost.
+/// Every flipped bit in a header, record or mark is reported, even if no entry is lost.
 #[test]
 fn every_flipped_bit_is_found() {
     let (disk, _) = small_log();
@@ -84,7 +83,7 @@ fn every_flipped_bit_is_found() {
         let records = 4096..(segment.used_bytes as usize).min(4096 + 700);
         let places = (0..92).chain(2048..2140).chain(records);
         for at in places {
-            // Nothing depends on the zeros after a payload.
+            // Padding is not covered by a checksum.
             if bytes[at] == 0 && at > 4096 {
                 continue;
             }
@@ -110,7 +109,7 @@ fn every_flipped_bit_is_found() {
         fork.flip_bit(mark.file, at * 8);
         let report = look(&fork);
         let places: Vec<_> = report.damage.iter().map(|damage| damage.offset).collect();
-        // The hint has one copy of its newest value: without it, it looks like a save that did not finish.
+        // The hint has only one copy of its latest value, so corrupting it looks like an interrupted save.
         let expected = if mark.file == "log.mark" {
             vec![at - 30]
         } else {
@@ -121,7 +120,7 @@ fn every_flipped_bit_is_found() {
     }
 }
 
-/// A write that did not finish is no damage; nor is what was never synced and lost.
+/// A torn write, or the loss of unsynced data, is not corruption.
 #[test]
 fn a_torn_end_is_no_damage() {
     let disk = FaultBackend::new();
@@ -138,7 +137,7 @@ fn a_torn_end_is_no_damage() {
     assert_eq!((report.last_index, report.segments[0].records), (1, 1));
 }
 
-/// What is missing, cannot be placed, cannot be read or does not count is called that.
+/// Missing, headerless, unreadable and obsolete files are reported as such.
 #[test]
 fn lost_unreadable_and_obsolete_files() {
     let (disk, _) = small_log();
@@ -161,7 +160,7 @@ fn lost_unreadable_and_obsolete_files() {
     assert!(!report.damaged.is_empty());
     assert_eq!(report.segments[1].state, SegmentState::Unreadable);
 
-    // The whole file is read at once, and then block by block.
+    // Fail two consecutive reads, because a failed whole-file read is retried block by block.
     for bad in 0..40 {
         let fork = disk.fork();
         for after in [bad, bad + 1] {
@@ -184,7 +183,7 @@ fn lost_unreadable_and_obsolete_files() {
         .max()
         .unwrap();
     let fresh = disk.fork();
-    // As a crash leaves it that came before the old files were given up.
+    // The state after a crash that occurred before the old files were removed.
     let (old, _) = small_log();
     let header = bytes_of(&disk, &last);
     old.open(&last, true).unwrap().write_at(0, &header).unwrap();
@@ -200,7 +199,7 @@ fn lost_unreadable_and_obsolete_files() {
     assert_eq!(report.useless_files.len(), 1, "a spare file: {report:?}");
 }
 
-/// A slot file is told copy by copy, and what a crash left of a save is no damage.
+/// Each copy in a slot file is reported, and an interrupted save is not corruption.
 #[test]
 fn slots() {
     const KIND: SlotKind = SlotKind {
@@ -250,7 +249,7 @@ fn slots() {
     );
 }
 
-/// A directory that a process has is refused; one that is looked at is kept from being taken; nothing in it changes.
+/// A directory in use cannot be inspected. Inspection locks out writers and changes nothing.
 #[test]
 fn directories_are_held_while_they_are_looked_at() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! A log whose end was lost, and that went on: what it showed then stays as it was, however often it is opened.
+//! Appending after a lost tail: the recovered state stays the same across later restarts.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ fn append(log: &Log, model: &mut Content, first: u64, last: u64, term: u64, len:
     }
 }
 
-/// Four segments: 1 to 6, 7 to 12, 13 to 18, 19 and 20.
+/// Returns a log with four segments: entries 1 to 6, 7 to 12, 13 to 18, and 19 to 20.
 fn four_segments() -> (FaultBackend, Content) {
     let disk = FaultBackend::new();
     let (log, _) = open(&disk);
@@ -51,7 +51,7 @@ fn names_and_last(recovery: &Recovery) -> (u64, usize) {
     (recovery.last_index, recovery.damaged.len())
 }
 
-/// One, two or three lost segments at the end: the entries before them are as good after the log went on as before.
+/// After one, two or three final segments are lost, the earlier entries remain intact when new ones are appended.
 #[test]
 fn appending_after_a_lost_tail_keeps_intact_entries() {
     for (lost, last) in [(1, 18), (2, 12), (3, 6)] {
@@ -70,7 +70,7 @@ fn appending_after_a_lost_tail_keeps_intact_entries() {
             assert_eq!(recovery.damaged, [], "{lost} lost");
             model.matches(&log).unwrap();
         }
-        // And once more: the segment that came after the loss is lost too.
+        // Repeat: lose the segment that was written after the first loss.
         let newest = segments(&disk).pop().unwrap();
         overwrite(&disk, &newest, 64 << 10);
         let (log, recovery) = open(&disk);
@@ -83,7 +83,7 @@ fn appending_after_a_lost_tail_keeps_intact_entries() {
     }
 }
 
-/// A log that lost all its segments and went on from its beginning reports no damage that there is not.
+/// A log that lost all its segments and was refilled from the start reports no corruption.
 #[test]
 fn appending_after_all_segments_were_lost() {
     let (disk, mut model) = four_segments();
@@ -100,13 +100,13 @@ fn appending_after_all_segments_were_lost() {
     model.matches(&log).unwrap();
 }
 
-/// A segment that nobody could place when the log went on does not come back once there is one after it to place it by.
+/// A segment that recovery discarded does not reappear when a later segment would allow its header to be reconstructed.
 #[test]
 fn an_orphaned_segment_stays_discarded() {
     let (disk, mut model) = four_segments();
     let names = segments(&disk);
     overwrite(&disk, &names[2], 64 << 10);
-    // Its header alone; the first record is whole.
+    // Corrupt only the header; the first record is intact.
     overwrite(&disk, &names[3], 4096);
     let (log, recovery) = open(&disk);
     assert_eq!(names_and_last(&recovery), (12, 1));
@@ -118,7 +118,8 @@ fn an_orphaned_segment_stays_discarded() {
     model.matches(&log).unwrap();
 }
 
-/// The first segment is lost, and a later one supersedes entries of it: the log begins with what superseded them, and goes on.
+/// If the first segment is lost and a later one supersedes some of its entries, the log starts at the superseding
+/// entries and accepts appends.
 #[test]
 fn what_superseded_lost_entries_stays() {
     let (disk, mut model) = four_segments();
@@ -135,7 +136,7 @@ fn what_superseded_lost_entries_stays() {
     }
 }
 
-/// When nothing at all could be placed, the log starts over, and what it went on without stays away.
+/// If no segment is usable, the log restarts empty and the discarded segments do not reappear.
 #[test]
 fn an_orphaned_segment_of_an_empty_log_stays_discarded() {
     let (disk, mut model) = four_segments();
@@ -155,8 +156,8 @@ fn an_orphaned_segment_of_an_empty_log_stays_discarded() {
     model.matches(&log).unwrap();
 }
 
-/// Random logs that supersede, lose their end, and go on: opening one again shows what it showed; and when a segment
-/// before the newest is lost after that, nothing that was superseded comes back.
+/// Random logs with superseding appends and lost tails recover to the same state each time. Losing an older segment
+/// afterwards does not resurrect superseded entries.
 #[test]
 fn random_losses() {
     for seed in 0..150 {

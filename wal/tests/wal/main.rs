@@ -1,4 +1,4 @@
-//! The log as a whole: against its twin, through crashes, with damage, and on a disk that fails.
+//! Integration tests of the log and slot files: model checks, crashes, corruption and disk failures.
 
 #![allow(
     clippy::unwrap_used,

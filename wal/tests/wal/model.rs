@@ -1,4 +1,4 @@
-//! The log against its twin: random operations, and a new opening after any of them.
+//! Model-based test: random operations on the log, including restarts, compared with a reference model.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use proptest::prelude::*;
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// Records: how many, of how many bytes, how far before the end they begin, and by how much their term is higher.
+    /// Appends `count` records of `len` bytes, starting `back` entries before the end, with a term higher by `newer`.
     Append {
         count: u64,
         len: usize,
@@ -24,13 +24,13 @@ enum Step {
     Reset(u64),
     Prepare,
     Reopen,
-    /// The power goes, and everything that was not synced with it.
+    /// A power failure that loses all unsynced data.
     PowerCut,
-    /// The disk has room for this many bytes more.
+    /// Limits the disk's free space to this many bytes.
     Fill(u64),
-    /// The disk has all the room that it wants.
+    /// Removes the limit on disk space.
     Free,
-    /// The next write finds no room, when half of it is written.
+    /// The disk fills up halfway through the next write.
     DiskFull,
 }
 
@@ -58,7 +58,7 @@ fn open(disk: &Arc<dyn Backend>) -> Log {
     log
 }
 
-/// Whether it was done; only a full disk may refuse it.
+/// Returns whether the operation succeeded. The only acceptable failure is a full disk.
 fn taken(result: Result<(), Error>, full: bool) -> Result<bool, TestCaseError> {
     match result {
         Err(e) if full && e.is_full() => Ok(false),
@@ -71,8 +71,8 @@ fn taken(result: Result<(), Error>, full: bool) -> Result<bool, TestCaseError> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Whatever is done to a log, it holds what its twin holds, also after it was opened again, and what was synced
-    /// also after a power cut.
+    /// After any operations the log matches the model, including after a restart. Synced entries also survive a power
+    /// failure.
     #[test]
     fn log_matches_the_model(steps in prop::collection::vec(step(), 1..50)) {
         let simulated = FaultBackend::new();
@@ -133,7 +133,7 @@ proptest! {
                     let index = log.last_index() + 1;
                     let term = model.last().1.max(1);
                     let records = [record(index, term, 50), record(index + 1, term, 50)];
-                    // It may also hit the hint of a sync on the way: that is not missed.
+                    // The fault may instead hit a write of the hint, which is harmless.
                     if taken(history.append(&log, &records), true)? {
                         records.into_iter().for_each(|r| model.apply(&Event::Push(r)));
                     }
@@ -155,7 +155,7 @@ proptest! {
         }
     }
 
-    /// A piece of a payload is the same bytes wherever it is cut out.
+    /// Any range of a payload reads back correctly.
     #[test]
     fn pieces_of_payloads(len in 0usize..5000, from in 0usize..5000, size in 0usize..600) {
         let (log, _) = Log::open(Arc::new(MemBackend::new()), options()).unwrap();

@@ -1,4 +1,4 @@
-//! Votes, kept in a slot file, through crashes: a vote that was acknowledged is never forgotten, whatever a power cut leaves of the next.
+//! Crash tests of a slot file that stores votes. An acknowledged vote survives a power failure during the next save.
 
 use ferrolite_wal::Error;
 use ferrolite_wal::backend::{Backend, FaultBackend, FaultKind, Operation};
@@ -14,7 +14,7 @@ fn state(term: u64) -> Vec<u8> {
     [term.to_le_bytes(), (term % 3).to_le_bytes()].concat()
 }
 
-/// Votes in terms 1 to 6; `acknowledged` is the last that was durable.
+/// Saves votes in terms 1 to 6, and records the last durable term in `acknowledged`.
 fn elections(disk: &FaultBackend, acknowledged: &mut Option<u64>) -> Result<(), Error> {
     let votes = SlotFile::create(disk, VOTES, &state(0))?;
     *acknowledged = Some(0);
@@ -25,8 +25,8 @@ fn elections(disk: &FaultBackend, acknowledged: &mut Option<u64>) -> Result<(), 
     Ok(())
 }
 
-/// At every operation, and for every choice of sectors that reached the disk: the last acknowledged vote is there, or the
-/// one that was being saved; and what was read once is there after the next crash.
+/// For a crash at every operation and with any surviving sectors, the file holds the last acknowledged vote or the one
+/// being saved. A value that was read once also survives the next crash.
 #[test]
 fn no_crash_forgets_a_vote() {
     let mut states = 0;
@@ -64,7 +64,7 @@ fn no_crash_forgets_a_vote() {
     println!("crash exploration of votes: {states} states");
 }
 
-/// After a failed sync the store answers that failure for ever: the vote may not be given.
+/// After a failed sync, every save returns the same error, so the vote cannot be granted.
 #[test]
 fn a_failed_save_latches() {
     let disk = FaultBackend::new();
@@ -80,7 +80,7 @@ fn a_failed_save_latches() {
     assert_eq!(disk.changes(), changes);
 }
 
-/// A file of which no copy is valid is damage, not an empty beginning.
+/// A file without a valid copy is reported as corrupt, not as empty.
 #[test]
 fn damage_is_named() {
     let disk = FaultBackend::new();

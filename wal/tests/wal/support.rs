@@ -1,4 +1,4 @@
-//! The log's twin: what it should hold, kept in the simplest way.
+//! Test support: a simple reference model of the log's contents and history.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ferrolite_wal::backend::FaultBackend;
 use ferrolite_wal::{Error, Log, LogOptions, Record};
 
-/// Segments as small as they may be, so that short tests cross many.
+/// Returns options with the minimum segment size, so that short tests span many segments.
 pub fn options() -> LogOptions {
     let mut options = LogOptions::default();
     options.segment_bytes = 64 << 10;
@@ -29,7 +29,7 @@ impl Rng {
     }
 }
 
-/// A record whose payload tells where it came from.
+/// Returns a record whose payload is derived from its index, term and length.
 pub fn record(index: u64, term: u64, len: usize) -> Record {
     let mut rng = Rng(index << 20 ^ term << 50 ^ len as u64);
     let payload: Vec<u8> = (0..len).map(|_| rng.next() as u8).collect();
@@ -41,14 +41,14 @@ pub fn record(index: u64, term: u64, len: usize) -> Record {
     }
 }
 
-/// What changes a log's content.
+/// A change to a log's contents.
 #[derive(Debug, Clone)]
 pub enum Event {
     Push(Record),
     Reset(u64, u64),
 }
 
-/// What a log holds.
+/// The contents of a log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Content {
     pub base: (u64, u64),
@@ -77,7 +77,7 @@ impl Content {
             .map_or(self.base, |(index, record)| (*index, record.term))
     }
 
-    /// Whether `log` holds the same, except a front that it may have given up.
+    /// Checks that `log` has the same contents, apart from a prefix that it may have dropped.
     pub fn matches(&self, log: &Log) -> Result<(), String> {
         let first = log.first_index();
         if log.last_index() != self.last().0 || first <= self.base.0 {
@@ -147,15 +147,15 @@ impl Content {
     }
 }
 
-/// What was done to a log so far, and how much of it was promised.
+/// The operations performed on a log, and how many of them are acknowledged as durable.
 #[derive(Default)]
 pub struct History {
     pub events: Vec<Event>,
-    /// The disk that it happens on, if that is to fail on the way.
+    /// The log's disk, for injecting faults during the workload.
     pub disk: FaultBackend,
-    /// How many of the events are promised.
+    /// Number of events that are acknowledged.
     acknowledged: usize,
-    /// The log's front was given up at most to here.
+    /// Upper bound for the dropped prefix.
     dropped_to: u64,
 }
 
@@ -192,7 +192,7 @@ impl History {
         log.drop_prefix(first).map(|_| ())
     }
 
-    /// Says whether it was done.
+    /// Erases a prefix and returns whether that succeeded.
     pub fn erase_prefix(&mut self, log: &Log, first: u64) -> Result<bool, Error> {
         self.dropped_to = self.dropped_to.max(first);
         let erased = log.erase_prefix(first)?;
@@ -202,7 +202,7 @@ impl History {
         Ok(erased)
     }
 
-    /// The shortest history that leads to `content`, all of it promised.
+    /// Returns the shortest history that produces `content`, fully acknowledged.
     pub fn from(content: &Content) -> History {
         let (index, term) = content.base;
         let pushes = content.records.values().cloned().map(Event::Push);
@@ -217,7 +217,7 @@ impl History {
         }
     }
 
-    /// What the log held when it was last promised.
+    /// Returns the log's contents at the last acknowledgement.
     fn acknowledged(&self) -> Content {
         let mut content = Content::default();
         self.events
@@ -227,12 +227,12 @@ impl History {
         content
     }
 
-    /// Everything so far is promised.
+    /// Marks all events so far as acknowledged.
     pub fn acknowledge(&mut self) {
         self.acknowledged = self.events.len();
     }
 
-    /// The state that `log` is in: one since the last promise.
+    /// Returns the state that `log` is in, which must be the last acknowledged state or a later one.
     pub fn find(&self, log: &Log) -> Result<Content, String> {
         let mut content = self.acknowledged();
         let mut reasons = Vec::new();

@@ -1,4 +1,4 @@
-//! A few nodes, the messages between them, and the commands that a scenario gives.
+//! The scenario runner: executes a script's commands on a small cluster.
 
 mod format;
 mod machine;
@@ -76,7 +76,7 @@ impl ScenarioRunner {
         match name {
             "start" => self.start(id()?, words, keys)?,
             "fresh" => {
-                // In the place of a node that ran before it is that node without its disk: another incarnation.
+                // If the node ran before, this simulates a wipe, so it gets a new incarnation.
                 let mut options = Options::new(id()?, 100 + id()?);
                 options.incarnation += if self.machines.contains_key(&id()?) {
                     900
@@ -397,7 +397,7 @@ impl ScenarioRunner {
         keys: &BTreeMap<String, String>,
     ) -> Result<(), Box<dyn Error>> {
         let mut changes = Vec::new();
-        // What leaves goes first.
+        // Apply removals first.
         let (leaving, rest): (Vec<_>, Vec<_>) = keys.iter().partition(|(key, _)| *key == "remove");
         for (key, value) in leaving.into_iter().chain(rest) {
             for item in value.split('+') {

@@ -1,8 +1,8 @@
-//! Committed is on a quorum, and never changes (paper §5.4).
+//! Committed entries are on a quorum and never change (paper §5.4).
 //!
-//! Whatever a leader first calls committed must be held durably by a quorum of the configuration in effect there (a node
-//! whose log was damaged counts while it is bound to vote as though it held it), and must be the successor of what was
-//! committed before. Nobody else commits first.
+//! When a leader first commits an entry, a quorum of its active configuration must hold that entry durably, and the
+//! entry must extend the committed history. A node with a corrupt log counts while its claim covers the entry. Only a
+//! leader may be the first to commit an entry.
 
 use std::collections::HashMap;
 
@@ -13,7 +13,7 @@ use super::{Check, Nodes, Observation};
 
 #[derive(Default)]
 pub struct CommittedOnQuorum {
-    /// What was in effect on each node before the present step: a commit may itself bring the next one into effect.
+    /// Each node's active configuration before the current step, since a commit can itself activate the next one.
     in_effect: HashMap<NodeId, (u64, Index, Configuration)>,
 }
 
@@ -46,7 +46,7 @@ impl CommittedOnQuorum {
         let Some(raft) = nodes.get(&node).and_then(|node| node.raft.as_ref()) else {
             return Ok(());
         };
-        // What was committed before must be the same here, as far as this log still tells.
+        // Previously committed entries must match this log, as far as it still has them.
         for at in raft.first_index()..=(index).min(history.last_committed()) {
             let expected = history
                 .committed(at)
@@ -61,7 +61,7 @@ impl CommittedOnQuorum {
         if index <= history.last_committed() {
             return Ok(());
         }
-        // A leader that is deposed in the very step in which it commits (it is no voter any more) counts as one.
+        // A leader that commits its own removal steps down in the same step, and still counts as the leader here.
         let leads = raft.is_leader() || raft.configuration().is_some_and(|c| !c.is_voter(node));
         if !leads {
             return Err(format!(

@@ -1,9 +1,9 @@
-//! A crash at any moment leaves a node that is right about what is committed.
+//! The commit hint is correct after a crash at any moment.
 //!
-//! The hard state carries a hint of the commit index, which a node that starts believes for whatever its log then holds.
-//! So after every event: were the process to die now, with none of the log's writes under way surviving, but any one of the
-//! saves of the hard state, the last entry that the hint would vouch for must be the committed one.
-//! Crashes that are drawn by chance seldom fall between two writes; this asks the question of every moment.
+//! A restarted node trusts the commit hint in its hard state for whichever entries its log then holds. After every
+//! event, this check assumes a crash that loses all pending log writes but keeps any one hard state write. The last
+//! entry that the hint covers must be the committed one. Random crashes rarely fall between two writes, so every moment
+//! is checked instead.
 
 use super::super::history::History;
 use super::{Check, Nodes, Observation};

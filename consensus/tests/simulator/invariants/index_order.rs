@@ -1,8 +1,8 @@
-//! Purged ≤ snapshot ≤ applied ≤ committed ≤ last, and what is on disk reaches no further than the log. Besides: in a cluster of
-//! correct nodes nobody ever sees a message that no correct node sends.
+//! Index ordering: purged ≤ snapshot ≤ applied ≤ committed ≤ last, and durable ≤ last. Also, no node in a cluster of
+//! correct nodes sees a protocol violation.
 //!
-//! A node that has lost part of its log to damage knows of more commits than it holds; for it the order ends at
-//! committed.
+//! A node that has lost entries to corruption can have a commit index beyond its log, so it is exempt from committed ≤
+//! last.
 
 use super::{Check, Nodes, Observation};
 
@@ -29,14 +29,14 @@ pub fn check(nodes: &Nodes, seen: &Observation<'_>) -> Check {
             "n{id}: purged {purged}, applied {applied}, committed {commit}, durable {durable}, last {last}"
         ));
     }
-    // The application may be ahead of what it has reported.
+    // The state machine may be ahead of the applied index that it has reported.
     let (snapshot, reached) = (node.disk.checkpoint.index, node.app.index);
     if purged > snapshot || snapshot > reached || applied > reached || reached > commit {
         return Err(format!(
             "n{id}: purged {purged}, snapshot {snapshot}, applied {reached} (reported {applied}), committed {commit}"
         ));
     }
-    // The core must not think more durable than is.
+    // The core's durable index must not exceed the disk's.
     if durable > node.disk.durable.last().index {
         return Err(format!(
             "n{id} takes {durable} for durable; the disk holds {}",

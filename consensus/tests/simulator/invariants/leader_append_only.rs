@@ -33,7 +33,7 @@ impl LeaderAppendOnly {
             )),
             _ => match seen {
                 Observation::Appending { entries, .. } => {
-                    // A leader's own entries only go behind what it had written or inherited.
+                    // A leader's own entries must follow everything that it has written or inherited.
                     let held = nodes
                         .get(node)
                         .map_or(0, |node| node.disk.current.last().index);

@@ -9,7 +9,7 @@ use super::{Check, Observation};
 
 #[derive(Default)]
 pub struct LinearizableReads {
-    /// What was committed when each read began.
+    /// The cluster's commit index when each read began.
     must_see: HashMap<u64, Index>,
 }
 

@@ -13,7 +13,7 @@ use super::{Check, Nodes, Observation};
 pub struct LogMatching;
 
 impl LogMatching {
-    /// Notes the entry that founds the cluster.
+    /// Records the bootstrap entry.
     pub fn found(&self, history: &mut History, first: &Entry) {
         let known = Known {
             kind: EntryKind::Config,

@@ -1,4 +1,4 @@
-//! What must hold after every event, one promise a file, named as in the papers.
+//! Invariants that are checked after every event, one per module. Those from the paper keep its names.
 
 pub mod committed_on_quorum;
 pub mod crash_at_any_moment;
@@ -26,26 +26,26 @@ use super::history::History;
 use super::node::Node;
 use super::snapshots::Chunk;
 
-/// Something that the simulator has just seen.
+/// An occurrence that the invariants observe.
 #[derive(Debug)]
 pub enum Observation<'a> {
     /// A process has started.
     Started { node: NodeId },
     /// A disk was lost.
     Wiped { node: NodeId },
-    /// A node has dealt with an event.
+    /// A node has processed an event.
     Stepped { node: NodeId },
-    /// A node leads.
+    /// A node has become the leader.
     Elected { node: NodeId, term: Term },
     /// A node is about to write entries.
     Appending { node: NodeId, entries: &'a [Entry] },
-    /// Another configuration is in effect on a node.
+    /// A node's active configuration has changed.
     Reconfigured {
         node: NodeId,
         index: Index,
         configuration: &'a Configuration,
     },
-    /// A node says that everything up to `index` is committed.
+    /// A node's commit index has advanced to `index`.
     Committed { node: NodeId, index: Index },
     /// A node has applied entries.
     Applying {
@@ -56,20 +56,20 @@ pub enum Observation<'a> {
     },
     /// A node is about to write a chunk of a snapshot.
     Writing { node: NodeId, chunk: &'a Chunk },
-    /// A node has replaced its state.
+    /// A node has installed a snapshot.
     Installed {
         node: NodeId,
         meta: &'a SnapshotMeta,
         state: AppState,
-        /// What the driver has of the stream.
+        /// The bytes of the stream that the driver has written.
         bytes: &'a [u8],
     },
-    /// A node has dealt with a message.
+    /// A node has processed a message.
     Delivered {
         message: &'a Message,
         before: pre_vote_read_only::Before,
     },
-    /// A message leaves.
+    /// A node sends a message.
     Sent { node: NodeId, message: &'a Message },
     /// A client's read arrives.
     ReadStarted { node: NodeId, token: u64 },
@@ -81,13 +81,13 @@ pub enum Observation<'a> {
     },
 }
 
-/// All nodes, by number.
+/// All nodes, by ID.
 pub type Nodes = BTreeMap<NodeId, Node>;
 
-/// What a check finds: nothing, or words for what is wrong.
+/// The result of a check, with a description if it failed.
 pub type Check = Result<(), String>;
 
-/// All of them, with what they remember.
+/// The state of all stateful invariants.
 #[derive(Default)]
 pub struct Invariants {
     pub log_matching: log_matching::LogMatching,
@@ -104,7 +104,7 @@ impl Invariants {
         Self::default()
     }
 
-    /// Shows an observation to every invariant.
+    /// Checks every invariant against an observation.
     pub fn check(
         &mut self,
         nodes: &Nodes,

@@ -1,8 +1,8 @@
-//! Monotonic term, vote, commit and applied.
+//! Monotonic term, vote, commit index and applied index.
 //!
-//! Within a process nothing goes back (but the applied index when an older snapshot replaces a damaged log). Across
-//! crashes the term never falls below one that was spoken in, and a vote that was given is given to nobody else in that
-//! term, by that data directory.
+//! None of these decreases within a process, except the applied index when an older snapshot replaces a corrupt log.
+//! Across crashes, a node's term never falls below one that it has sent a message in, and an incarnation never votes
+//! for two candidates in one term.
 
 use std::collections::HashMap;
 

@@ -1,5 +1,5 @@
-//! One configuration change at a time (paper §6), and by joint consensus: a leader appends a configuration only behind a
-//! committed one, and neighbouring configurations either have the same voters or are bound by a joint one.
+//! One configuration change at a time, by joint consensus (paper §6). A leader appends a configuration only after the
+//! previous one is committed, and consecutive configurations either have the same voters or one of them is joint.
 
 use ferrolite_consensus::{Configuration, EntryKind};
 
@@ -24,7 +24,7 @@ pub fn check(nodes: &Nodes, seen: &Observation<'_>) -> Check {
                 "n{node} writes a configuration that cannot be read"
             ));
         };
-        // What the new entries supersede is not before them.
+        // Ignore existing entries that the new ones overwrite.
         let kept = machine.disk.current.entries.iter();
         let kept = kept.filter(|held| {
             entries

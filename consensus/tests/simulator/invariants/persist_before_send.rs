@@ -1,5 +1,5 @@
-//! Durable before said (paper §5.2, "persistent state"; §5.3): a message of a term leaves only when that term is on disk,
-//! a vote only when the vote is, an acknowledgement only when the entries are.
+//! State is persisted before it is sent (paper §5.2, §5.3): a message only after its term is durable, a vote only after
+//! the vote is, and an acknowledgement only after the entries are.
 
 use ferrolite_consensus::{AppendOutcome, Body, NodeId, Position};
 
@@ -46,7 +46,7 @@ impl PersistBeforeSend {
         let Some(raft) = node.raft.as_ref() else {
             return Ok(());
         };
-        // A message that was held back since an earlier term speaks of the log of that time.
+        // A message held since an earlier term refers to the log of that time.
         if message.term != raft.term() {
             return Ok(());
         }

@@ -1,10 +1,10 @@
-//! A pre-vote is a question (dissertation §9.6): being asked changes neither term nor vote nor state.
+//! A pre-vote request does not change the receiver's term, vote or state (dissertation §9.6).
 
 use ferrolite_consensus::{Body, HardState, Message, State};
 
 use super::{Check, Nodes, Observation};
 
-/// What a node was before it dealt with a message.
+/// A node's state before it processed a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Before {
     pub hard: HardState,

@@ -1,6 +1,6 @@
-//! A follower's driver is given a snapshot in order, without gaps, within the window, and the last chunk alone: nothing else
-//! is being written then, of the snapshot or of the log. And the end of a snapshot was read after everything before it:
-//! what it says of the rest must hold for the bytes that arrived, however often they were read.
+//! Snapshot chunks reach a follower's driver in order, without gaps and within the window. The final chunk arrives when
+//! no other chunk or log write is pending. It was also read after all earlier chunks, however often those were re-read,
+//! so that it describes the bytes that arrived.
 
 use super::super::snapshots::versions;
 use super::{Check, Nodes, Observation};

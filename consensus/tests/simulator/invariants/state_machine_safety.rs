@@ -1,7 +1,7 @@
 //! State Machine Safety (paper, figure 3): no two nodes ever apply different entries at the same index.
 //!
-//! Each node applies without gaps, only what is committed, only what is on its own disk; and the hash of its state is
-//! that of the committed history, also after a snapshot.
+//! Each node applies entries without gaps, and only those that are committed and on its own disk. Its state hash
+//! matches the committed history, including after a snapshot.
 
 use super::super::history::History;
 use super::{Check, Nodes, Observation};

@@ -1,5 +1,4 @@
-//! Leadership is handed only to a node that holds everything committed (dissertation §3.10): the transfer waits for the
-//! target to catch up.
+//! Leadership is transferred only to a node that holds all committed entries (dissertation §3.10).
 
 use ferrolite_consensus::{Body, Position};
 

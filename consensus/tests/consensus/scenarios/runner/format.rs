@@ -1,4 +1,4 @@
-//! Words for messages and configurations.
+//! Formatting of messages and configurations for scenario output.
 
 use ferrolite_consensus::{Body, Configuration, Member, Message, Position, Role};
 

@@ -1,4 +1,4 @@
-//! A node's disk, and the doing of what the node asks for.
+//! A scenario node's storage and driver.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -25,7 +25,7 @@ pub struct Machine {
     pub held: Vec<Event>,
     pub holds: bool,
     pub options: Option<Options>,
-    /// How many chunks a snapshot of this node has.
+    /// Number of chunks in this node's snapshots.
     pub chunks: u64,
 }
 
@@ -172,7 +172,7 @@ impl ScenarioRunner {
                     .as_ref()
                     .and_then(|raft| raft.snapshot_meta(stream.unwrap_or(index), index));
                 events.push(match meta {
-                    // A stream of chunks of four bytes.
+                    // A stream of four-byte chunks.
                     Some(meta) => Event::SnapshotRead {
                         token,
                         meta,
